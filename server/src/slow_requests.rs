@@ -1,6 +1,6 @@
 //! Logs requests that take too long, with the time of each stage.
 
-use std::{fmt::Write as _, sync::Mutex, time::Duration};
+use std::{sync::Mutex, time::Duration};
 
 use quorate_net::{CallObserver, EndedCall};
 use quorate_runtime::clock::Instant;
@@ -120,15 +120,10 @@ impl Budget {
 fn shown_stages(totals: &[(&str, Duration)]) -> String {
     let mut totals = totals.to_vec();
     totals.sort_by_key(|(_, took)| std::cmp::Reverse(*took));
-    let mut text = String::new();
-    for (name, took) in totals {
-        let took = rounded(took);
-        if !took.is_zero() {
-            let separator = if text.is_empty() { "" } else { ", " };
-            let _ = write!(text, "{separator}{name} {took:?}");
-        }
-    }
-    text
+    let shown = totals
+        .iter()
+        .map(|(name, took)| format!("{name} {:?}", rounded(*took)));
+    shown.collect::<Vec<_>>().join(", ")
 }
 
 fn shown_key(key: &[u8]) -> String {
@@ -137,9 +132,12 @@ fn shown_key(key: &[u8]) -> String {
     format!("{}{rest}", shown.escape_ascii())
 }
 
-/// Rounds down to milliseconds.
+/// Rounds down to milliseconds, or to microseconds if the time is shorter.
 fn rounded(time: Duration) -> Duration {
-    Duration::from_millis(time.as_millis() as u64)
+    match time.as_millis() {
+        0 => Duration::from_micros(time.as_micros() as u64),
+        ms => Duration::from_millis(ms as u64),
+    }
 }
 
 #[cfg(test)]
@@ -170,7 +168,10 @@ mod tests {
             (APPLYING, 3 * MS),
             ("consensus", 1200 * MS),
         ];
-        assert_eq!(shown_stages(&stages), "consensus 1.2s, applying 3ms");
+        assert_eq!(
+            shown_stages(&stages),
+            "consensus 1.2s, applying 3ms, receiving 500µs"
+        );
     }
 
     #[test]
