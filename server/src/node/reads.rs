@@ -175,6 +175,8 @@ impl Reads {
 
     /// Runs one round after another while reads are waiting.
     async fn serve(&self) {
+        // Rounds that fail while the member starts are not counted. etcd serves no reads then.
+        let mut has_started = false;
         loop {
             let readers = self.queue.take();
             if readers.is_empty() {
@@ -183,12 +185,15 @@ impl Reads {
             }
             probe!(ReadsShareRound if readers.len() > 1);
             match self.round().await {
-                Some(round) => readers.into_iter().for_each(|reader| {
-                    let _ = reader.send(round);
-                }),
+                Some(round) => {
+                    has_started = true;
+                    for reader in readers {
+                        let _ = reader.send(round);
+                    }
+                }
                 None => {
                     probe!(ReadRoundFails);
-                    self.metrics.read_indexes_failed.increment();
+                    self.metrics.read_indexes_failed.add(has_started.into());
                     self.queue.put_back(readers);
                     self.pause().await;
                 }
