@@ -1,6 +1,9 @@
 //! The interface of Raft for the rest of the server.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
 
 use openraft::{
     ReadPolicy,
@@ -39,6 +42,8 @@ pub struct Consensus {
     transfers: Transfers,
     pub(super) leaders: LeaderWatch,
     pub(super) log_store: LogStore,
+    /// The last term in which this member has started to transfer its leadership.
+    pub(super) transferred_term: Arc<AtomicU64>,
 }
 
 /// Why a proposal was not accepted.
@@ -132,13 +137,10 @@ impl Consensus {
                 leaders,
                 log_store,
                 raft,
+                transferred_term: Arc::default(),
             };
             task::spawn(consensus.leaders.clone().run());
-            task::spawn(heartbeat::send(
-                consensus.raft.clone(),
-                consensus.leaders.clone(),
-                heartbeat_interval,
-            ));
+            task::spawn(heartbeat::send(consensus.clone(), heartbeat_interval));
             if is_founder {
                 let _ = consensus.raft.trigger().elect(false).await;
             }
@@ -280,26 +282,6 @@ impl Consensus {
                 Err(RaftError::APIError(_)) => Err(ReadIndexError::NotLeader),
                 Err(RaftError::Fatal(_)) => Err(ReadIndexError::Stopped),
             }
-        })
-    }
-
-    /// Returns the best target for a transfer of leadership, if this member leads: the voter with
-    /// the longest log and, among equals, the one with the latest contact.
-    pub fn best_transferee(&self) -> Option<u64> {
-        let voters = self.leaders.voters();
-        let metrics = self.leaders.data_metrics.borrow_watched();
-        let (matched, heard) = (metrics.replication.as_ref()?, metrics.heartbeat.as_ref()?);
-        let others = matched.iter();
-        let others = others.filter(|(id, _)| **id != self.member_id && voters.contains(id));
-        let likeliest = others.max_by_key(|(id, last)| (**last, heard.get(id).copied().flatten()));
-        likeliest.map(|(id, _)| *id)
-    }
-
-    /// Starts a transfer of leadership to `to`, without waiting for its end.
-    pub fn transfer_leader(&self, to: u64) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            probe!(LeaderHandsOver if self.leading_term().is_some() && to != self.member_id);
-            let _ = self.raft.trigger().transfer_leader(to).await;
         })
     }
 

@@ -11,14 +11,15 @@ use std::time::Duration;
 
 use quorate_runtime::clock;
 
-use super::{applier::Raft, leadership::LeaderWatch};
+use super::consensus::Consensus;
 
 /// Sends a heartbeat at each interval while this member leads, until Raft stops.
-pub(super) async fn send(raft: Raft, leaders: LeaderWatch, interval: Duration) {
-    while !leaders.is_stopped() {
+pub(super) async fn send(consensus: Consensus, interval: Duration) {
+    while !consensus.leaders.is_stopped() {
         clock::sleep(interval).await;
-        if leaders.leading_term().is_some() {
-            let _ = raft.trigger().heartbeat().await;
+        if consensus.leading_term().is_some() {
+            let _ = consensus.raft.trigger().heartbeat().await;
+            consensus.end_impossible_transfer().await;
         }
     }
 }

@@ -10,6 +10,7 @@
 //!   replica.
 //! * `snapshot`: checkpoints as Raft snapshots, and their transfer.
 //! * `leadership`: the current leader. `contact`: the time of the last contact with it.
+//!   `transfer`: makes another member the leader.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
 //! * `heartbeat`: sends heartbeats. `config`: openraft's configuration.
@@ -34,6 +35,7 @@ mod service;
 mod snapshot;
 mod state;
 mod traffic;
+mod transfer;
 mod types;
 mod unapplied;
 

@@ -1,0 +1,57 @@
+//! Transfers of leadership.
+//!
+//! openraft cannot cancel a transfer. The leader accepts no proposals and sends no heartbeats until
+//! a later term begins.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use openraft::{async_runtime::watch::WatchReceiver as _, raft::VoteRequest};
+use quorate_core::probe;
+use quorate_runtime::BoxFuture;
+
+use super::{consensus::Consensus, convert, types::Vote};
+
+/// An ID that no member has.
+const NOBODY: u64 = 0;
+
+impl Consensus {
+    /// Returns the best target for a transfer of leadership, if this member leads: the voter with
+    /// the longest log and, among equals, the one with the latest contact.
+    pub fn best_transferee(&self) -> Option<u64> {
+        let voters = self.leaders.voters();
+        let metrics = self.leaders.data_metrics.borrow_watched();
+        let (matched, heard) = (metrics.replication.as_ref()?, metrics.heartbeat.as_ref()?);
+        let others = matched.iter();
+        let others = others.filter(|(id, _)| **id != self.member_id() && voters.contains(id));
+        let likeliest = others.max_by_key(|(id, last)| (**last, heard.get(id).copied().flatten()));
+        likeliest.map(|(id, _)| *id)
+    }
+
+    /// Starts a transfer of leadership to `to`, without waiting for its end.
+    pub fn transfer_leader(&self, to: u64) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            probe!(LeaderHandsOver if self.leading_term().is_some() && to != self.member_id());
+            if let Some(term) = self.leading_term() {
+                self.transferred_term.store(term, Relaxed);
+            }
+            let _ = self.raft.trigger().transfer_leader(to).await;
+        })
+    }
+
+    /// Begins a new term if this member has started a transfer, but all other voters were removed
+    /// just before. Nobody else could end the transfer.
+    pub(super) async fn end_impossible_transfer(&self) {
+        let term = self.transferred_term.load(Relaxed);
+        if self.sole_voter_term() != Some(term) {
+            return;
+        }
+        tracing::info!(term, "no voter is left to take over; starting an election");
+        // A leader steps down only by voting for another member. Wasting a vote is always safe.
+        let longer_log = convert::log_id(term + 1, 0);
+        let mut request = VoteRequest::new(Vote::new(term + 1, NOBODY), Some(longer_log));
+        request.leadership_transfer = true;
+        // Both calls fail only if Raft has stopped.
+        let _ = self.raft.vote(request).await;
+        let _ = self.raft.trigger().elect(false).await;
+    }
+}
