@@ -2,6 +2,7 @@
 //! process (docs/etcd/gateway.md).
 
 mod error;
+mod large;
 mod message;
 mod request;
 mod response;

@@ -5,15 +5,15 @@ use std::error::Error;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use prost::Message as _;
 use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
-use quorate_runtime::task;
 use serde_json::{Deserializer, Serializer};
 use tonic::Status;
 
 /// Size of a frame's flag and length.
 const FRAME_HEAD_BYTES: usize = 5;
 
-/// Messages of more bytes are converted on another thread than the one that serves the connection.
-const LARGE_BYTES: usize = 64 << 10;
+/// Responses of more bytes are converted in parts, on another thread than the one that serves the
+/// connection.
+pub(crate) const LARGE_BYTES: usize = 64 << 10;
 
 /// Field names as in the `.proto` files, 64-bit integers as strings, and no default values.
 const RESPONSE: SerializeOptions = SerializeOptions::new().use_proto_field_name(true);
@@ -57,15 +57,16 @@ pub(crate) fn invalid_json(error: &serde_json::Error) -> Status {
     Status::invalid_argument(format!("proto: (line {line}:{column}): {reason}"))
 }
 
-/// Removes the first message from received frames. Returns `None` if it is incomplete.
-pub(crate) fn split_message(received: &mut BytesMut) -> Option<Bytes> {
+/// Removes the head of the first frame, and returns the size of its message. Returns `None` if the
+/// message is incomplete, unless it is large.
+pub(crate) fn split_head(received: &mut BytesMut) -> Option<usize> {
     let length = received.get(1..FRAME_HEAD_BYTES)?;
     let length = u32::from_be_bytes(length.try_into().expect("four bytes")) as usize;
-    if received.len() < FRAME_HEAD_BYTES + length {
+    if length <= LARGE_BYTES && received.len() < FRAME_HEAD_BYTES + length {
         return None;
     }
     received.advance(FRAME_HEAD_BYTES);
-    Some(received.split_to(length).freeze())
+    Some(length)
 }
 
 /// Form of a response.
@@ -77,42 +78,48 @@ pub(crate) enum Form {
     Line,
 }
 
-/// Converts a response to JSON.
-///
-/// # Errors
-/// `INTERNAL` if the message does not match its description.
-pub(crate) async fn to_json(
-    message: Bytes,
-    kind: MessageDescriptor,
-    form: Form,
-) -> Result<Bytes, Status> {
-    let is_large = message.len() > LARGE_BYTES;
-    let convert = move || {
-        let json = write_json(message, kind, form);
-        json.map_err(|error| Status::internal(format!("cannot convert the response: {error}")))
-    };
-    match is_large {
-        true => task::run_blocking(convert).await,
-        false => convert(),
+impl Form {
+    pub(crate) fn prefix(self) -> &'static str {
+        match self {
+            Self::Unary => "",
+            Self::Line => r#"{"result":"#,
+        }
+    }
+
+    pub(crate) fn suffix(self) -> &'static str {
+        match self {
+            Self::Unary => "",
+            Self::Line => "}\n",
+        }
     }
 }
 
-fn write_json(
+/// A response does not match its description.
+pub(crate) type ConvertError = Box<dyn Error + Send + Sync>;
+
+/// Converts a response to JSON.
+pub(crate) fn to_json(
     message: Bytes,
     kind: MessageDescriptor,
     form: Form,
-) -> Result<Bytes, Box<dyn Error>> {
-    let (prefix, suffix) = match form {
-        Form::Unary => ("", ""),
-        Form::Line => (r#"{"result":"#, "}\n"),
-    };
+) -> Result<Vec<u8>, ConvertError> {
+    let (prefix, suffix) = (form.prefix(), form.suffix());
     // Base64 takes a third more.
     let mut json = Vec::with_capacity(prefix.len() + message.len() * 3 / 2 + suffix.len());
     json.extend_from_slice(prefix.as_bytes());
-    let message = DynamicMessage::decode(kind, message)?;
-    message.serialize_with_options(&mut Serializer::new(&mut json), &RESPONSE)?;
+    write_json(message, kind, &mut json)?;
     json.extend_from_slice(suffix.as_bytes());
-    Ok(json.into())
+    Ok(json)
+}
+
+/// Appends a message as a JSON object.
+pub(crate) fn write_json(
+    message: Bytes,
+    kind: MessageDescriptor,
+    json: &mut Vec<u8>,
+) -> Result<(), ConvertError> {
+    let message = DynamicMessage::decode(kind, message)?;
+    Ok(message.serialize_with_options(&mut Serializer::new(json), &RESPONSE)?)
 }
 
 #[cfg(test)]
@@ -122,11 +129,13 @@ mod tests {
     #[test]
     fn splits_frames_that_arrive_in_pieces() {
         let mut received = BytesMut::from(&[0, 0, 0, 0, 2, b'a'][..]);
-        assert_eq!(split_message(&mut received), None);
+        assert_eq!(split_head(&mut received), None);
         received.extend_from_slice(&[b'b', 0, 0, 0, 0, 0, 0]);
-        assert_eq!(split_message(&mut received).as_deref(), Some(&b"ab"[..]));
-        assert_eq!(split_message(&mut received).as_deref(), Some(&b""[..]));
-        assert_eq!(split_message(&mut received), None);
-        assert_eq!(received.len(), 1);
+        assert_eq!(split_head(&mut received), Some(2));
+        assert_eq!(received.split_to(2), "ab");
+        assert_eq!(split_head(&mut received), Some(0));
+        assert_eq!(split_head(&mut received), None);
+        received.extend_from_slice(&[1, 0, 0, 0]);
+        assert_eq!(split_head(&mut received), Some(1 << 24));
     }
 }

@@ -7,11 +7,13 @@ use http::{HeaderName, header};
 use http_body_util::BodyExt as _;
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
 use quorate_net::ResponseBody;
+use quorate_runtime::task;
 use tonic::{Code, Status};
 
 use super::{
     error,
-    message::{self, Form},
+    large::LargeMessage,
+    message::{self, ConvertError, Form, LARGE_BYTES},
 };
 
 const SUCCESS: [(HeaderName, &str); 2] = [
@@ -22,72 +24,97 @@ const SUCCESS: [(HeaderName, &str); 2] = [
     ),
 ];
 
-/// Converts the response to a call of `method`.
+/// Converts the response to a call of `method`. The headers are sent with the first message, as in
+/// etcd, so that an error before it can set the HTTP status.
 pub(crate) async fn to_http(
     response: http::Response<ResponseBody>,
     method: &MethodDescriptor,
 ) -> Response {
-    let mut messages = Messages::new(response, method.output());
-    if method.is_server_streaming() {
-        return stream(messages).await;
+    let mut messages = Messages::new(response, method);
+    match (messages.next().await, messages.form) {
+        (Err(status), Form::Unary) => error::response(&status),
+        (Err(status), Form::Line) => error::stream_response(&status),
+        (Ok(None), Form::Unary) => {
+            error::response(&Status::internal("the service has sent no response"))
+        }
+        (Ok(Some(json)), Form::Unary) if messages.large.is_none() => {
+            (SUCCESS, json).into_response()
+        }
+        (Ok(first), _) => {
+            let parts = stream::iter(first.map(Ok)).chain(messages.into_parts());
+            (SUCCESS, axum::body::Body::from_stream(parts)).into_response()
+        }
     }
-    match messages.next(Form::Unary).await {
-        Some(Ok(json)) => (SUCCESS, json).into_response(),
-        Some(Err(status)) => error::response(&status),
-        None => error::response(&Status::internal("the service has sent no response")),
-    }
-}
-
-/// The headers are sent with the first message, as in etcd, so that an error before it can set the
-/// HTTP status.
-async fn stream(mut messages: Messages) -> Response {
-    let first = match messages.next(Form::Line).await {
-        Some(Err(status)) => return error::stream_response(&status),
-        first => first.and_then(Result::ok),
-    };
-    let lines = stream::iter(first).chain(messages.into_lines());
-    let body = axum::body::Body::from_stream(lines.map(Ok::<_, Status>));
-    (SUCCESS, body).into_response()
 }
 
 /// The messages of a gRPC response.
 struct Messages {
     body: ResponseBody,
     kind: MessageDescriptor,
+    form: Form,
     received: BytesMut,
+    /// The message that is partly converted.
+    large: Option<LargeMessage>,
     /// Set if the response consists of headers only.
     failed: Option<Status>,
     has_ended: bool,
 }
 
 impl Messages {
-    fn new(response: http::Response<ResponseBody>, kind: MessageDescriptor) -> Self {
+    fn new(response: http::Response<ResponseBody>, method: &MethodDescriptor) -> Self {
         let status = Status::from_header_map(response.headers());
         Self {
             failed: status.filter(|status| status.code() != Code::Ok),
             body: response.into_body(),
-            kind,
+            kind: method.output(),
+            form: match method.is_server_streaming() {
+                true => Form::Line,
+                false => Form::Unary,
+            },
             received: BytesMut::new(),
+            large: None,
             has_ended: false,
         }
     }
 
-    /// Returns the next message as JSON, or the error that ends the response.
-    async fn next(&mut self, form: Form) -> Option<Result<Bytes, Status>> {
-        while !self.has_ended {
-            if let Some(message) = message::split_message(&mut self.received) {
-                return Some(message::to_json(message, self.kind.clone(), form).await);
-            }
-            let error = match self.failed.take() {
-                Some(status) => Some(status),
-                None => self.receive().await.err(),
-            };
-            if let Some(status) = error {
-                self.has_ended = true;
-                return Some(Err(status));
-            }
+    /// Returns the next message as JSON, or the next part of a large one.
+    ///
+    /// # Errors
+    /// The response has ended with this error.
+    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        if let Some(status) = self.failed.take() {
+            return Err(status);
         }
-        None
+        let invalid = |error| Status::internal(format!("cannot convert the response: {error}"));
+        while !self.has_ended {
+            let json = self.convert().await.map_err(invalid)?;
+            if !json.is_empty() {
+                return Ok(Some(json.into()));
+            }
+            self.receive().await?;
+        }
+        Ok(None)
+    }
+
+    /// Converts what was received. The result is empty if that is too little.
+    async fn convert(&mut self) -> Result<Vec<u8>, ConvertError> {
+        let mut large = match self.large.take() {
+            Some(large) => large,
+            None => match message::split_head(&mut self.received) {
+                None => return Ok(Vec::new()),
+                Some(bytes @ ..=LARGE_BYTES) => {
+                    let whole = self.received.split_to(bytes).freeze();
+                    return message::to_json(whole, self.kind.clone(), self.form);
+                }
+                Some(bytes) => LargeMessage::new(self.kind.clone(), bytes, self.form),
+            },
+        };
+        let mut received = std::mem::take(&mut self.received);
+        let convert = move || (large.convert(&mut received), large, received);
+        let (json, large, received) = task::run_blocking(convert).await;
+        self.large = Some(large).filter(|large| !large.is_complete());
+        self.received = received;
+        json
     }
 
     /// Receives the next frame.
@@ -111,14 +138,18 @@ impl Messages {
         Ok(())
     }
 
-    /// Returns one line for each message, and one for the error that ends the stream.
-    fn into_lines(self) -> impl Stream<Item = Bytes> {
-        stream::unfold(self, |mut messages| async {
-            let line = match messages.next(Form::Line).await? {
-                Ok(line) => line,
-                Err(status) => format!("{}\n", error::in_stream(&status)).into(),
+    /// Returns the rest of the JSON. An error between two messages is the last line. An error within
+    /// a message breaks the response off.
+    fn into_parts(self) -> impl Stream<Item = Result<Bytes, Status>> {
+        stream::try_unfold(self, |mut messages| async {
+            let part = match messages.next().await {
+                Err(status) if messages.large.is_none() => {
+                    messages.has_ended = true;
+                    Some(format!("{}\n", error::in_stream(&status)).into())
+                }
+                part => part?,
             };
-            Some((line, messages))
+            Ok(part.map(|part| (part, messages)))
         })
     }
 }

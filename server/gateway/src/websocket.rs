@@ -4,13 +4,13 @@
 use std::{convert::Infallible, pin::pin, sync::Arc, time::Duration};
 
 use axum::{
-    body::Body,
+    body::{Body, HttpBody as _},
     response::{IntoResponse as _, Response},
 };
 use bytes::Bytes;
 use futures_util::{
     SinkExt as _, StreamExt as _,
-    stream::{self, SplitStream},
+    stream::{self, SplitSink, SplitStream},
 };
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header, request::Parts};
 use prost_reflect::MethodDescriptor;
@@ -23,7 +23,13 @@ use tokio_tungstenite::{
         Error, Message, Utf8Bytes,
         error::ProtocolError,
         handshake::server::create_response_with_body,
-        protocol::{CloseFrame, Role, WebSocketConfig, frame::coding::CloseCode},
+        protocol::{
+            CloseFrame, Role, WebSocketConfig,
+            frame::{
+                Frame,
+                coding::{CloseCode, Data, OpCode},
+            },
+        },
     },
 };
 
@@ -98,18 +104,12 @@ async fn serve(gateway: &Gateway, stream: UpgradedStream, head: Parts) {
         let method = gateway.method(head.uri.path());
         let has_many = method.is_some_and(MethodDescriptor::is_client_streaming);
         let request = Request::from_parts(head, body(received, has_many));
-        let mut chunks = gateway.call(request).await.into_body().into_data_stream();
-        // Each line of a stream is one chunk, and so is any other response.
-        while let Some(Ok(mut line)) = chunks.next().await {
-            line.truncate(line.trim_ascii_end().len());
-            lines.send(Message::Text(line.try_into()?)).await?;
-        }
-        Ok::<_, Error>(())
+        send(gateway.call(request).await.into_body(), &mut lines).await
     };
     let code = tokio::select! {
         biased;
         code = &mut receive => code,
-        answered = answer => answered.ok().map(|()| CloseCode::Normal),
+        answered = answer => answered.ok(),
     };
     let Some(code) = code else {
         return;
@@ -119,6 +119,32 @@ async fn serve(gateway: &Gateway, stream: UpgradedStream, head: Parts) {
     if lines.send(end).await.is_ok() && code == CloseCode::Normal {
         let _ = clock::timeout(CLOSE_TIMEOUT, receive).await;
     }
+}
+
+/// Sends each line of a response as a message, a large one in fragments. Returns the reason for closing
+/// the connection.
+async fn send(
+    response: Body,
+    socket: &mut SplitSink<WebSocketStream<UpgradedStream>, Message>,
+) -> Result<CloseCode, Error> {
+    let fragment =
+        |part, kind, is_last| Message::Frame(Frame::message(part, OpCode::Data(kind), is_last));
+    let is_whole = response.size_hint().exact().is_some();
+    let mut parts = response.into_data_stream();
+    let mut kind = Data::Text;
+    while let Some(part) = parts.next().await {
+        let Ok(mut part) = part else {
+            return Ok(CloseCode::Error);
+        };
+        let is_last = is_whole || part.ends_with(b"\n");
+        part.truncate(part.trim_ascii_end().len());
+        socket.send(fragment(part, kind, is_last)).await?;
+        kind = if is_last { Data::Text } else { Data::Continue };
+    }
+    if kind == Data::Continue {
+        socket.send(fragment(Bytes::new(), kind, true)).await?;
+    }
+    Ok(CloseCode::Normal)
 }
 
 /// Passes messages to the call. Returns the reason if the server must close the connection, and

@@ -1,6 +1,6 @@
 //! The Watch service. Each stream of requests and responses can have many watchers.
 
-use std::pin::Pin;
+use std::{pin::Pin, time::Duration};
 
 use futures_util::stream;
 use quorate_core::{
@@ -37,6 +37,11 @@ const PROGRESS_JITTER: f64 = 0.1;
 /// less than a millisecond.
 const STEPS_MAX: u32 = 100;
 
+/// A stream may send this many requests per [`REQUESTS_PERIOD`]; further ones wait. Requests have only
+/// a few bytes, so one client could otherwise keep a core busy.
+const REQUESTS_MAX: u32 = 100;
+const REQUESTS_PERIOD: Duration = Duration::from_millis(2);
+
 pub(super) struct WatchService(Context);
 
 #[tonic::async_trait]
@@ -70,8 +75,7 @@ struct Session {
     context: Context,
     caller: Caller,
     watch: WatchStream,
-    /// `None` once the client has half-closed the stream. Responses continue.
-    requests: Option<Streaming<WatchRequest>>,
+    requests: Requests,
     over: StreamEnd,
     /// Time of the next progress notification, for watchers that have requested them.
     progress: Pin<Box<clock::Sleep>>,
@@ -81,6 +85,15 @@ struct Session {
     /// Number of steps since other tasks could run.
     steps: u32,
     large: SteppedMessages,
+}
+
+/// The requests of one call.
+struct Requests {
+    /// `None` once the client has half-closed the stream. Responses continue.
+    stream: Option<Streaming<WatchRequest>>,
+    /// Number of requests in the current period.
+    count: u32,
+    period_ends: clock::Instant,
 }
 
 enum Step {
@@ -94,7 +107,11 @@ impl Session {
     fn open(context: Context, caller: Caller, request: Request<Streaming<WatchRequest>>) -> Self {
         let watch = context.node.watch();
         let over = metadata::stream_end(&context, request.metadata());
-        let requests = Some(request.into_inner());
+        let requests = Requests {
+            stream: Some(request.into_inner()),
+            count: 0,
+            period_ends: clock::now(),
+        };
         let progress = progress_timer(&context);
         Self {
             context,
@@ -126,7 +143,7 @@ impl Session {
                 Step::Request(Some(Err(status))) => {
                     return Some((Err(to_grpc_go_status(status)), None));
                 }
-                Step::Request(None) => session.requests = None,
+                Step::Request(None) => session.requests.stream = None,
                 Step::Response(Some(response)) => {
                     let header = session.context.header(response.revision);
                     let many = response.events.len() > WATCH_INLINE_EVENTS_MAX;
@@ -154,7 +171,7 @@ impl Session {
 
     async fn step(&mut self) -> Step {
         // Read no requests while responses pile up.
-        let request = next_request(&mut self.requests, self.watch.is_congested());
+        let request = self.requests.next(self.watch.is_congested());
         let response = self.watch.next();
         if self.requests_first {
             tokio::select! {
@@ -243,13 +260,21 @@ fn format_like_go(status: &Status) -> String {
     format!("rpc error: code = {code:?} desc = {text}")
 }
 
-async fn next_request(
-    requests: &mut Option<Streaming<WatchRequest>>,
-    congested: bool,
-) -> Option<Result<WatchRequest, Status>> {
-    match requests {
-        Some(requests) if !congested => requests.message().await.transpose(),
-        _ => std::future::pending().await,
+impl Requests {
+    /// Waits for the next request. Cancelling this loses nothing.
+    async fn next(&mut self, congested: bool) -> Option<Result<WatchRequest, Status>> {
+        let Some(stream) = self.stream.as_mut().filter(|_| !congested) else {
+            return std::future::pending().await;
+        };
+        if self.count == REQUESTS_MAX {
+            if clock::now() < self.period_ends {
+                clock::sleep_until(self.period_ends).await;
+            }
+            (self.count, self.period_ends) = (0, clock::now() + REQUESTS_PERIOD);
+        }
+        let request = stream.message().await.transpose();
+        self.count += 1;
+        request
     }
 }
 

@@ -12,13 +12,13 @@ use h2::{
 use http::Request;
 use prost::Message;
 use quorate_proto::etcdserverpb::{
-    AuthenticateRequest, Compare, PutRequest, RequestOp, TxnRequest, WatchCreateRequest,
-    WatchProgressRequest, WatchRequest,
+    AuthenticateRequest, Compare, LeaseGrantRequest, PutRequest, RequestOp, TxnRequest,
+    WatchCreateRequest, WatchProgressRequest, WatchRequest,
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request as Operation,
     watch_request::RequestUnion,
 };
-use tokio::{net::TcpStream, time::sleep};
+use tokio::{io::AsyncWriteExt as _, net::TcpStream, time::sleep};
 
 use crate::{LoadError, background::Background, channel::BoxError, data};
 
@@ -35,6 +35,14 @@ pub enum Attack {
     CancelledLists,
     /// Lists of all keys that are not read.
     UnreadLists,
+    /// Wide transactions through the JSON gateway. The responses are not read.
+    UnreadJson,
+    /// Watchers of the whole history that do not read.
+    SilentWatchers,
+    /// Leases without keys, until the quota is reached.
+    Leases,
+    /// Leases with a key of 1 MiB each, until the quota is reached.
+    LeasedKeys,
     /// Idle connections, as many as the server accepts.
     Connections,
     /// Many logins at a time with a wrong password. Needs the user `root`.
@@ -54,6 +62,14 @@ const PROGRESS_REQUESTS: usize = 10_000;
 const CANCELLED_AT_ONCE: usize = 20;
 const UNREAD: usize = 400;
 const UNREAD_ON_CONNECTION: usize = 50;
+const UNREAD_JSON: usize = 2;
+const SILENT_WATCHERS: usize = 100;
+const LEASES_AT_ONCE: usize = 32;
+const LEASED_KEY_BYTES: usize = 1 << 20;
+
+/// Time to live of the leases, seconds. They expire soon after the attack.
+pub(crate) const LEASE_TTL_S: i64 = 6;
+
 const LOGINS: usize = 400;
 const CONNECTIONS_MAX: usize = 2_000;
 
@@ -67,6 +83,11 @@ impl Attack {
     /// Whether authentication must be enabled.
     pub fn needs_auth(self) -> bool {
         matches!(self, Self::WrongPasswords | Self::FutureTokens)
+    }
+
+    /// Whether the clients store data until all writes are refused.
+    pub fn reaches_quota(self) -> bool {
+        matches!(self, Self::Leases | Self::LeasedKeys)
     }
 
     /// Starts the clients. They continue until the result is dropped, and connect again if the server
@@ -117,6 +138,10 @@ impl Attack {
                 }
                 std::future::pending().await
             }
+            Self::UnreadJson => request_json(endpoint).await,
+            Self::SilentWatchers => watch_silently(endpoint).await,
+            Self::Leases => connection.grant_leases().await,
+            Self::LeasedKeys => connection.put_leased_keys().await,
             Self::Connections => {
                 let mut open = Vec::new();
                 while open.len() < CONNECTIONS_MAX {
@@ -145,6 +170,41 @@ impl Attack {
             },
         }
     }
+}
+
+async fn request_json(endpoint: &str) -> Result<(), BoxError> {
+    // The range of all keys, in base64.
+    let reads = [r#"{"request_range":{"key":"AA==","range_end":"AA=="}}"#; TXN_OPS].join(",");
+    let body = format!(r#"{{"success":[{reads}]}}"#);
+    let request = format!(
+        "POST /v3/kv/txn HTTP/1.1\r\nHost: {endpoint}\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let mut open = Vec::new();
+    while open.len() < UNREAD_JSON {
+        let mut stream = TcpStream::connect(endpoint).await?;
+        stream.write_all(request.as_bytes()).await?;
+        open.push(stream);
+    }
+    std::future::pending().await
+}
+
+async fn watch_silently(endpoint: &str) -> Result<(), BoxError> {
+    let (key, range_end) = data::all_keys();
+    let create = WatchRequest::from(WatchCreateRequest {
+        key,
+        range_end,
+        start_revision: 1,
+        ..Default::default()
+    });
+    let mut open = Vec::new();
+    while open.len() < SILENT_WATCHERS {
+        let mut connection = Connection::open(endpoint).await?;
+        let mut call = connection.begin("Watch/Watch", None).await?;
+        call.requests.send_data(data::frame(&create), false)?;
+        open.push((connection, call));
+    }
+    std::future::pending().await
 }
 
 /// Reads all keys in each operation but the first.
@@ -204,6 +264,7 @@ struct Call {
 impl Connection {
     async fn open(endpoint: &str) -> Result<Self, BoxError> {
         let stream = TcpStream::connect(endpoint).await?;
+        stream.set_nodelay(true)?;
         let (connection, driver) = h2::client::handshake(stream).await?;
         tokio::spawn(async move {
             let _ = driver.await;
@@ -243,6 +304,40 @@ impl Connection {
         }
     }
 
+    async fn grant_lease(&mut self, id: i64) -> Result<ResponseFuture, BoxError> {
+        let ttl = LEASE_TTL_S;
+        let grant = LeaseGrantRequest { id, ttl };
+        Ok(self.call("Lease/LeaseGrant", &grant, None).await?.response)
+    }
+
+    async fn grant_leases(&mut self) -> Result<(), BoxError> {
+        loop {
+            let mut responses = Vec::new();
+            for _ in 0..LEASES_AT_ONCE {
+                responses.push(self.grant_lease(0).await?);
+            }
+            for response in responses {
+                finish(response).await?;
+            }
+        }
+    }
+
+    async fn put_leased_keys(&mut self) -> Result<(), BoxError> {
+        for lease in 1.. {
+            finish(self.grant_lease(lease).await?).await?;
+            let mut key = format!("attack/{lease}/").into_bytes();
+            key.resize(LEASED_KEY_BYTES, b'k');
+            let put = PutRequest {
+                key: key.into(),
+                lease,
+                ..Default::default()
+            };
+            finish(self.call("KV/Put", &put, None).await?.response).await?;
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
     async fn request_progress(&mut self) -> Result<(), BoxError> {
         let mut call = self.begin("Watch/Watch", None).await?;
         let frame = |request| {
@@ -268,6 +363,13 @@ impl Connection {
             sleep(PAUSE).await;
         }
     }
+}
+
+/// Waits for the end of a small response.
+async fn finish(response: ResponseFuture) -> Result<(), BoxError> {
+    let mut body = response.await?.into_body();
+    while body.data().await.transpose()?.is_some() {}
+    Ok(())
 }
 
 /// Sends data as fast as the server reads it.

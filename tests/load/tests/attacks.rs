@@ -33,9 +33,11 @@ fn other_clients_are_served_during_attacks() {
     run(&target, &load(Workload::Load)).expect("it loads");
     let endpoint = &target.endpoints[0];
     let mut has_auth = false;
-    // Connections are limited by the number of open files, which the clients here also need.
+    // Connections are limited by the number of open files, which the clients here also need. The
+    // quota has tests of its own.
     let attacks = Attack::value_variants().iter().copied();
-    for attack in attacks.filter(|attack| *attack != Attack::Connections) {
+    for attack in attacks.filter(|attack| *attack != Attack::Connections && !attack.reaches_quota())
+    {
         if attack.needs_auth() && !has_auth {
             call::enable_auth(endpoint).expect("it is enabled");
             has_auth = true;

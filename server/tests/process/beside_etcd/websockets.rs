@@ -144,3 +144,31 @@ fn websockets_of_other_web_pages_are_refused() {
         }
     });
 }
+
+#[test]
+fn a_large_response_is_one_message() {
+    const VALUE_BYTES: usize = 90_000;
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let client = cluster.members[0].client();
+        for key in ["a", "b", "c"] {
+            client.put(key, "v".repeat(VALUE_BYTES)).await.expect("put");
+        }
+        let range = r#"{"key":"AA==","range_end":"AA==","start_revision":1}"#;
+        let watch = format!(r#"{{"create_request":{range}}}"#);
+        for (path, request, messages, last_value) in [
+            ("/v3/kv/range", range, 1, "/kvs/2/value"),
+            ("/v3/watch", &watch, 2, "/result/events/2/kv/value"),
+        ] {
+            let mut socket = open(client.port(), path, &[]).await.expect("accepted");
+            socket.send(Message::text(request)).await.expect("sent");
+            let mut json = serde_json::Value::Null;
+            for _ in 0..messages {
+                let message = next(&mut socket).await.expect("a response");
+                json = serde_json::from_slice(&message.into_data()).expect("JSON");
+            }
+            let value = json.pointer(last_value).and_then(|value| value.as_str());
+            assert_eq!(value.map(str::len), Some(VALUE_BYTES / 3 * 4), "{path}");
+        }
+    });
+}

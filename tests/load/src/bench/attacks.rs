@@ -11,7 +11,11 @@ use super::{
     trial::{SETTLE, Trial, load_keys, megabytes},
 };
 use crate::{
-    Load, LoadError, Workload, attack::Attack, background::raise_file_limit, call, poll::poll,
+    Load, LoadError, Workload,
+    attack::{Attack, LEASE_TTL_S},
+    background::raise_file_limit,
+    call::{self, Call},
+    poll::poll,
     run_while, usage,
 };
 
@@ -32,6 +36,9 @@ const ANSWERED_MIN: f64 = 0.95;
 
 /// Open files of a server whose connections are used up.
 const FILES: u64 = 1_000;
+
+/// For attacks that store data.
+const QUOTA: &str = "--quota-backend-bytes=64000000";
 
 /// How long the server may need to release memory, and how much it may keep.
 const RELEASE_LIMIT: Duration = Duration::from_secs(15);
@@ -61,6 +68,10 @@ fn title(attack: Attack) -> &'static str {
         Attack::ProgressRequests => "progress requests for 50,000 watchers",
         Attack::CancelledLists => "cancelled lists of all keys",
         Attack::UnreadLists => "400 lists that are not read",
+        Attack::UnreadJson => "wide transactions as JSON that are not read",
+        Attack::SilentWatchers => "100 watchers of all revisions that do not read",
+        Attack::Leases => "leases up to a quota of 64 MB (reads)",
+        Attack::LeasedKeys => "leased keys of 1 MiB up to a quota of 64 MB (reads)",
         Attack::Connections => "as many connections as possible",
         Attack::WrongPasswords => "400 wrong passwords at a time (logins)",
         Attack::FutureTokens => "tokens from the future (logins)",
@@ -69,14 +80,18 @@ fn title(attack: Attack) -> &'static str {
 
 fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
     raise_file_limit()?;
-    let cluster = match attack {
+    let mut cluster = match attack {
         Attack::Connections => trial.start_with_files(FILES)?,
         _ => trial.start(1)?,
     };
+    if attack.reaches_quota() {
+        cluster.restart(&[QUOTA])?;
+    }
     let target = cluster.target();
     load_keys(&target, KEYS)?;
     let (workload, rate) = match attack.needs_auth() {
         true => (Workload::Login, LOGINS_PER_S),
+        false if attack.reaches_quota() => (Workload::Range, PUTS_PER_S),
         false => (Workload::Put, PUTS_PER_S),
     };
     if attack.needs_auth() {
@@ -103,6 +118,11 @@ fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
     })?;
     trial.check(trial.title, &outcome);
     let peak = target.pids.iter().map(|pid| usage::peak_bytes(*pid)).sum();
+    if attack.reaches_quota() {
+        // The keys of expired leases remain in the history until it is compacted.
+        thread::sleep(Duration::from_secs(LEASE_TTL_S.unsigned_abs()) + SETTLE);
+        Call::Compact.ask(&cluster.endpoint())?;
+    }
     let released = poll("free memory", RELEASE_LIMIT, || {
         let now = cluster.resident_bytes();
         Ok((now as f64 <= before as f64 * KEPT_MAX).then_some(now))
