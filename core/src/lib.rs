@@ -38,7 +38,7 @@ mod view;
 pub mod watch;
 mod weight;
 
-pub use checkpoint::{Checkpoint, Import, Imported, Restore};
+pub use checkpoint::{Checkpoint, Import, ImportedAuth, Restore};
 pub use command::{Command, Entry};
 pub use error::Error;
 pub use lease::LeaseChange;

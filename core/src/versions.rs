@@ -2,14 +2,11 @@
 
 use std::ops::Bound;
 
-use bytes::Bytes;
-
 use crate::{selection::Pair, store::record::Record, view::View};
 
-/// All versions of all keys since the compact revision, and those that existed there, ordered by
-/// revision. Shares them with the state, so it takes eight bytes for each.
+/// Versions of keys, ordered by revision. Shares them with the state, so it takes eight bytes for each.
 #[derive(Clone, Debug)]
-pub struct KeyVersions(Vec<Record>);
+pub struct KeyVersions(pub(crate) Vec<Record>);
 
 /// A version of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,19 +43,27 @@ impl KeyVersions {
             pair: (!record.is_tombstone()).then(|| record.into()),
         })
     }
-
-    /// Returns the value at a position without copying it.
-    pub fn shared_value(&self, position: usize) -> Option<Bytes> {
-        self.0.get(position).map(Record::shared_value)
-    }
 }
 
 impl View {
-    /// Returns all versions of all keys. Takes long if there are many.
+    /// Returns all versions since the compact revision, and those that existed there. Takes long if
+    /// there are many.
     pub fn key_versions(&self) -> KeyVersions {
-        let keys = self.store.contents(Bound::Unbounded);
-        let mut versions: Vec<Record> = keys.flat_map(|(_, versions)| versions.cloned()).collect();
-        versions.sort_unstable_by_key(Record::at);
+        let compacted = self.compact_revision();
+        let mut versions = Vec::new();
+        if compacted > 0 {
+            for (_, of_key) in self.store.contents(Bound::Unbounded) {
+                versions.extend(of_key.take_while(|it| it.at().main <= compacted).cloned());
+            }
+            versions.sort_by_cached_key(Record::at);
+        }
+        versions.extend(self.store.changes_after(compacted).cloned());
         KeyVersions(versions)
+    }
+
+    /// Returns the versions after a revision, or `None` if this revision is compacted.
+    pub fn key_versions_after(&self, revision: i64) -> Option<KeyVersions> {
+        let versions = || KeyVersions(self.store.changes_after(revision).cloned().collect());
+        (revision >= self.compact_revision()).then(versions)
     }
 }

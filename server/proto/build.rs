@@ -15,8 +15,12 @@ const CLIENT_PROTOS: &[&str] = &[
     "proto/health.proto",
 ];
 
-/// The services for other members, and the one to which traces are exported.
-const OTHER_PROTOS: &[&str] = &["proto/peer.proto", "proto/traces.proto"];
+/// The services for other members, the one to which traces are exported, and etcd's log entries.
+const OTHER_PROTOS: &[&str] = &[
+    "proto/peer.proto",
+    "proto/traces.proto",
+    "proto/etcd_log.proto",
+];
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");

@@ -8,7 +8,7 @@
 
 use std::alloc::{GlobalAlloc, Layout};
 
-use libmimalloc_sys::{mi_malloc, mi_realloc, mi_zalloc};
+use libmimalloc_sys::{mi_collect, mi_malloc, mi_realloc, mi_zalloc};
 use mimalloc::MiMalloc;
 
 #[global_allocator]
@@ -21,6 +21,13 @@ const NATURAL_ALIGNMENT: usize = 16;
 /// search and a larger block. This is omitted where the alignment is natural, which saves
 /// 2 % of the instructions of a read.
 struct Allocator;
+
+/// Returns memory to the system that this thread no longer uses. mimalloc does this by itself only while
+/// the thread allocates much, so it would keep the memory of a burst.
+pub(crate) fn release_unused() {
+    // SAFETY: there are no preconditions.
+    unsafe { mi_collect(false) }
+}
 
 /// Whether every block of this size has this alignment. Blocks are as large as requested, rounded up
 /// to 8 bytes.

@@ -3,6 +3,7 @@
 
 use clap::{ArgAction, Parser, builder::BoolishValueParser};
 
+mod backup;
 mod config_file;
 mod discovery;
 mod duration;
@@ -20,6 +21,7 @@ mod tls;
 mod unneeded;
 mod values;
 
+pub use backup::{BackupCommand, BackupFlags, RestoreBackup};
 pub use discovery::DiscoveryFlags;
 pub use duration::GoDuration;
 pub use error::UsageError;
@@ -30,7 +32,7 @@ pub use member::MemberCommand;
 pub use migrate::MigrateCommand;
 pub use parse::{Invocation, Sources, parse};
 pub use reference::reference;
-pub use restore::{NewMemberFlags, RestoreCommand};
+pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
 pub use show::{check, show};
 pub use tls::TlsFlags;
 pub use values::{ClusterState, CompactionMode, MetricsLevel, UrlList};
@@ -173,6 +175,10 @@ pub struct Options {
     #[arg(long, value_name = "TIME", help_heading = LIMITS, default_value = "20s")]
     pub grpc_keepalive_timeout: GoDuration,
 
+    /// Flags of scheduled backups.
+    #[command(flatten)]
+    pub backup: BackupFlags,
+
     /// Additional URLs for metrics and health checks, which need no client certificate with http
     #[arg(long, value_name = "URLS", help_heading = HTTP, value_parser = UrlList::parse)]
     pub listen_metrics_urls: Option<UrlList>,
@@ -288,6 +294,7 @@ pub struct Options {
 const MEMBER: &str = "Member";
 const CLUSTERING: &str = "Clustering";
 const LIMITS: &str = "Limits";
+const BACKUPS: &str = "Backups";
 const HTTP: &str = "HTTP";
 const AUTH: &str = "Authentication";
 const LOGGING: &str = "Logging";
@@ -298,8 +305,8 @@ const AFTER_HELP: &str = "\
 `quorate cert` creates certificates for TLS; see quorate cert --help.
 `quorate gateway start` runs a TCP proxy in front of a cluster; see quorate gateway --help.
 `quorate migrate --from URL` copies a running etcd to a new data directory; see quorate migrate --help.
-`quorate restore FILE` creates a data directory from a snapshot of Quorate or etcd; see quorate restore
---help.
+`quorate restore FILE` creates a data directory from a snapshot, or from a data directory of etcd.
+`quorate backup list|verify|restore` works with the backups of --backup-to.
 `quorate config show [FLAGS]` prints the value and the origin of each flag; `quorate config check
 [FLAGS]` only reports errors. Flags of etcd that are not listed are accepted if they are not needed.
 `quorate member replace MEMBER --join URL [FLAGS]` runs a new member in place of a failed one.

@@ -14,6 +14,7 @@ use crate::{
 };
 
 mod access;
+mod backup;
 mod cluster;
 mod discovery;
 mod port;
@@ -23,6 +24,7 @@ mod urls;
 
 pub use crate::{slow_requests::SlowRequestLimits, traces::TraceConfig};
 pub use access::AccessConfig;
+pub use backup::BackupConfig;
 pub use cluster::{ClusterError, Initial, InitialCluster, InitialMember, JoinConfig};
 pub use discovery::{Discovery, Registry, RegistryFlagsError, SrvService};
 pub use port::{Listen, PortConfig, PortTlsError};
@@ -107,6 +109,8 @@ pub struct Config {
     pub corruption_check: CorruptionCheckConfig,
     /// Where traces are sent. `None` disables them.
     pub traces: Option<TraceConfig>,
+    /// Scheduled backups. `None` disables them.
+    pub backup: Option<BackupConfig>,
     /// Whether the JSON gateway is served.
     pub has_gateway: bool,
     /// Warnings to be logged, about flags that have no effect or an unexpected one.
@@ -214,9 +218,7 @@ impl Config {
         let traces = traces(&options)?;
         let corruption_check = CorruptionCheckConfig::new(&options);
         let urls = Urls::new(&options)?;
-        let data_dir = options.data_dir.as_ref().filter(|path| !path.is_empty());
-        let data_dir = data_dir.map_or_else(|| format!("{}.etcd", options.name), Clone::clone);
-        let data_dir = PathBuf::from(data_dir);
+        let data_dir = data_dir(&options);
         let initial = initial(&options, &urls)?;
         let join = options.join.map(|urls| JoinConfig {
             urls: urls.0,
@@ -272,6 +274,7 @@ impl Config {
             locks_memory: options.memory_mlock,
             corruption_check,
             traces,
+            backup: BackupConfig::new(options.backup)?,
             has_gateway: options.enable_grpc_gateway,
             warnings: ports.warnings,
         })
@@ -288,6 +291,13 @@ impl Config {
             Invocation::Print(text) => Err(format!("these flags only print information:\n{text}")),
         }
     }
+}
+
+fn data_dir(options: &Options) -> PathBuf {
+    let given = options.data_dir.clone().filter(|path| !path.is_empty());
+    given
+        .unwrap_or_else(|| format!("{}.etcd", options.name))
+        .into()
 }
 
 fn quota_bytes(flag: i64) -> Option<u64> {

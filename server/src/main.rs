@@ -1,11 +1,11 @@
 //! The `quorate` binary: parses the command line, initializes logging and runs the server.
 
 mod allocator;
+mod backup_store;
 mod log_outputs;
-mod migrate;
 mod process;
-mod restore;
 mod tcp_proxy;
+mod tools;
 
 use std::{
     collections::BTreeMap,
@@ -16,11 +16,9 @@ use std::{
     process::ExitCode,
 };
 
-use clap::Parser as _;
+use clap::Parser;
 use quorate_server::{
-    cli::{
-        self, GatewayCommand, Invocation, MemberCommand, MigrateCommand, RestoreCommand, Sources,
-    },
+    cli::{self, GatewayCommand, Invocation, MemberCommand, Sources},
     config::Config,
     logging::{self, LogLevel},
     version,
@@ -37,13 +35,9 @@ fn main() -> ExitCode {
     match command.as_deref().and_then(OsStr::to_str) {
         Some("cert") => return create_certificates(),
         Some("gateway") => return gateway(),
-        Some("migrate") => {
-            return match migrate::run(&MigrateCommand::parse_from(env::args_os().skip(1))) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(error) => refuse(&error, ExitCode::FAILURE),
-            };
-        }
-        Some("restore") => return restore_snapshot(),
+        Some("backup") => return run_tool(tools::backup::run),
+        Some("migrate") => return run_tool(tools::migrate::run),
+        Some("restore") => return run_tool(tools::restore::run),
         Some("grpc-proxy") => return refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
         Some("completions") => return completions(),
         Some("man") => return print(&cli::manual()),
@@ -135,10 +129,10 @@ fn gateway() -> ExitCode {
     }
 }
 
-/// Runs `quorate restore`.
-fn restore_snapshot() -> ExitCode {
-    match restore::run(&RestoreCommand::parse_from(env::args_os().skip(1))) {
-        Ok(text) => print(&text),
+/// Parses the arguments of a subcommand, and runs it.
+fn run_tool<A: Parser>(tool: impl AsyncFnOnce(A) -> tools::Result) -> ExitCode {
+    match tools::run(tool(A::parse_from(env::args_os().skip(1)))) {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => refuse(&error, ExitCode::FAILURE),
     }
 }

@@ -28,7 +28,10 @@ use rustix::{
 use sd_notify::NotifyState;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::tcp_proxy::{ProxyError, TcpProxy};
+use crate::{
+    allocator, backup_store,
+    tcp_proxy::{ProxyError, TcpProxy},
+};
 
 /// Exit code after a fatal error.
 const EXIT_FATAL: i32 = 1;
@@ -141,6 +144,7 @@ async fn run_member(
     let mut hangup = signal(SignalKind::hangup()).map_err(StartError::System)?;
     let tuning = Tuning {
         client_connections,
+        release_memory: Some(allocator::release_unused),
         ..Tuning::production().map_err(StartError::System)?
     };
     let hooks = Hooks {
@@ -148,6 +152,9 @@ async fn run_member(
         traffic: None,
         on_fatal: Arc::new(exit_immediately),
     };
+    let backup = config.backup.as_ref();
+    let store = backup.map(|backup| backup_store::create(&backup.location));
+    let store = store.transpose().map_err(StartError::BackupStore)?;
     // This may have to wait for another process or for other members.
     let start = async {
         let disk = Arc::new(open_disk(&config.data_dir).await?);
@@ -161,6 +168,11 @@ async fn run_member(
         }
         started = start => started?,
     };
+    if let Some((backup, store)) = backup.zip(store) {
+        server
+            .schedule_backups(backup, store)
+            .map_err(StartError::System)?;
+    }
     tokio::select! {
         biased;
         reason = server.removed() => tracing::error!("{reason}"),
@@ -259,20 +271,20 @@ fn exit_immediately(reason: String) {
 }
 
 /// Signals that stop the member.
-struct StopSignals {
+pub(crate) struct StopSignals {
     terminate: Signal,
     interrupt: Signal,
 }
 
 impl StopSignals {
-    fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         Ok(Self {
             terminate: signal(SignalKind::terminate())?,
             interrupt: signal(SignalKind::interrupt())?,
         })
     }
 
-    async fn next(&mut self) -> &'static str {
+    pub(crate) async fn next(&mut self) -> &'static str {
         tokio::select! {
             biased;
             _ = self.terminate.recv() => "SIGTERM",

@@ -6,11 +6,7 @@ use quorate_auth::Auth;
 use quorate_core::command::MemberAttributes;
 use quorate_net::url::ListenAddr;
 use quorate_replication::{peers::Peers, raft::Consensus};
-use quorate_runtime::{
-    Signal, clock,
-    disk::Disk,
-    task::{self, Workers},
-};
+use quorate_runtime::{Signal, clock, disk::Disk, task};
 use quorate_storage::{Log, Storage, StorageError};
 use tokio::sync::Notify;
 
@@ -20,6 +16,7 @@ use crate::{
     node::Node,
 };
 
+mod backups;
 mod certificates;
 mod discovery;
 mod error;
@@ -31,12 +28,14 @@ mod recovery;
 mod restore;
 mod serving;
 
-pub use crate::metrics::Metrics;
+pub use crate::{
+    api::etcd_log::{ReplayError, replay as replay_etcd_log},
+    metrics::Metrics,
+};
 pub use error::StartError;
 pub use inspection::{Survivor, compare, inspect};
 pub use options::{Hooks, Tuning};
-pub use quorate_snapshot::Summary as RestoreSummary;
-pub use restore::{RestoreError, restore};
+pub use restore::{RestoreError, RestoredMember};
 
 use certificates::Certificates;
 use members::{Origin, attributes};
@@ -44,7 +43,7 @@ use options::node_options;
 use recovery::Recovered;
 use serving::{
     CALLS_TIMEOUT, Port, client_calls, client_serve_options, client_services, serve_monitoring,
-    serve_peers,
+    serve_peers, start_workers,
 };
 
 /// How long a stopping leader waits until another member has taken over.
@@ -112,7 +111,7 @@ async fn start_member(
     let certificates = Certificates::load(config)?;
     let listeners = certificates.bind(config).await?;
     let client_addrs = listeners.client_addrs();
-    let workers = Workers::start_per_core().map_err(StartError::System)?;
+    let workers = start_workers(&tuning).map_err(StartError::System)?;
 
     let auth = Auth::new(&config.auth)?;
     let instance = random_id().map_err(StartError::System)?;

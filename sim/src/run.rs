@@ -207,6 +207,7 @@ mod simulated {
         while !(done.is_finished() && has_settled()) && elapsed_ms() < last_ms {
             sleep(SETTLED_POLL).await;
         }
+        cluster.backups().restore_everything().await;
         core
     }
 

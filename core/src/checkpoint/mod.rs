@@ -21,7 +21,7 @@ mod read;
 mod write;
 
 pub use self::{
-    read::{Import, Imported, Restore},
+    read::{Import, ImportedAuth, Restore},
     write::Checkpoint,
 };
 use crate::view::View;

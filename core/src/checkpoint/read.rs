@@ -19,7 +19,7 @@ use crate::{
 
 mod import;
 
-pub use import::{Import, Imported};
+pub use import::{Import, ImportedAuth};
 
 const MISPLACED: DecodeError = DecodeError::Inconsistent("a version is out of order or invalid");
 
@@ -118,7 +118,7 @@ impl Restore {
 
     fn finish_keys(mut self) -> Result<StateMachine, DecodeError> {
         self.finish_key()?;
-        self.changes.sort_unstable_by_key(Record::at);
+        self.changes.sort_by_cached_key(Record::at);
         if !self.state.store.restore_log(&self.changes) {
             return Err(DecodeError::Inconsistent("revisions are missing"));
         }
@@ -203,13 +203,7 @@ impl Restore {
         state.applied_term = reader.u64()?;
         state.time_ms = reader.u64()?;
         let (revision, compact_revision) = (reader.i64()?, reader.i64()?);
-        // Leaves enough room that the revision cannot overflow.
-        let possible = (1..=i64::MAX / 2).contains(&revision)
-            && (NEVER_COMPACTED..=revision).contains(&compact_revision);
-        if !possible {
-            return Err(DecodeError::Bounds("revision"));
-        }
-        state.store = Store::restore(revision, compact_revision);
+        state.store = empty_store(revision, compact_revision)?;
         state.cluster_version = match reader.u8()? {
             0 => None,
             1 => Some(decode_cluster_version(reader)?),
@@ -339,10 +333,7 @@ impl Restore {
                     create_revision: reader.i64()?,
                     version: reader.i64()?,
                 };
-                // Each main revision puts a key at most once.
-                let possible = (FIRST_CHANGE..=main).contains(&generation.create_revision)
-                    && (1..=main - generation.create_revision + 1).contains(&generation.version);
-                if !possible {
+                if !generation.is_possible_at(main) {
                     return Err(MISPLACED);
                 }
                 Record::put(at, generation, decode_lease(reader)?, key, reader.slice()?)
@@ -396,6 +387,16 @@ impl Restore {
             Err(MISPLACED)
         }
     }
+}
+
+fn empty_store(revision: i64, compact_revision: i64) -> Result<Store, DecodeError> {
+    // Leaves enough room that the revision cannot overflow.
+    let possible = (1..=i64::MAX / 2).contains(&revision)
+        && (NEVER_COMPACTED..=revision).contains(&compact_revision);
+    if !possible {
+        return Err(DecodeError::Bounds("revision"));
+    }
+    Ok(Store::restore(revision, compact_revision))
 }
 
 impl Default for Restore {

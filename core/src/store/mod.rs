@@ -207,6 +207,11 @@ impl Store {
         }))
     }
 
+    /// Iterates over the versions after a revision, which must not be below the compact revision.
+    pub(crate) fn changes_after(&self, revision: i64) -> impl Iterator<Item = &Record> {
+        self.log.from(revision + 1)
+    }
+
     /// See [`watch::History::events_in_whole_revisions`](crate::watch::History).
     pub(crate) fn count_events(&self, from: i64, events: usize) -> usize {
         self.log.count_in_whole_revisions(from, events)

@@ -10,6 +10,7 @@ use std::fmt;
 use bytes::Bytes;
 use triomphe::ThinArc;
 
+use super::FIRST_CHANGE;
 use crate::kv::{KeyValue, LeaseId};
 
 /// The position of a change in the order of all changes. The sub revision is the position within
@@ -26,6 +27,15 @@ pub(crate) struct Generation {
     pub(crate) create_revision: i64,
     /// Number of puts since the key was created, including the first.
     pub(crate) version: i64,
+}
+
+impl Generation {
+    /// Whether a put at this main revision can have these numbers.
+    pub(crate) fn is_possible_at(self, main: i64) -> bool {
+        // Each main revision puts a key at most once.
+        (FIRST_CHANGE..=main).contains(&self.create_revision)
+            && (1..=main - self.create_revision + 1).contains(&self.version)
+    }
 }
 
 /// An immutable version of a key, created by a put or a delete. Cloning is cheap and shares the

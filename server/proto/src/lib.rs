@@ -60,3 +60,9 @@ pub mod peer {
 pub mod traces {
     tonic::include_proto!("opentelemetry.proto.collector.trace.v1");
 }
+
+/// The entries in etcd's Raft log.
+#[allow(missing_docs, unused_qualifications, clippy::all)]
+pub mod etcd_log {
+    tonic::include_proto!("etcd_log");
+}

@@ -130,6 +130,14 @@ impl Workers {
     pub fn spawn_on_next(&self, future: impl Future<Output = ()> + Send + 'static) {
         self.0.spawn_on_next(future);
     }
+
+    /// Runs a future on each thread.
+    pub fn spawn_on_each<F: Future<Output = ()> + Send + 'static>(
+        &self,
+        make_future: impl Fn() -> F,
+    ) {
+        self.0.spawn_on_each(make_future);
+    }
 }
 
 #[cfg(not(madsim))]
@@ -262,6 +270,15 @@ mod real {
             let worker = &workers[next.fetch_add(1, Ordering::Relaxed) % workers.len()];
             worker.handle.spawn(future);
         }
+
+        pub(super) fn spawn_on_each<F: Future<Output = ()> + Send + 'static>(
+            &self,
+            make_future: impl Fn() -> F,
+        ) {
+            for worker in &self.0.workers {
+                worker.handle.spawn(make_future());
+            }
+        }
     }
 
     fn start_worker(index: usize) -> io::Result<Worker> {
@@ -335,6 +352,13 @@ mod simulated {
 
         pub(super) fn spawn_on_next(&self, future: impl Future<Output = ()> + Send + 'static) {
             tokio::spawn(future);
+        }
+
+        pub(super) fn spawn_on_each<F: Future<Output = ()> + Send + 'static>(
+            &self,
+            make_future: impl Fn() -> F,
+        ) {
+            tokio::spawn(make_future());
         }
     }
 }

@@ -35,11 +35,22 @@ pub struct Export {
 }
 
 impl Export {
-    /// Size of the digest.
-    pub const DIGEST_BYTES: usize = 32;
-
     /// Determines the content of the file. Takes long if there are many keys.
     pub fn new(view: &View) -> Self {
+        Self::with(view, view.key_versions(), (buckets::META, meta(view)))
+    }
+
+    /// Like [`Self::new`], but omits the versions of keys up to the revision `base`. Only
+    /// [`Snapshot::append`](crate::Snapshot::append) reads such a file. Returns `None` if `base` is
+    /// compacted.
+    pub fn incremental(view: &View, base: i64) -> Option<Self> {
+        let versions = view.key_versions_after(base)?;
+        let mut meta = meta(view);
+        meta.push((buckets::BASE.into(), base.to_be_bytes().into()));
+        Some(Self::with(view, versions, (buckets::INCREMENT, meta)))
+    }
+
+    fn with(view: &View, versions: KeyVersions, meta: (&'static str, Content)) -> Self {
         let small = [
             (buckets::ALARM, alarms(view)),
             (buckets::AUTH, auth(view)),
@@ -52,7 +63,7 @@ impl Export {
             (buckets::LEASE, leases(view)),
             (buckets::MEMBERS, members(view)),
             (buckets::MEMBERS_REMOVED, Vec::new()),
-            (buckets::META, meta(view)),
+            meta,
         ];
         let small = small.into_iter().map(|(name, mut content)| {
             content.sort_unstable();
@@ -60,7 +71,7 @@ impl Export {
             (name, elements)
         });
         let mut all: Vec<Bucket> = small.collect();
-        all.push((buckets::KEY, Box::new(Keys(view.key_versions()))));
+        all.push((buckets::KEY, Box::new(Keys(versions))));
         all.sort_unstable_by_key(|(name, _)| *name);
         Self {
             database: Database::new(all),
@@ -220,10 +231,10 @@ fn members(view: &View) -> Content {
 }
 
 fn meta(view: &View) -> Content {
-    let number = |name: &str, number: u64| (name.into(), number.to_be_bytes().to_vec());
+    let number = |name: &[u8], number: u64| (name.into(), number.to_be_bytes().to_vec());
     let mut meta = vec![
-        number("consistent_index", view.applied_index()),
-        number("term", view.applied_term()),
+        number(buckets::APPLIED_INDEX, view.applied_index()),
+        number(b"term", view.applied_term()),
     ];
     if view.compact_revision() >= 0 {
         let mut revision = Vec::new();

@@ -1,235 +1,160 @@
-//! Creates a state from a snapshot.
+//! Reads the content of a snapshot.
 
-use std::io::{Read, Seek, SeekFrom};
+use std::io::{Read, Seek};
 
 use prost::Message as _;
 use quorate_core::{
-    Import, Imported, StateMachine,
+    Import, ImportedAuth,
     auth::{Credential, RoleContent, UserContent},
-    codec::DecodeError,
     kv::LeaseId,
-    members::Member,
-    response::HashKv,
 };
-use quorate_proto::{authpb, core_responses, mvccpb::KeyValue};
-use sha2::{Digest as _, Sha256};
+use quorate_proto::{authpb, core_responses, etcdserverpb::AlarmMember, mvccpb::KeyValue};
 
 use crate::{
-    Export,
-    bolt::read::{Database, FileError, Root},
-    buckets::{self, Lease, RevisionKey},
+    bolt::read::{Database, FileError},
+    buckets::{self, Lease, Member, RevisionKey},
 };
-
-/// Length of the digest, which follows a number of whole blocks.
-const DIGEST_BYTES: u64 = Export::DIGEST_BYTES as u64;
-const BLOCK_BYTES: u64 = 512;
-
-/// How much is read at once to compute the digest.
-const READ_BYTES: usize = 1 << 20;
-
-/// The revision of an empty store.
-const FIRST_REVISION: i64 = 1;
-const NEVER_COMPACTED: i64 = -1;
 
 /// What an element is if its bucket cannot contain it.
 const INVALID: &str = "has an invalid element";
 
-/// Why a snapshot cannot be imported.
+/// Why a snapshot cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ImportError {
     /// The file cannot be read, or is damaged.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The file has no digest. The text is etcd's, followed by the reason.
-    #[error(
-        "snapshot missing hash but --skip-hash-check=false; a database that was copied from a data directory \
-         has none"
-    )]
-    NoDigest,
-    /// The digest does not match the content.
-    #[error("expected sha256 {expected:?}, got {found:?}")]
-    WrongDigest {
-        /// The digest in the file.
-        expected: Vec<u8>,
-        /// That of its content.
-        found: Vec<u8>,
-    },
-    /// The parts of the content contradict each other.
-    #[error("the content of the snapshot is invalid: {0}")]
-    Content(#[from] DecodeError),
+    /// The file is incremental, and earlier changes are missing.
+    #[error("the file contains only the changes after revision {0}, and earlier ones are missing")]
+    MissingBase(i64),
 }
 
-/// A snapshot whose digest was checked.
-pub struct Snapshot<R> {
-    source: R,
+/// The content of a snapshot, or of the database in a data directory. Its digest is not checked here;
+/// see [`DigestCheck`](crate::DigestCheck).
+#[derive(Debug, Default)]
+pub struct Snapshot {
+    /// The data of the clients.
+    pub data: Import,
+    /// Log index of the last applied entry.
+    pub applied_index: u64,
+    /// The raised alarms.
+    pub alarms: Vec<AlarmMember>,
+    /// Each voter, as in `--initial-cluster`.
+    pub voters: Vec<String>,
 }
 
-/// What was imported.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Summary {
-    /// The revision of the snapshot.
-    pub revision: i64,
-    /// The revision of the new state.
-    pub new_revision: i64,
-    /// Hash of the keys in the new state.
-    pub hash: HashKv,
-}
-
-impl<R: Read + Seek> Snapshot<R> {
-    /// Opens a snapshot, and checks its digest if `has_digest`.
+impl Snapshot {
+    /// Reads a full snapshot.
     ///
     /// # Errors
-    /// [`ImportError::NoDigest`] and [`ImportError::WrongDigest`], and errors of the source.
-    pub fn open(mut source: R, has_digest: bool) -> Result<Self, ImportError> {
-        if has_digest {
-            check_digest(&mut source)?;
-        }
-        Ok(Self { source })
+    /// See [`ImportError`].
+    pub fn read(source: impl Read + Seek) -> Result<Self, ImportError> {
+        Self::default().append(source)
     }
 
-    /// Creates the state of a new cluster with these members. If `bump_revision` is not 0, the revision
-    /// is increased by it, and all earlier ones are marked as compacted: so clients with a revision
-    /// from the time after the snapshot notice that.
+    /// Adds a later, incremental snapshot of the same cluster. It may repeat versions of keys.
     ///
     /// # Errors
-    /// [`ImportError::File`] and [`ImportError::Content`].
-    pub fn import(
-        self,
-        members: Vec<Member>,
-        bump_revision: i64,
-    ) -> Result<(StateMachine, Summary), ImportError> {
-        let mut content = Content {
-            imported: Imported {
-                revision: FIRST_REVISION,
-                compact_revision: NEVER_COMPACTED,
-                members,
-                auth_revision: 1,
-                ..Imported::default()
-            },
-            database: Database::open(self.source)?,
-        };
-        let mut keys = None;
-        for (name, root) in content.database.buckets()? {
-            match str::from_utf8(&name) {
-                Ok(buckets::KEY) => keys = Some(root),
-                Ok(name) => content.read_small(name, &root)?,
-                Err(_) => {}
-            }
+    /// See [`ImportError`].
+    pub fn append(mut self, source: impl Read + Seek) -> Result<Self, ImportError> {
+        let mut database = Database::open(source)?;
+        let (known, mut base) = (self.data.revision, 0);
+        let all = database.buckets()?;
+        if !all.iter().any(|(name, _)| name == buckets::KEY.as_bytes()) {
+            return Err(FileError::NotADatabase.into());
         }
-        if let Some(keys) = &keys {
-            content.find_revision(keys)?;
-        }
-        let imported = &mut content.imported;
-        let revision = imported.revision;
-        if bump_revision > 0 {
-            imported.revision = revision.saturating_add(bump_revision);
-            imported.compact_revision = imported.revision;
-        }
-        let state = content.read_keys(keys.as_ref())?;
-        // Every state has a hash at its current revision.
-        let hash = state.hash_kv(0).unwrap_or_default();
-        let summary = Summary {
-            revision,
-            new_revision: state.revision(),
-            hash,
-        };
-        Ok((state, summary))
-    }
-}
-
-fn check_digest(source: &mut (impl Read + Seek)) -> Result<(), ImportError> {
-    let end = source.seek(SeekFrom::End(0)).map_err(FileError::from)?;
-    if end % BLOCK_BYTES != DIGEST_BYTES {
-        return Err(ImportError::NoDigest);
-    }
-    source.rewind().map_err(FileError::from)?;
-    let (mut digest, mut left) = (Sha256::new(), end - DIGEST_BYTES);
-    let mut buffer = vec![0; READ_BYTES];
-    while left > 0 {
-        let part = &mut buffer[..left.min(READ_BYTES as u64) as usize];
-        source.read_exact(part).map_err(FileError::from)?;
-        digest.update(&part);
-        left -= part.len() as u64;
-    }
-    let mut expected = vec![0; Export::DIGEST_BYTES];
-    source.read_exact(&mut expected).map_err(FileError::from)?;
-    let found = digest.finalize().to_vec();
-    match expected == found {
-        true => Ok(()),
-        false => Err(ImportError::WrongDigest { expected, found }),
-    }
-}
-
-struct Content<R> {
-    imported: Imported,
-    database: Database<R>,
-}
-
-impl<R: Read + Seek> Content<R> {
-    fn read_small(&mut self, name: &str, root: &Root) -> Result<(), FileError> {
-        let imported = &mut self.imported;
-        self.database.for_each(root, |key, value| {
-            match name {
-                buckets::AUTH => read_auth(imported, key, value),
-                buckets::USERS => read_user(imported, value),
-                buckets::ROLES => read_role(imported, value),
-                buckets::LEASE => read_lease(imported, value),
-                buckets::META => read_meta(imported, key, value),
-                // Members and alarms of the old cluster.
-                _ => Some(()),
-            }
-            .ok_or(INVALID)
-        })
-    }
-
-    /// The revision of the store is that of the last element, which may have no content.
-    fn find_revision(&mut self, keys: &Root) -> Result<(), FileError> {
-        let revision = &mut self.imported.revision;
-        self.database.for_each(keys, |key, _| {
-            let key = RevisionKey::decode(key).ok_or(INVALID)?;
-            *revision = (*revision).max(key.main);
-            Ok(())
-        })
-    }
-
-    fn read_keys(self, keys: Option<&Root>) -> Result<StateMachine, ImportError> {
-        let Self {
-            imported,
-            mut database,
-        } = self;
-        let mut import = Import::new(imported);
-        if let Some(keys) = keys {
-            database.for_each(keys, |key, value| {
-                if value.is_empty() {
-                    return Ok(());
-                }
-                let at = RevisionKey::decode(key).ok_or(INVALID)?;
-                let sub = u32::try_from(at.sub).map_err(|_| INVALID)?;
-                let kv = KeyValue::decode(value).map_err(|_| INVALID)?;
-                match at.is_tombstone {
-                    true => import.delete(at.main, sub, &kv.key),
-                    false if kv.mod_revision == at.main => {
-                        import.put(sub, &core_responses::key_value(kv));
+        // Each file contains all of these.
+        self.data.leases.clear();
+        self.data.auth = ImportedAuth::default();
+        self.alarms.clear();
+        self.voters.clear();
+        for (name, root) in all {
+            let name = String::from_utf8_lossy(&name);
+            database.for_each(&root, |key, value| {
+                let data = &mut self.data;
+                match (&*name, key) {
+                    (buckets::KEY, _) => read_version(data, known, key, value),
+                    (buckets::AUTH, _) => read_auth(&mut data.auth, key, value),
+                    (buckets::USERS, _) => read_user(&mut data.auth, value),
+                    (buckets::ROLES, _) => read_role(&mut data.auth, value),
+                    (buckets::LEASE, _) => read_lease(data, value),
+                    (buckets::ALARM, _) => {
+                        AlarmMember::decode(key).ok().map(|it| self.alarms.push(it))
                     }
-                    false => return Err(INVALID),
+                    (buckets::INCREMENT, buckets::BASE) => {
+                        number(value).map(|it| base = it.cast_signed())
+                    }
+                    (buckets::META | buckets::INCREMENT, _) => self.read_meta(key, value),
+                    (buckets::MEMBERS, _) => self.read_member(value),
+                    _ => Some(()),
                 }
-                Ok(())
+                .ok_or(INVALID)
             })?;
         }
-        Ok(import.finish()?)
+        match base <= known {
+            true => Ok(self),
+            false => Err(ImportError::MissingBase(base)),
+        }
+    }
+
+    fn read_member(&mut self, value: &[u8]) -> Option<()> {
+        let member: Member = serde_json::from_slice(value).ok()?;
+        if !member.is_learner {
+            let urls = member
+                .peer_urls
+                .iter()
+                .map(|url| format!("{}={url}", member.name));
+            self.voters.push(urls.collect::<Vec<_>>().join(","));
+        }
+        Some(())
+    }
+
+    fn read_meta(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
+        match key {
+            buckets::APPLIED_INDEX => self.applied_index = number(value)?,
+            // A compaction counts as soon as it is scheduled.
+            buckets::SCHEDULED | buckets::FINISHED => {
+                let (data, compacted) = (&mut self.data, RevisionKey::decode(value)?.main);
+                data.compact_revision = data.compact_revision.max(compacted);
+                data.revision = data.revision.max(compacted);
+            }
+            _ => {}
+        }
+        Some(())
     }
 }
 
-fn read_auth(imported: &mut Imported, key: &[u8], value: &[u8]) -> Option<()> {
+fn number(value: &[u8]) -> Option<u64> {
+    value.try_into().ok().map(u64::from_be_bytes)
+}
+
+/// Skips versions up to the revision `known`.
+fn read_version(data: &mut Import, known: i64, key: &[u8], value: &[u8]) -> Option<()> {
+    let at = RevisionKey::decode(key)?;
+    // `etcdutl` raises the revision by an element without a value.
+    data.revision = data.revision.max(at.main);
+    if value.is_empty() || at.main <= known {
+        return Some(());
+    }
+    let (sub, kv) = (at.sub.try_into().ok()?, KeyValue::decode(value).ok()?);
+    match at.is_tombstone {
+        true => data.delete(at.main, sub, &kv.key),
+        false if kv.mod_revision == at.main => data.put(sub, &core_responses::key_value(kv)),
+        false => return None,
+    }
+    Some(())
+}
+
+fn read_auth(auth: &mut ImportedAuth, key: &[u8], value: &[u8]) -> Option<()> {
     match key {
-        buckets::ENABLED => imported.auth_enabled = value == [1],
-        buckets::REVISION => imported.auth_revision = u64::from_be_bytes(value.try_into().ok()?),
+        buckets::ENABLED => auth.is_enabled = value == [1],
+        buckets::REVISION => auth.revision = number(value)?,
         _ => {}
     }
     Some(())
 }
 
-fn read_user(imported: &mut Imported, value: &[u8]) -> Option<()> {
+fn read_user(auth: &mut ImportedAuth, value: &[u8]) -> Option<()> {
     let user = authpb::User::decode(value).ok()?;
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
     let credential = match user.options {
@@ -240,11 +165,11 @@ fn read_user(imported: &mut Imported, value: &[u8]) -> Option<()> {
         credential,
         roles: user.roles,
     };
-    imported.users.insert(text(&user.name)?, content);
+    auth.users.insert(text(&user.name)?, content);
     Some(())
 }
 
-fn read_role(imported: &mut Imported, value: &[u8]) -> Option<()> {
+fn read_role(auth: &mut ImportedAuth, value: &[u8]) -> Option<()> {
     let role = authpb::Role::decode(value).ok()?;
     let permissions = role.key_permission.into_iter();
     let permissions = permissions.map(core_responses::permission);
@@ -252,23 +177,13 @@ fn read_role(imported: &mut Imported, value: &[u8]) -> Option<()> {
         permissions: permissions.collect::<Option<_>>()?,
     };
     let name = String::from_utf8(role.name.to_vec()).ok()?;
-    imported.roles.insert(name, content);
+    auth.roles.insert(name, content);
     Some(())
 }
 
-fn read_lease(imported: &mut Imported, value: &[u8]) -> Option<()> {
+fn read_lease(data: &mut Import, value: &[u8]) -> Option<()> {
     let lease = Lease::decode(value).ok()?;
-    imported.leases.insert(LeaseId::new(lease.id)?, lease.ttl_s);
-    Some(())
-}
-
-/// A compaction counts as soon as it is scheduled.
-fn read_meta(imported: &mut Imported, key: &[u8], value: &[u8]) -> Option<()> {
-    if [buckets::SCHEDULED, buckets::FINISHED].contains(&key) {
-        let compacted = RevisionKey::decode(value)?.main;
-        imported.compact_revision = imported.compact_revision.max(compacted);
-        imported.revision = imported.revision.max(compacted);
-    }
+    data.leases.insert(LeaseId::new(lease.id)?, lease.ttl_s);
     Some(())
 }
 

@@ -1,10 +1,14 @@
-//! Reads and writes the snapshots of etcd (docs/etcd/snapshot.md).
+//! Reads and writes the files of etcd (docs/etcd/snapshot.md).
 
 mod bolt;
 mod buckets;
+mod digest;
 mod export;
 mod import;
+mod wal;
 
 pub use bolt::read::FileError;
+pub use digest::{DIGEST_BYTES, DigestCheck, DigestError};
 pub use export::Export;
-pub use import::{ImportError, Snapshot, Summary};
+pub use import::{ImportError, Snapshot};
+pub use wal::{Wal, WalEntry, WalError};

@@ -11,6 +11,7 @@ mod convert;
 mod downgrade;
 mod election;
 mod errors;
+pub(crate) mod etcd_log;
 mod health;
 mod kv;
 mod lease;

@@ -10,7 +10,10 @@ use clap_mangen::{
 };
 use quorate_tls::cert::CertCommand;
 
-use super::{AFTER_HELP, GatewayCommand, Options, parse::command};
+use super::{
+    AFTER_HELP, BackupCommand, GatewayCommand, MigrateCommand, Options, RestoreCommand,
+    parse::command,
+};
 use crate::version;
 
 /// Returns the completions for a shell, or `None` if it is not supported.
@@ -38,6 +41,15 @@ fn with_subcommands() -> Command {
         GatewayCommand::command()
             .name("gateway")
             .about("Run a TCP proxy in front of a cluster"),
+        BackupCommand::command()
+            .name("backup")
+            .about("List, verify and restore backups"),
+        RestoreCommand::command()
+            .name("restore")
+            .about("Create a data directory from a snapshot"),
+        MigrateCommand::command()
+            .name("migrate")
+            .about("Copy a running etcd"),
         named("config")
             .about("Show or check the flags")
             .subcommand(with_flags("show").about("Print the value and the origin of each flag"))

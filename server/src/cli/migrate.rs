@@ -11,19 +11,19 @@ use super::{NewMemberFlags, UrlList};
 #[command(
     name = "quorate migrate",
     bin_name = "quorate migrate",
-    about = "Copies a running etcd to the data directory of a new member, with all revisions. Tries this \
-             first while clients write. Then it stops all writes to etcd, copies what has changed, and \
-             compares the hashes.",
+    about = "Copies a running etcd to the data directory of a new member, with all revisions. Copies a \
+             snapshot and follows the changes while clients write. When it has caught up, it stops all \
+             writes to etcd, and verifies the copy.",
     max_term_width = 100
 )]
 pub struct MigrateCommand {
-    /// Client URL of a member of etcd
-    #[arg(long, value_name = "URL", value_parser = UrlList::parse)]
+    /// Client URLs of etcd; the first member that answers is copied
+    #[arg(long, value_name = "URLS", value_parser = UrlList::parse)]
     pub from: UrlList,
-    /// CAs that sign its certificate [default: those of the system]
+    /// CAs that sign the certificates of etcd [default: those of the system]
     #[arg(long, value_name = "FILE")]
     pub cacert: Option<PathBuf>,
-    /// Client certificate for it
+    /// Client certificate for etcd
     #[arg(long, value_name = "FILE")]
     pub cert: Option<PathBuf>,
     /// Private key of --cert
@@ -32,10 +32,10 @@ pub struct MigrateCommand {
     /// User with the role root, as NAME:PASSWORD, if authentication is enabled
     #[arg(long, value_name = "USER")]
     pub user: Option<String>,
-    /// Only try; do not stop writes, and create no data directory
+    /// Only copy and catch up; do not stop writes, and create no data directory
     #[arg(long)]
     pub dry_run: bool,
-    /// File for the snapshot, from which the other members are restored
+    /// File for the snapshot from which the other members are restored, if there are any
     #[arg(long, value_name = "FILE", default_value = "migration.db")]
     pub snapshot: PathBuf,
     /// The member

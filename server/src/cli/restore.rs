@@ -13,12 +13,12 @@ const DEFAULT_BUMP_REVISION: i64 = 1_000_000_000;
 #[command(
     name = "quorate restore",
     bin_name = "quorate restore",
-    about = "Creates the data directory of a member from a snapshot of Quorate or etcd. All members of the \
-             new cluster need the same snapshot. They are then started without --initial-cluster.",
+    about = "Creates the data directory of a member from a snapshot of Quorate or etcd, or from a data \
+             directory of etcd. All members of the new cluster need the same data.",
     max_term_width = 100
 )]
 pub struct RestoreCommand {
-    /// The snapshot, for example from `etcdctl snapshot save`
+    /// The snapshot, for example from `etcdctl snapshot save`, or the data directory of a stopped etcd
     #[arg(value_name = "FILE")]
     pub snapshot: PathBuf,
     /// The member
@@ -27,6 +27,17 @@ pub struct RestoreCommand {
     /// Accept a database that was copied from a data directory and has no checksum
     #[arg(long)]
     pub skip_hash_check: bool,
+    /// Accept a data directory of etcd although the new cluster has fewer members
+    #[arg(long)]
+    pub force_new_cluster: bool,
+    /// The new revision
+    #[command(flatten)]
+    pub bump: BumpFlags,
+}
+
+/// Flags that determine the revision after a restore.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct BumpFlags {
     /// Increase the revision by this number, and mark all earlier ones as compacted: so clients that have
     /// seen later revisions than the snapshot notice that. 0 keeps the revision and the history
     #[arg(long, value_name = "N", default_value_t = DEFAULT_BUMP_REVISION,

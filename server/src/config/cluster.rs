@@ -110,6 +110,23 @@ pub enum ClusterError {
 }
 
 impl Initial {
+    /// Returns the flags that describe this member and its cluster, as `quorate restore` and `etcdutl`
+    /// take them.
+    pub fn to_flags(&self) -> String {
+        let urls: Vec<&str> = self.advertised.iter().map(Url::as_str).collect();
+        let alone: Vec<_> = urls
+            .iter()
+            .map(|url| format!("{}={url}", self.name))
+            .collect();
+        format!(
+            "--name {} --initial-advertise-peer-urls {} --initial-cluster {} --initial-cluster-token {}",
+            self.name,
+            urls.join(","),
+            self.list.clone().unwrap_or_else(|| alone.join(",")),
+            self.token
+        )
+    }
+
     /// Whether members may use TLS for their peer URLs.
     pub(super) fn has_tls(&self) -> bool {
         let list = self.list.as_deref().unwrap_or_default();

@@ -3,6 +3,7 @@
 //! Counters and histograms are updated by the parts of the server that own them. Everything else is
 //! read when the page is requested, in constant time: the page must not delay clients.
 
+mod backups;
 mod calls;
 mod disk;
 mod peers;
@@ -53,6 +54,7 @@ impl Metrics {
         raft::add(&mut page, &self.node);
         state::add(&mut page, &self.node);
         peers::add(&mut page, &self.node);
+        backups::add(&mut page, &self.node);
         disk::add(&mut page, &self.log, &self.checkpoints);
         process::add(&mut page, &self.certificates);
         unused::add(&mut page);

@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard},
+    sync::{Mutex, MutexGuard, atomic::AtomicU64},
     time::Duration,
 };
 
@@ -27,6 +27,17 @@ pub struct NodeMetrics {
     pub health: HealthMetrics,
     /// How long hashes of the keys and of the whole state took.
     pub hashes: HashMetrics,
+    /// Results of scheduled backups.
+    pub backups: BackupMetrics,
+}
+
+/// Results of scheduled backups.
+#[derive(Debug, Default)]
+pub struct BackupMetrics {
+    /// Backups that were not written, or not verified.
+    pub failures: Counter,
+    /// When the backups were last up to date, in seconds since the Unix epoch; 0 if never.
+    pub succeeded_at_s: AtomicU64,
 }
 
 /// How long hashes took.

@@ -90,7 +90,8 @@ pub(super) async fn claim(
     instance: u64,
     tls: Option<Arc<Tls>>,
 ) -> Result<(Directory, Option<KnownCluster>), StartError> {
-    if let Some(directory) = Directory::open_joined(disk.clone()).await? {
+    let joined = Directory::open_joined(disk.clone()).await;
+    if let Some(directory) = joined.map_err(|error| StartError::directory(error, config))? {
         let Owner {
             member_id, name, ..
         } = &directory.identity().owner;

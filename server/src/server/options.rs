@@ -58,6 +58,8 @@ pub struct Tuning {
     pub inline_command_keys: usize,
     /// Maximum number of open connections of clients. By default, there is no limit.
     pub client_connections: ConnectionLimit,
+    /// Called regularly on each thread that handles requests, to return unused memory to the system.
+    pub release_memory: Option<fn()>,
 }
 
 impl Tuning {
@@ -78,6 +80,7 @@ impl Tuning {
             lease_batch_max: LEASE_BATCH_MAX,
             inline_command_keys: INLINE_COMMAND_KEYS_MAX,
             client_connections: ConnectionLimit::default(),
+            release_memory: None,
         })
     }
 }

@@ -1,59 +1,81 @@
-//! Creates the data directory of a new member from a snapshot.
+//! Creates the data directory of a new member from the data of another cluster.
 
-use std::{
-    io::{Read, Seek},
-    sync::Arc,
-};
+use std::sync::Arc;
 
+use quorate_core::{Import, StateMachine, View, codec::DecodeError};
 use quorate_replication::raft;
-use quorate_runtime::disk::Disk;
-use quorate_snapshot::{ImportError, Snapshot, Summary};
+use quorate_runtime::{BoxFuture, disk::Disk};
 use quorate_storage::{Directory, LogOptions, Owner, StorageError};
 
-use super::{StartError, members::founded, random_id};
-use crate::config::Config;
+use super::{members::founded, random_id};
+use crate::config::{ClusterError, Config};
 
-/// Why a snapshot was not restored.
+/// Why data was not restored.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The snapshot cannot be used.
+    /// The parts of the data contradict each other.
+    #[error("the data is invalid: {0}")]
+    Content(#[from] DecodeError),
+    /// The flags that describe the new cluster are invalid.
     #[error(transparent)]
-    Import(#[from] ImportError),
-    /// The data directory cannot be written, or the flags are invalid.
+    Cluster(#[from] ClusterError),
+    /// The data directory cannot be used.
     #[error(transparent)]
-    Write(#[from] StartError),
+    Storage(#[from] StorageError),
+    /// The data directory cannot be written.
+    #[error("cannot write the data directory: {0}")]
+    Write(#[from] std::io::Error),
 }
 
-/// Imports a snapshot, and writes it to `disk`, which must be empty. See [`Snapshot::import`] for
-/// `bump_revision`.
-///
-/// # Errors
-/// See [`RestoreError`]. The content of `disk` is then incomplete.
-pub async fn restore(
-    config: &Config,
-    snapshot: Snapshot<impl Read + Seek>,
-    bump_revision: i64,
-    disk: Arc<dyn Disk>,
-) -> Result<Summary, RestoreError> {
-    let cluster = config.initial.cluster().map_err(StartError::from)?;
-    let members = founded(config, &cluster).founders();
-    let (state, summary) = snapshot.import(members, bump_revision)?;
-    let owner = Owner {
-        cluster_id: cluster.cluster_id,
-        member_id: cluster.member_id,
-        name: config.name.clone(),
-    };
-    let written = async {
-        let instance = random_id().map_err(StartError::System)?;
-        let mut directory = Directory::claim(disk, &owner, instance).await?;
-        // A failed write is reported by the calls below.
-        let on_fatal = Arc::new(|_: &StorageError| {});
-        let salt = random_id().map_err(StartError::System)?;
-        let storage = directory.open(LogOptions::new(salt), on_fatal).await?;
-        let founded = raft::found_with(&storage, owner.member_id, state).await;
-        founded.map_err(StartError::Restore)?;
-        storage.log.close().await.map_err(StartError::Restore)
-    };
-    written.await?;
-    Ok(summary)
+/// A founder of a cluster that begins with data. All founders must have the same data.
+pub struct RestoredMember {
+    owner: Owner,
+    state: StateMachine,
+}
+
+impl RestoredMember {
+    /// Builds the state of the member that `config` describes. Takes long if there are many keys.
+    ///
+    /// # Errors
+    /// [`RestoreError::Cluster`] and [`RestoreError::Content`].
+    pub fn new(config: &Config, data: Import) -> Result<Self, RestoreError> {
+        let cluster = config.initial.cluster()?;
+        Ok(Self {
+            state: data.finish(founded(config, &cluster).founders())?,
+            owner: Owner {
+                cluster_id: cluster.cluster_id,
+                member_id: cluster.member_id,
+                name: config.name.clone(),
+            },
+        })
+    }
+
+    /// The state that the member will begin with.
+    pub fn state(&self) -> &View {
+        &self.state
+    }
+
+    /// Makes the cluster ID depend on the data, so that founders with different data refuse each other.
+    pub fn bind_cluster_to_data(&mut self) {
+        if self.state.members().len() > 1 {
+            self.owner.cluster_id ^= self.state.state_hash();
+        }
+    }
+
+    /// Writes the data directory to `disk`, which must be empty.
+    ///
+    /// # Errors
+    /// [`RestoreError::Storage`] and [`RestoreError::Write`]. The content of `disk` is then incomplete.
+    pub fn write(&self, disk: Arc<dyn Disk>) -> BoxFuture<'_, Result<(), RestoreError>> {
+        Box::pin(async move {
+            let mut directory = Directory::claim(disk, &self.owner, random_id()?).await?;
+            // A failed write is reported by the calls below.
+            let on_fatal = Arc::new(|_: &StorageError| {});
+            let storage = directory
+                .open(LogOptions::new(random_id()?), on_fatal)
+                .await?;
+            raft::found_with(&storage, self.owner.member_id, self.state.clone()).await?;
+            Ok(storage.log.close().await?)
+        })
+    }
 }

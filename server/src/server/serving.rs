@@ -1,12 +1,12 @@
 //! Serves the ports for clients and for other members.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use quorate_net::{
     ConnectionLimit, GrpcServices, Listener, PortSignals, Security, ServeOptions, Services,
 };
 use quorate_runtime::{
-    Signal,
+    Signal, clock,
     task::{self, JoinHandle, Workers},
 };
 
@@ -21,6 +21,25 @@ pub(super) const CALLS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// After that, calls are refused. This is how long clients have to receive the refusals.
 const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// See [`Tuning::release_memory`].
+const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Starts the threads that serve connections.
+pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {
+    let workers = Workers::start_per_core()?;
+    if let Some(release) = tuning.release_memory {
+        let repeat = || async move {
+            loop {
+                clock::sleep(RELEASE_INTERVAL).await;
+                release();
+            }
+        };
+        task::spawn(repeat());
+        workers.spawn_on_each(repeat);
+    }
+    Ok(workers)
+}
 
 /// The running listeners for clients, or those for other members.
 pub(super) struct Port {

@@ -82,10 +82,7 @@ pub enum StorageError {
     },
 
     /// The data directory belongs to an etcd member.
-    #[error(
-        "data directory holds the data of an etcd member ({0}); it has to be imported with `quorate migrate` while \
-         etcd runs, or give another --data-dir"
-    )]
+    #[error("data directory holds the data of an etcd member ({0})")]
     EtcdDirectory(String),
 
     /// The directory contains data, but its identity file is missing.

@@ -88,12 +88,12 @@ fn data_directory_of_etcd_is_refused() {
         )
         .expect("writable");
         let line = refusal(&directory, &[format!("--data-dir={}", etcd.display())]).await;
-        let end = format!(
-            "data directory holds the data of an etcd member ({}); it has to be imported with `quorate \
-             migrate` while etcd runs, or give another --data-dir",
-            etcd.join("member").display()
+        let expected = format!(
+            "data directory holds the data of an etcd member ({0}/member); give another --data-dir, or \
+             import the data with: quorate restore {0} --data-dir {0} --bump-revision 0 --name ",
+            etcd.display()
         );
-        assert_ends(&line, &end);
+        assert!(line.contains(&expected), "{line}");
     });
 }
 

@@ -115,6 +115,7 @@ impl Case {
             },
             workload: self.workload(),
             auth: None,
+            backups: None,
             schedule: Schedule {
                 run_ms: RUN_MS,
                 quiet_ms: 10_000,

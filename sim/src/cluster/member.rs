@@ -19,7 +19,7 @@ use quorate_server::{
 };
 
 use super::{
-    holdings, logging,
+    BackupStore, holdings, logging,
     observer::ApplyObserver,
     options::{config, ip, tuning},
     reference::{Outcomes, Reference},
@@ -60,6 +60,7 @@ struct Life {
     recorder: Recorder,
     reference: Reference,
     outcomes: Outcomes,
+    backups: Arc<BackupStore>,
     state: Mutex<State>,
 }
 
@@ -94,6 +95,7 @@ impl Member {
         recorder: &Recorder,
         reference: &Reference,
         outcomes: &Outcomes,
+        backups: &Arc<BackupStore>,
     ) -> Self {
         let founders: Vec<u64> = (1..=plan.cluster.members).collect();
         let is_founder = founders.contains(&number);
@@ -106,6 +108,7 @@ impl Member {
             recorder: recorder.clone(),
             reference: reference.clone(),
             outcomes: outcomes.clone(),
+            backups: backups.clone(),
             state: Mutex::default(),
         });
         let born = life.clone();
@@ -323,6 +326,10 @@ impl Life {
             Ok(server) => server,
             Err(error) => return self.halt(start, &format!("failed to start: {error}")),
         };
+        if let Some(backup) = &config.backup {
+            let scheduled = server.schedule_backups(backup, self.backups.clone());
+            scheduled.expect("simulated threads always start");
+        }
         let node = server.node().clone();
         let stop = Signal::new();
         {

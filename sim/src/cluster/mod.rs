@@ -1,5 +1,6 @@
 //! The cluster under test. Each member has its own simulated node, disk and clock.
 
+mod backups;
 mod holdings;
 pub mod logging;
 mod member;
@@ -11,7 +12,9 @@ mod reference;
 mod scrapes;
 mod traffic;
 
-pub use self::points::Points;
+use std::sync::Arc;
+
+pub use self::{backups::BackupStore, points::Points};
 pub use member::Member;
 pub use options::{client_addr, ip as member_ip, peer_url};
 
@@ -22,6 +25,7 @@ use crate::{history::What, plan::Plan, recorder::Recorder};
 pub struct Cluster {
     members: Vec<Member>,
     points: Points,
+    backups: Arc<BackupStore>,
 }
 
 impl Cluster {
@@ -32,18 +36,25 @@ impl Cluster {
             members: numbers.clone().collect(),
         });
         let (reference, outcomes) = (Reference::new(), Outcomes::default());
+        let backups = Arc::new(BackupStore::new(plan, recorder));
         let members = numbers
-            .map(|number| Member::start(plan, number, recorder, &reference, &outcomes))
+            .map(|number| Member::start(plan, number, recorder, &reference, &outcomes, &backups))
             .collect();
         Self {
             members,
             points: Points::watch(recorder),
+            backups,
         }
     }
 
     /// The probe points of the product.
     pub fn points(&self) -> &Points {
         &self.points
+    }
+
+    /// The store to which all members write their backups.
+    pub fn backups(&self) -> &BackupStore {
+        &self.backups
     }
 
     /// Number of members.

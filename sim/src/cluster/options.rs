@@ -85,6 +85,14 @@ pub(super) fn config(plan: &Plan, number: u64, initial: &[u64], joins: bool) -> 
         let bytes = large.value_bytes.max() + COMMAND_BYTES;
         flags.push(format!("--max-request-bytes={bytes}"));
     }
+    if let Some(backups) = plan.backups {
+        flags.extend([
+            "--backup-to=simulated".to_owned(),
+            format!("--backup-interval={}ms", backups.interval_ms),
+            format!("--backup-full-interval={}ms", backups.full_interval_ms),
+            format!("--backup-retention={}ms", backups.retention_ms),
+        ]);
+    }
     flags.extend(auth_flags(plan));
     Config::from_flags(flags.iter().map(String::as_str)).expect("valid plans produce valid flags")
 }
@@ -144,5 +152,6 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
         lease_batch_max: size(knobs.lease_batch),
         inline_command_keys: size(knobs.inline_command_keys),
         client_connections: ConnectionLimit::default(),
+        release_memory: None,
     }
 }

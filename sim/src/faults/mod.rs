@@ -140,6 +140,7 @@ impl Injector {
             Fault::Alarm { target, alarm, .. } => self.alarm(target, alarm, time, operator).await,
             Fault::TransferLeader { to } => self.transfer_leader(to).await,
             Fault::Compact { keep } => self.compact(keep, operator).await,
+            Fault::Restore { back } => self.cluster.backups().restore(back).await,
             Fault::ChangeMember { target, change } => self.change_member(target, change).await,
             Fault::ReplaceMember { target, by } => self.replace_member(target, by).await,
         }

@@ -2,7 +2,7 @@
 
 use quorate_core::{
     auth::AuthRequest,
-    kv::{Event, KeyRange},
+    kv::{Event, KeyRange, KeyValue},
 };
 
 use super::{Observation, Request, Response, Told};
@@ -121,6 +121,20 @@ pub enum What {
         voters: Vec<u64>,
         /// Members that have no vote, or not yet.
         others: Vec<u64>,
+    },
+    /// A new cluster was restored from the backups.
+    Restored {
+        /// The revision that was requested, or that of the newest backup.
+        promised: i64,
+        /// The revision of the new cluster.
+        revision: i64,
+        /// All of its keys.
+        kvs: Vec<KeyValue>,
+    },
+    /// A backup cannot be restored, or there is none that should exist.
+    NotRestored {
+        /// The reason, on one line.
+        text: String,
     },
     /// The reference model disagrees with the effects of an entry.
     Disputed {

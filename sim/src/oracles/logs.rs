@@ -14,7 +14,18 @@ use crate::history::{History, Outcome, Record, Request, Severity, Told, What};
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 18] = [
+const EXPECTED: [Expected; 20] = [
+    // The store has failed, or the leader has lost its majority.
+    error(
+        "quorate_server::server::backups",
+        "backup failed",
+        Reason::Trouble,
+    ),
+    warning(
+        "quorate_server::server::backups",
+        "cannot remove old backups",
+        Reason::Trouble,
+    ),
     // A member that is down or disconnected cannot be reached.
     warning(
         "quorate_net::channel",

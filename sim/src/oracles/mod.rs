@@ -5,6 +5,7 @@
 //! and good ones that all oracles must accept.
 
 mod auth;
+mod backups;
 mod clocks;
 mod compaction;
 mod convergence;
@@ -45,7 +46,7 @@ pub struct Oracle {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 18] = [
+pub const ORACLES: [Oracle; 19] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -119,6 +120,12 @@ pub const ORACLES: [Oracle; 18] = [
         name: "auth",
         promise: "Requests succeed with the required permissions, and are denied without them.",
         check: auth::check,
+    },
+    Oracle {
+        name: "backups",
+        promise: "A restored cluster has the keys of the promised revision, and every write reaches a \
+                  backup.",
+        check: backups::check,
     },
     Oracle {
         name: "logs",

@@ -322,6 +322,11 @@ pub enum Fault {
         /// Number of the newest revisions that stay readable.
         keep: u64,
     },
+    /// A backup is restored as another cluster, whose keys are read.
+    Restore {
+        /// Number of the newest revisions in the backups that are undone.
+        back: u64,
+    },
 }
 
 /// A change of the members of the cluster.

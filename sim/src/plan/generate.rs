@@ -36,6 +36,8 @@ pub enum Focus {
     Founding,
     /// Members that are added, promoted, replaced and removed during other faults.
     Members,
+    /// Backups to an unreliable store, and restores of them, during other faults.
+    Backups,
 }
 
 impl Plan {
@@ -47,6 +49,7 @@ impl Plan {
             knobs: Limits::generate(&mut stream(seed, "knobs")),
             workload: Workload::generate(&mut stream(seed, "workload")),
             auth: None,
+            backups: None,
             schedule: Schedule::default(),
         };
         match focus {
@@ -54,6 +57,10 @@ impl Plan {
             Focus::Crashes => plan.add_mix(focus),
             Focus::Founding => plan.add_founding(),
             Focus::Members => plan.add_member_changes(),
+            Focus::Backups => {
+                plan.add_mix(focus);
+                plan.add_backups();
+            }
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -180,7 +187,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
     let mut fsync_max = fsync_min * stream.pick(&[1, 4, 20]);
     let mut spares = 0;
     match focus {
-        Focus::Everything => {}
+        Focus::Everything | Focus::Backups => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
         Focus::Members => {
@@ -221,6 +228,7 @@ mod tests {
             Focus::Crashes,
             Focus::Founding,
             Focus::Members,
+            Focus::Backups,
         ] {
             for seed in 0..500 {
                 let plan = Plan::generate(seed, focus);

@@ -5,6 +5,7 @@
 //! `seed`.
 
 mod auth;
+mod backups;
 mod check;
 mod crash_at;
 mod fault;
@@ -22,6 +23,7 @@ pub mod text;
 use serde::{Deserialize, Serialize};
 
 pub use auth::{Access, Auth, AuthStep, ROOT};
+pub use backups::Backups;
 pub use check::Invalid;
 pub use crash_at::CrashAt;
 pub(crate) use fault::last_over_ms;
@@ -52,6 +54,9 @@ pub struct Plan {
     /// Users and tokens. Without them, authentication stays off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auth: Option<Auth>,
+    /// Scheduled backups. Without them, there is nothing to restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backups: Option<Backups>,
     /// The duration of the run, and its faults.
     pub schedule: Schedule,
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::history::{LeaseChange, Record, Text, What};
+use crate::history::{LeaseChange, Record, Text, WatchOpen, What};
 
 /// Maximum number of characters of a record on the page. Values may be long.
 const TEXT_CHARS_MAX: usize = 800;
@@ -109,11 +109,7 @@ impl Rows {
                 ("answer", client.unwrap_or_default(), 0)
             }
             What::WatchOpen(open) => {
-                self.members.insert(open.member);
-                self.watch_rows.insert(open.watch, self.watches.len());
-                let [client, member, watch] =
-                    [open.client, open.member, open.watch].map(|id| id as i64);
-                self.watches.push([at, -1, client, member, watch]);
+                self.open_watch(at, open);
                 ("watch", open.client, 0)
             }
             What::WatchCreated { watch, .. } => ("watch", self.watcher(*watch), 0),
@@ -158,9 +154,20 @@ impl Rows {
                 self.quiet.get_or_insert(record);
                 ("run", 0, 0)
             }
-            What::Panic { .. } | What::Passed { .. } | What::Members { .. } => ("run", 0, 0),
+            What::Panic { .. }
+            | What::Passed { .. }
+            | What::Restored { .. }
+            | What::NotRestored { .. }
+            | What::Members { .. } => ("run", 0, 0),
             What::Told { member, .. } => ("told", 0, *member),
         }
+    }
+
+    fn open_watch(&mut self, at: i64, open: &WatchOpen) {
+        self.members.insert(open.member);
+        self.watch_rows.insert(open.watch, self.watches.len());
+        let [client, member, watch] = [open.client, open.member, open.watch].map(|id| id as i64);
+        self.watches.push([at, -1, client, member, watch]);
     }
 
     /// Returns the client of a watch, or 0.

@@ -128,9 +128,10 @@ fn fingerprint(plan: &Plan) -> u64 {
         knobs,
         workload,
         auth,
+        backups,
         schedule,
     } = plan;
-    let bytes = serde_json::to_vec(&(cluster, knobs, workload, auth, schedule));
+    let bytes = serde_json::to_vec(&(cluster, knobs, workload, auth, backups, schedule));
     fnv1a(&bytes.expect("numbers and names can be written as JSON"))
 }
 

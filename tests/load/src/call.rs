@@ -1,6 +1,6 @@
 //! Single calls that the benchmark makes between loads or during a load.
 
-use std::time::Duration;
+use std::{fs::File, io::Write as _, path::Path, time::Duration};
 
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
@@ -123,6 +123,21 @@ async fn discard(mut channel: Channel, method: &str, message: &impl Message) -> 
         Some(status) => Err(status),
         None => Err(Status::unknown("the response has no status")),
     }
+}
+
+/// Saves a snapshot to a file.
+pub(crate) fn save_snapshot(endpoint: &str, path: &Path) -> Result<(), LoadError> {
+    call(endpoint, "save a snapshot", async |channel| {
+        let mut file = File::create(path)?;
+        let mut parts = MaintenanceClient::new(channel)
+            .snapshot(SnapshotRequest {})
+            .await?
+            .into_inner();
+        while let Some(part) = parts.message().await? {
+            file.write_all(&part.blob)?;
+        }
+        Ok(file.sync_all()?)
+    })
 }
 
 /// Returns the status of a member.

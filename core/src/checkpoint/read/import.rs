@@ -1,61 +1,79 @@
-//! Creates a state from the content of etcd's files (docs/etcd/snapshot.md).
+//! Creates the state of a new cluster from the data of another one (docs/etcd/snapshot.md).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use super::{DecodeError, Progress, Restore, Revision};
+use super::{DecodeError, MISPLACED, Progress, Restore, Revision, empty_store};
 use crate::{
     auth::{
-        RoleContent, UserContent,
+        PermissionKind, RoleContent, UserContent,
         role::Role,
         table::{AuthTable, FIRST_REVISION, User},
     },
-    kv::{KeyValue, LeaseId},
+    kv::{KeyRange, KeyValue, LeaseId},
     machine::StateMachine,
     members::Member,
-    store::{
-        Store,
-        record::{Generation, Record},
-    },
+    store::record::{Generation, Record},
+    view::View,
 };
 
-/// Everything in the new state except the versions of keys.
-#[derive(Clone, Debug, Default)]
-pub struct Imported {
+/// Time to live, in seconds, of a lease of which only the ID is known.
+const UNKNOWN_LEASE_TTL_S: i64 = 60;
+
+/// The data that clients have stored in a cluster. It is checked by [`Self::finish`].
+#[derive(Clone, Debug)]
+pub struct Import {
     /// The store revision, at least 1.
     pub revision: i64,
     /// The compact revision, or -1 if there was no compaction.
     pub compact_revision: i64,
-    /// The members of the new cluster.
-    pub members: Vec<Member>,
     /// Granted time to live of each lease, in seconds.
     pub leases: BTreeMap<LeaseId, i64>,
+    /// Users and roles.
+    pub auth: ImportedAuth,
+    /// In order of revisions.
+    versions: Vec<Record>,
+}
+
+/// The users and roles of an [`Import`].
+#[derive(Clone, Debug, Default)]
+pub struct ImportedAuth {
     /// Whether authentication is enabled.
-    pub auth_enabled: bool,
-    /// The auth revision, at least 1.
-    pub auth_revision: u64,
+    pub is_enabled: bool,
+    /// The auth revision.
+    pub revision: u64,
     /// All users, by name.
     pub users: BTreeMap<String, UserContent>,
     /// All roles, by name.
     pub roles: BTreeMap<String, RoleContent>,
 }
 
-/// Collects the versions of all keys, in order of revisions.
-#[derive(Debug)]
-pub struct Import {
-    imported: Imported,
-    keys: BTreeMap<Vec<u8>, Vec<Record>>,
+/// The data of an empty cluster.
+impl Default for Import {
+    fn default() -> Self {
+        Self::of(&View::empty())
+    }
 }
 
 impl Import {
-    /// Begins with a state without keys.
-    pub fn new(imported: Imported) -> Self {
+    /// Takes the data of a state. Keys and values are shared with it.
+    pub fn of(view: &View) -> Self {
+        let (users, roles) = (view.user_contents(), view.role_contents());
         Self {
-            imported,
-            keys: BTreeMap::new(),
+            revision: view.revision(),
+            compact_revision: view.compact_revision(),
+            leases: view.leases().map(|(id, ttl_s, _)| (id, ttl_s)).collect(),
+            auth: ImportedAuth {
+                is_enabled: view.auth_enabled(),
+                revision: view.auth_revision(),
+                users: users.map(|(name, user)| (name.into(), user)).collect(),
+                roles: roles.map(|(name, role)| (name.into(), role)).collect(),
+            },
+            versions: view.key_versions().0,
         }
     }
 
-    /// Adds a put. `kv.mod_revision` is its main revision, and `sub` its number in the transaction.
+    /// Adds the next change, a put. `kv.mod_revision` is its main revision, and `sub` its number in the
+    /// transaction.
     pub fn put(&mut self, sub: u32, kv: &KeyValue) {
         let at = Revision {
             main: kv.mod_revision,
@@ -65,43 +83,81 @@ impl Import {
             create_revision: kv.create_revision,
             version: kv.version,
         };
-        let record = Record::put(at, generation, kv.lease, &kv.key, &kv.value);
-        self.add(&kv.key, record);
+        self.add(Record::put(at, generation, kv.lease, &kv.key, &kv.value));
     }
 
-    /// Adds the deletion of a key.
+    /// Adds the next change, the deletion of a key.
     pub fn delete(&mut self, main: i64, sub: u32, key: &[u8]) {
-        self.add(key, Record::tombstone(Revision { main, sub }, key));
+        self.add(Record::tombstone(Revision { main, sub }, key));
     }
 
-    fn add(&mut self, key: &[u8], record: Record) {
-        match self.keys.get_mut(key) {
-            Some(versions) => versions.push(record),
-            None => drop(self.keys.insert(key.to_vec(), vec![record])),
+    fn add(&mut self, record: Record) {
+        self.revision = self.revision.max(record.at().main);
+        self.versions.push(record);
+    }
+
+    /// Undoes all changes of keys after `revision`. The versions that existed at this revision must have
+    /// been added. If their leases have ended since, they are granted again, so that the keys expire.
+    pub fn rewind(&mut self, revision: i64) {
+        let is_kept = |version: &Record| version.at().main <= revision;
+        self.versions
+            .truncate(self.versions.partition_point(is_kept));
+        self.revision = self.revision.min(revision);
+        self.compact_revision = self.compact_revision.min(revision);
+        let mut ended = BTreeMap::new();
+        for version in &self.versions {
+            match version.lease().filter(|id| !self.leases.contains_key(id)) {
+                Some(id) => ended.insert(version.key(), id),
+                None => ended.remove(version.key()),
+            };
+        }
+        let granted = ended.into_values().map(|id| (id, UNKNOWN_LEASE_TTL_S));
+        self.leases.extend(granted);
+    }
+
+    /// Increases the revision, and marks all earlier ones as compacted. Clients that have seen later
+    /// revisions than the imported ones then notice the import. 0 changes nothing.
+    pub fn bump_revision(&mut self, by: i64) {
+        if by > 0 {
+            self.revision = self.revision.saturating_add(by);
+            self.compact_revision = self.revision;
         }
     }
 
-    /// Returns the state before the first entry of the new cluster's log.
+    /// Returns the state before the first log entry of a cluster with these members.
     ///
     /// # Errors
     /// [`DecodeError::Inconsistent`] and [`DecodeError::Bounds`], if the parts contradict each other.
-    pub fn finish(self) -> Result<StateMachine, DecodeError> {
-        let compact_revision = self.imported.compact_revision;
-        let is_complete = self.is_complete_at(compact_revision);
-        let leases: BTreeSet<LeaseId> = self.imported.leases.keys().copied().collect();
+    pub fn finish(mut self, members: Vec<Member>) -> Result<StateMachine, DecodeError> {
+        let is_complete = self.is_complete_at(self.compact_revision);
         let mut restore = Restore::new();
         restore.progress = Progress::Keys;
-        self.imported.fill(&mut restore)?;
-        for (key, mut versions) in self.keys {
-            remove_compacted(&mut versions, compact_revision, is_complete);
-            if let Some(newest) = versions.last_mut() {
-                detach(newest, &leases);
-            }
-            if !versions.is_empty() {
-                restore.begin_key(&key)?;
-                for version in versions {
-                    restore.add_version(version)?;
+        let state = &mut restore.state;
+        state.store = empty_store(self.revision, self.compact_revision)?;
+        state.auth = self.auth.into_table()?;
+        for member in members {
+            state.members.list.insert(member.id, member);
+        }
+        for (&id, &ttl_s) in &self.leases {
+            let granted = state.leases.grant(id, ttl_s, 0);
+            granted.map_err(|_| DecodeError::Bounds("time to live of a lease"))?;
+        }
+        // The sort is stable, so the versions of each key stay in order.
+        self.versions.sort_by(|a, b| a.key().cmp(b.key()));
+        for versions in self.versions.chunk_by(|a, b| a.key() == b.key()) {
+            let mut versions = versions.to_vec();
+            remove_compacted(&mut versions, self.compact_revision, is_complete);
+            let Some(newest) = versions.last_mut() else {
+                continue;
+            };
+            detach(newest, &self.leases);
+            restore.begin_key(newest.key())?;
+            for version in versions {
+                let generation = version.generation();
+                if generation.is_some_and(|it| !it.is_possible_at(version.at().main)) {
+                    return Err(MISPLACED);
                 }
+                restore.add_version(version)?;
             }
         }
         restore.finish_keys()
@@ -109,22 +165,17 @@ impl Import {
 
     /// Whether all changes of a revision are known.
     fn is_complete_at(&self, main: i64) -> bool {
-        let versions = self.keys.values().flatten().map(Record::at);
-        let subs = versions.filter(|at| at.main == main).map(|at| at.sub);
-        let mut subs: Vec<u32> = subs.collect();
-        subs.sort_unstable();
-        !subs.is_empty()
-            && subs
-                .into_iter()
-                .zip(0..)
-                .all(|(sub, expected)| sub == expected)
+        let first = self.versions.partition_point(|it| it.at().main < main);
+        let changes = self.versions[first..].iter().map(Record::at);
+        let mut changes = changes.take_while(|at| at.main == main).peekable();
+        changes.peek().is_some() && changes.zip(0..).all(|(at, sub)| at.sub == sub)
     }
 }
 
 /// Removes the lease of an existing key if there is no such lease, as etcd does when it starts.
-fn detach(newest: &mut Record, leases: &BTreeSet<LeaseId>) {
+fn detach(newest: &mut Record, leases: &BTreeMap<LeaseId, i64>) {
     if let Some(generation) = newest.generation()
-        && newest.lease().is_some_and(|id| !leases.contains(&id))
+        && newest.lease().is_some_and(|id| !leases.contains_key(&id))
     {
         *newest = Record::put(newest.at(), generation, None, newest.key(), newest.value());
     }
@@ -146,19 +197,30 @@ fn remove_compacted(versions: &mut Vec<Record>, compact_revision: i64, is_comple
     });
 }
 
-impl Imported {
-    fn fill(self, restore: &mut Restore) -> Result<(), DecodeError> {
-        let state = &mut restore.state;
-        state.store = Store::restore(self.revision, self.compact_revision);
-        for member in self.members {
-            state.members.list.insert(member.id, member);
+/// Returns a role that allows the same as in etcd, which may store several permissions for one range, and
+/// permissions that can no longer be granted.
+fn role(content: RoleContent) -> Role {
+    let mut role = Role::default();
+    for mut permission in content.permissions {
+        if let KeyRange::From(start) | KeyRange::Range { start, .. } = &mut permission.range
+            && start.is_empty()
+        {
+            *start = "\0".into();
         }
-        for (id, ttl_s) in self.leases {
-            let granted = state.leases.grant(id, ttl_s, 0);
-            granted.map_err(|_| DecodeError::Bounds("time to live of a lease"))?;
+        let mut granted = role.permissions().iter();
+        if granted.any(|it| it.range == permission.range && it.kind != permission.kind) {
+            permission.kind = PermissionKind::ReadWrite;
         }
-        let mut auth =
-            AuthTable::restore(self.auth_enabled, self.auth_revision.max(FIRST_REVISION));
+        if permission.is_grantable() {
+            role.grant(permission);
+        }
+    }
+    role
+}
+
+impl ImportedAuth {
+    fn into_table(self) -> Result<AuthTable, DecodeError> {
+        let mut auth = AuthTable::restore(self.is_enabled, self.revision.max(FIRST_REVISION));
         let mut ascends = true;
         for (name, mut content) in self.users {
             content.roles.sort_unstable();
@@ -170,16 +232,38 @@ impl Imported {
             ascends &= auth.restore_user(name, user);
         }
         for (name, content) in self.roles {
-            let mut role = Role::default();
-            content
-                .permissions
-                .into_iter()
-                .for_each(|it| role.grant(it));
-            ascends &= auth.restore_role(name, role);
+            ascends &= auth.restore_role(name, role(content));
         }
         debug_assert!(ascends, "maps are in ascending order");
         auth.invariants().map_err(DecodeError::Inconsistent)?;
-        state.auth = auth;
-        Ok(())
+        Ok(auth)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::auth::{
+        Permission,
+        PermissionKind::{Read, ReadWrite, Write},
+    };
+
+    #[test]
+    fn a_role_keeps_all_that_etcd_allows() {
+        let permission = |(kind, key, end): (_, &'static str, &'static str)| Permission {
+            kind,
+            range: KeyRange::from_wire(key.into(), end.into()),
+        };
+        let stored = [
+            (Read, "", "\0"),
+            (Read, "a", "b"),
+            (Write, "a", "b"),
+            (Write, "d", "c"),
+        ];
+        let imported = role(RoleContent {
+            permissions: stored.map(permission).into(),
+        });
+        let expected = [(Read, "\0", "\0"), (ReadWrite, "a", "b")];
+        assert_eq!(imported.permissions(), expected.map(permission));
     }
 }

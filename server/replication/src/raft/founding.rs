@@ -142,6 +142,7 @@ pub fn found_with(
         let vote = Vote::new(FOUNDING_TERM, member_id);
         log_store.save_vote(&vote).await?;
         let mut writer = snapshot::begin(&storage.checkpoints, Some(first), &membership).await?;
+        writer.sync_once();
         for chunk in state.checkpoint() {
             writer.write(chunk).await?;
         }

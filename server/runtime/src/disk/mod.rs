@@ -20,7 +20,7 @@ mod offload;
 mod real;
 
 pub use offload::Offloaded;
-pub use real::{DirectoryError, RealDisk};
+pub use real::{DirectoryError, LOCK_FILE, RealDisk};
 
 /// The future returned by disk operations.
 pub type DiskFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;

@@ -16,7 +16,7 @@ use rustix::io::Errno;
 use super::{Disk, DiskFile, DiskFuture, in_place};
 
 /// Locked while a process uses the directory.
-const LOCK_FILE: &str = "lock";
+pub const LOCK_FILE: &str = "lock";
 
 /// Only the owner may read the data.
 const DIRECTORY_MODE: u32 = 0o700;

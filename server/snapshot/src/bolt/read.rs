@@ -70,10 +70,11 @@ impl<R: Read + Seek> Database<R> {
             }
         }
         let meta = best.ok_or(FileError::NotADatabase)?;
+        let stored_pages = source.seek(SeekFrom::End(0))? / meta.page_bytes;
         Ok(Self {
             source,
             page_bytes: meta.page_bytes,
-            pages: meta.pages,
+            pages: meta.pages.min(stored_pages),
             root: meta.root,
         })
     }

@@ -1,10 +1,11 @@
-use std::io::Cursor;
+use std::{error::Error, io::Cursor};
 
 use proptest::prelude::*;
-use quorate_core::{Command, Entry, View, alarm::AlarmAction, auth::Author};
+use quorate_core::{Command, Entry, StateMachine, View, alarm::AlarmAction, auth::Author};
 use quorate_model::transitions;
 
 use super::*;
+use crate::{DigestCheck, Export, digest::DIGEST_BYTES};
 
 /// The approximate revision for which commands are generated.
 const REVISION: i64 = 20;
@@ -30,13 +31,14 @@ fn export(view: &View) -> Vec<u8> {
     file
 }
 
-fn import(file: Vec<u8>, view: &View, bump_revision: i64) -> Result<StateMachine, ImportError> {
-    let members = view.members().iter().cloned().collect();
-    let snapshot = Snapshot::open(Cursor::new(file), true)?;
-    let (machine, summary) = snapshot.import(members, bump_revision)?;
-    assert_eq!(summary.revision, view.revision());
-    assert_eq!(summary.new_revision, machine.revision());
-    Ok(machine)
+fn import(file: Vec<u8>, view: &View, bump_revision: i64) -> Result<StateMachine, Box<dyn Error>> {
+    let mut check = DigestCheck::new(file.len() as u64)?;
+    file.chunks(1_000).for_each(|part| check.update(part));
+    check.finish()?;
+    let mut data = Snapshot::read(Cursor::new(file))?.data;
+    assert_eq!(data.revision, view.revision());
+    data.bump_revision(bump_revision);
+    Ok(data.finish(view.members().iter().cloned().collect())?)
 }
 
 proptest! {
@@ -99,8 +101,8 @@ fn damaged_files_are_refused() {
     let error = import(changed, &machine, 0)
         .expect_err("damaged")
         .to_string();
-    assert!(error.starts_with("expected sha256 ["), "{error}");
-    let database = file[..file.len() - Export::DIGEST_BYTES].to_vec();
+    assert!(error.starts_with("expected sha256 "), "{error}");
+    let database = file[..file.len() - DIGEST_BYTES as usize].to_vec();
     let error = import(database.clone(), &machine, 0)
         .expect_err("incomplete")
         .to_string();
@@ -108,6 +110,5 @@ fn damaged_files_are_refused() {
         error.starts_with("snapshot missing hash but --skip-hash-check=false"),
         "{error}"
     );
-    let unchecked = Snapshot::open(Cursor::new(database), false).expect("not checked");
-    unchecked.import(Vec::new(), 0).expect("valid");
+    Snapshot::read(Cursor::new(database)).expect("valid");
 }

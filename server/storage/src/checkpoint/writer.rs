@@ -37,6 +37,7 @@ pub struct CheckpointWriter {
     buffer: BytesMut,
     written_bytes: u64,
     synced_bytes: u64,
+    unsynced_bytes_max: u64,
     content: Extent,
 }
 
@@ -69,11 +70,17 @@ impl CheckpointWriter {
             buffer: BytesMut::from(header),
             written_bytes: 0,
             synced_bytes: 0,
+            unsynced_bytes_max: SYNC_BYTES,
             content: Extent {
                 checksum,
                 ..Extent::default()
             },
         })
+    }
+
+    /// Syncs only at the end. This is faster, but would delay the log of a running member.
+    pub fn sync_once(&mut self) {
+        self.unsynced_bytes_max = u64::MAX;
     }
 
     /// Position of the last entry that the checkpoint covers.
@@ -116,7 +123,8 @@ impl CheckpointWriter {
         self.content.add(chunk.len(), crc);
         if self.buffer.len() >= WRITE_BYTES {
             let unsynced_bytes = self.written_bytes + self.buffer.len() as u64 - self.synced_bytes;
-            self.write_buffer(unsynced_bytes >= SYNC_BYTES).await?;
+            self.write_buffer(unsynced_bytes >= self.unsynced_bytes_max)
+                .await?;
         }
         Ok(true)
     }

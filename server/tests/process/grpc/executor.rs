@@ -13,7 +13,7 @@ use super::{
     server::{Program, Server},
     stream::Stream,
 };
-use crate::harness::runtime;
+use crate::harness::{Client, runtime};
 
 /// A server with the tokens of its users and open watch streams.
 pub(crate) struct Session {
@@ -40,6 +40,11 @@ impl Session {
             streams: BTreeMap::new(),
             revision: 1,
         }
+    }
+
+    /// A client without a token.
+    pub(crate) fn client(&self) -> &Client {
+        self.server.client()
     }
 
     /// Sends a request with the token of `user`.

@@ -42,6 +42,8 @@ text_form!(What(write, read) {
     WatchProgress { watch, revision } = "watch{} progress @{}",
     WatchEnd { watch, why } = "watch{} {}",
     AuthChanged { index, change } = "auth {} {}",
+    Restored { promised, revision, kvs } = "restored @{} as @{} {}",
+    NotRestored { text } = "not-restored {}",
     Disputed { index, text } = "disputed {} {}",
     Applied { member, index, term, revision, state_hash } = "n{} applied {} term={} @{} hash={}",
     Started { member } = "n{} starts",

@@ -61,6 +61,7 @@ impl Fault {
                 ("replace-member", 0, vec![target, Target::Member(by)])
             }
             Self::Compact { .. } => ("compact", 0, Vec::new()),
+            Self::Restore { .. } => ("restore", 0, Vec::new()),
         }
     }
 
@@ -101,6 +102,7 @@ impl Fault {
                 | Self::ChangeRoles { .. }
                 | Self::ChangeAuth { .. }
                 | Self::Compact { .. }
+                | Self::Restore { .. }
         )
     }
 

@@ -124,6 +124,13 @@ impl Cluster {
     /// Stops all members one after the other and starts them with additional flags. Returns the
     /// time from the start of the processes until all members have answered a linearizable read.
     pub(super) fn restart(&mut self, flags: &[&str]) -> Result<Duration, LoadError> {
+        self.stop()?;
+        let start = Instant::now();
+        self.launch(flags)?;
+        Ok(start.elapsed())
+    }
+
+    fn stop(&self) -> Result<(), LoadError> {
         for member in &self.members {
             if let Some(server) = &member.server {
                 server.signal(Signal::TERM)?;
@@ -131,8 +138,39 @@ impl Cluster {
                 poll(&what, WAIT_LIMIT, || Ok(server.ended()))?;
             }
         }
+        Ok(())
+    }
+
+    /// Replaces the data of the only member by a snapshot. Returns the time from the start of the
+    /// restore until the member has answered a linearizable read.
+    pub(super) fn restore(&mut self, snapshot: &Path) -> Result<Duration, LoadError> {
+        self.stop()?;
+        let member = &self.members[0];
+        fs::remove_dir_all(&member.data_dir).map_err(LoadError::system("remove the data"))?;
+        let (program, arguments) = match self.program.is_etcd() {
+            true => (
+                self.program.path.with_file_name("etcdutl"),
+                ["snapshot", "restore"],
+            ),
+            false => (self.program.path.clone(), ["restore", "--bump-revision=0"]),
+        };
+        let [name, data_dir, .., peer_urls] = member.flags();
+        let cluster = format!("--initial-cluster={}={}", member.name, member.peer_url);
+        let mut command = Command::new(program);
+        command
+            .args(arguments)
+            .arg(snapshot)
+            .args([name, data_dir, peer_urls, cluster]);
         let start = Instant::now();
-        self.launch(flags)?;
+        let restored = command.output().map_err(LoadError::system("restore"))?;
+        if !restored.status.success() {
+            return Err(LoadError::ended(
+                "restore",
+                restored.status,
+                &restored.stderr,
+            ));
+        }
+        self.launch(&[])?;
         Ok(start.elapsed())
     }
 

@@ -45,10 +45,7 @@ pub(super) fn measure(trial: &mut Trial<'_>) -> Result<(), LoadError> {
     for _ in 0..2 {
         load_keys(&cluster.target(), trial.options.keys)?;
     }
-    let puts = Load {
-        keys: trial.options.keys,
-        ..Load::new(Workload::Put, CLIENTS)
-    };
+    let puts = puts(trial);
     call(trial, &cluster, &puts, RANGE, Call::RangeAll);
     call(trial, &cluster, &puts, COUNT, Call::CountAll);
     call(trial, &cluster, &puts, COMPACTION, Call::Compact);
@@ -78,9 +75,17 @@ pub(super) fn measure(trial: &mut Trial<'_>) -> Result<(), LoadError> {
     Ok(())
 }
 
+/// The load that is usually disturbed.
+pub(super) fn puts(trial: &Trial<'_>) -> Load {
+    Load {
+        keys: trial.options.keys,
+        ..Load::new(Workload::Put, CLIENTS)
+    }
+}
+
 /// Measures a load during a call. Short calls are repeated so that enough requests overlap with
 /// them.
-fn call(trial: &mut Trial<'_>, cluster: &Cluster, load: &Load, title: &str, call: Call) {
+pub(super) fn call(trial: &mut Trial<'_>, cluster: &Cluster, load: &Load, title: &str, call: Call) {
     let is_repeated = matches!(call, Call::RangeAll | Call::CountAll | Call::Snapshot);
     let undisturbed = Duration::from_secs_f64(trial.options.seconds);
     disturb(trial, cluster, load, title, |timeline| {

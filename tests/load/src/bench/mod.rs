@@ -13,6 +13,7 @@ mod members;
 mod million;
 mod process;
 mod results;
+mod snapshot;
 mod suite;
 mod table;
 mod targets;

@@ -5,6 +5,7 @@ use clap::ValueEnum;
 use super::{
     attacks, crowd, failover, meanwhile, members, million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
+    snapshot,
     trial::{Trial, load_keys, megabytes},
 };
 use crate::{Load, LoadError, Workload, run};
@@ -37,6 +38,8 @@ pub(super) enum Suite {
     /// Latency while a million keys are read, counted, compacted or deleted, or a checkpoint is
     /// written
     Meanwhile,
+    /// A snapshot of a million keys: time, latency meanwhile, time to restore it
+    Snapshot,
     /// Latency of events with 100 watchers of the same keys
     WatchFanOut,
     /// 100,000 watchers: memory, and speed of puts to watched keys
@@ -86,6 +89,7 @@ impl Suite {
         let (workload, own_clients) = match self {
             Self::Million => return single(million::TITLE, million::load),
             Self::Meanwhile => return single("meanwhile", meanwhile::measure),
+            Self::Snapshot => return single("snapshot", snapshot::measure),
             Self::WatchFanOut => return single(crowd::FAN_OUT, crowd::fan_out),
             Self::WatchMany => return single(crowd::MANY, crowd::many),
             Self::WatchSilent => return single(crowd::SILENT, crowd::silent),

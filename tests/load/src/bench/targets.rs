@@ -4,9 +4,10 @@ use super::{
     crowd, failover, meanwhile, members, million,
     results::{
         BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX, DISTURBED_OVER_QUIET, DISTURBED_P99,
-        EVENT_AFTER_PUT, Metric, NEXT_WRITE, OPERATIONS, P99, PEAK, PEAK_GROWTH, QUIET_P99,
-        RESIDENT, RESTART, Results, SETTLED, Section, Side,
+        DURATION, EVENT_AFTER_PUT, Metric, NEXT_WRITE, OPERATIONS, P99, PEAK, PEAK_GROWTH,
+        QUIET_P99, RESIDENT, RESTART, Results, SETTLED, Section, Side,
     },
+    snapshot,
 };
 
 /// A limit for the ratio of Quorate's value to the peer's, or for Quorate's own value.
@@ -51,6 +52,9 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
         DISTURBED_OVER_QUIET,
         OwnAtMost(1.5, "×"),
     ),
+    (snapshot::SAVE, DURATION, AtMost(0.7)),
+    (snapshot::SAVE, DISTURBED_OVER_QUIET, OwnAtMost(1.5, "×")),
+    (snapshot::RESTORE, DURATION, AtMost(0.5)),
     (crowd::FAN_OUT, EVENT_AFTER_PUT, AtMost(0.5)),
     (crowd::MANY, BYTES_EACH, AtMost(0.7)),
     (crowd::MANY, OPERATIONS, AtLeast(1.8)),

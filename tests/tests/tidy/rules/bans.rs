@@ -70,8 +70,8 @@ const SEAMS: &[&str] = &[
 /// Modules of the program `quorate` and not of its library, which is all that the simulator uses.
 const PROGRAM: &[&str] = &[
     "server/src/main.rs",
-    "server/src/migrate.rs",
-    "server/src/restore.rs",
+    "server/src/backup_store.rs",
+    "server/src/tools/",
     "server/src/log_outputs",
     "server/src/tcp_proxy",
 ];

@@ -149,7 +149,7 @@ impl<A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin> Transfer<A> {
                 answer = self.next_answer() => {
                     if let Progress::Installed(vote) = answer? {
                         *self.transfers.moved() = None;
-                        tracing::info!(index, sent_bytes = bytes - from_byte, "snapshot sent");
+                        tracing::info!(index, sent_bytes = bytes - from_byte, "sent database snapshot");
                         let vote = convert::vote_from_wire(Some(vote));
                         return vote.map_err(|error| Broken::Refused(error.into()));
                     }

@@ -1,0 +1,195 @@
+//! The backups in a store, as their names describe them.
+//!
+//! ```text
+//! 000007_cdf818194e3a8c32_5/000000_2026-01-31T10.15.00Z_4711.db
+//! series cluster ID    term sequence time             revision
+//! ```
+
+use std::{fmt, num::ParseIntError, str::FromStr, time::SystemTime};
+
+use crate::{BackupError, Store};
+
+/// A full backup and the incremental ones after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Series {
+    /// Higher than that of all series that were in the store when this one began.
+    pub number: u64,
+    /// ID of the cluster.
+    pub cluster_id: u64,
+    /// Term of the leader that wrote it. Two leaders may choose the same number.
+    pub term: u64,
+}
+
+/// A file in a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Backup {
+    /// Its series.
+    pub series: Series,
+    /// Position in the series; 0 for the full backup. There may be gaps.
+    pub sequence: u64,
+    /// A time at which all of its changes had been made, in whole seconds, by the leader's clock.
+    pub time: SystemTime,
+    /// The revision of its data.
+    pub revision: i64,
+    /// Size of the file.
+    pub bytes: u64,
+}
+
+impl Backup {
+    /// Whether the file is a snapshot that needs no other one.
+    pub fn is_full(&self) -> bool {
+        self.sequence == 0
+    }
+
+    /// The short name for operators.
+    pub fn id(&self) -> BackupId {
+        BackupId {
+            series: self.series.number,
+            sequence: Some(self.sequence),
+        }
+    }
+
+    /// The name of the file.
+    pub fn name(&self) -> String {
+        let Series {
+            number,
+            cluster_id,
+            term,
+        } = self.series;
+        let (sequence, revision) = (self.sequence, self.revision);
+        // Some file systems do not allow colons.
+        let time = humantime::format_rfc3339_seconds(self.time)
+            .to_string()
+            .replace(':', ".");
+        let extension = if self.is_full() { "db" } else { "incremental" };
+        format!("{number:06}_{cluster_id:x}_{term}/{sequence:06}_{time}_{revision}.{extension}")
+    }
+
+    fn parse(name: &str, bytes: u64) -> Option<Self> {
+        let mut words = name.rsplit_once('.')?.0.split(['_', '/']);
+        let backup = Self {
+            series: Series {
+                number: words.next()?.parse().ok()?,
+                cluster_id: u64::from_str_radix(words.next()?, 16).ok()?,
+                term: words.next()?.parse().ok()?,
+            },
+            sequence: words.next()?.parse().ok()?,
+            time: humantime::parse_rfc3339(&words.next()?.replace('.', ":")).ok()?,
+            revision: words.next()?.parse().ok()?,
+            bytes,
+        };
+        (backup.name() == name).then_some(backup)
+    }
+}
+
+/// `SERIES.SEQUENCE`, or `SERIES` for the last backup of a series.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BackupId {
+    series: u64,
+    sequence: Option<u64>,
+}
+
+impl FromStr for BackupId {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (series, sequence) = text.split_once('.').unzip();
+        Ok(Self {
+            series: series.unwrap_or(text).parse()?,
+            sequence: sequence.map(str::parse).transpose()?,
+        })
+    }
+}
+
+impl fmt::Display for BackupId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.sequence {
+            Some(sequence) => f.pad(&format!("{}.{sequence}", self.series)),
+            None => self.series.fmt(f),
+        }
+    }
+}
+
+/// What to restore. The default is the newest backup.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Selection {
+    /// Only this backup, or those of this series.
+    pub id: Option<BackupId>,
+    /// Only backups up to this time.
+    pub time: Option<SystemTime>,
+    /// The first backup that contains this revision.
+    pub revision: Option<i64>,
+}
+
+impl Selection {
+    fn allows(&self, backup: &Backup) -> bool {
+        let is_named = |id: BackupId| {
+            id.series == backup.series.number && id.sequence.is_none_or(|it| it == backup.sequence)
+        };
+        self.id.is_none_or(is_named)
+            && self.time.is_none_or(|time| backup.time <= time)
+            && self
+                .revision
+                .is_none_or(|revision| backup.revision >= revision)
+    }
+}
+
+/// All backups in a store, oldest first. Other files are ignored.
+#[derive(Clone, Debug)]
+pub struct Catalog(Vec<Backup>);
+
+impl Catalog {
+    /// Lists a store.
+    ///
+    /// # Errors
+    /// [`BackupError::Store`].
+    pub async fn read(store: &dyn Store) -> Result<Self, BackupError> {
+        let files = store.list().await?.into_iter();
+        let mut backups: Vec<_> = files
+            .filter_map(|(name, bytes)| Backup::parse(&name, bytes))
+            .collect();
+        backups.sort_unstable();
+        Ok(Self(backups))
+    }
+
+    /// All backups.
+    pub fn backups(&self) -> &[Backup] {
+        &self.0
+    }
+
+    pub(crate) fn newest_of(&self, cluster_id: u64) -> Option<&Backup> {
+        self.0.iter().rfind(|it| it.series.cluster_id == cluster_id)
+    }
+
+    /// The backups of each series. None is empty.
+    pub fn series(&self) -> impl DoubleEndedIterator<Item = &[Backup]> {
+        self.0.chunk_by(|a, b| a.series == b.series)
+    }
+
+    /// Returns the selected backup, after the earlier ones of its series.
+    ///
+    /// # Errors
+    /// [`BackupError::NotFound`] and [`BackupError::SeveralClusters`].
+    pub fn select(&self, selection: &Selection) -> Result<&[Backup], BackupError> {
+        let allows = |backup: &Backup| selection.allows(backup);
+        let candidates = self.series().rev().filter_map(|series| {
+            let last = match selection.revision {
+                Some(_) => series.iter().position(allows)?,
+                None => series.iter().rposition(allows)?,
+            };
+            Some(&series[..=last])
+        });
+        let candidates: Vec<&[Backup]> = candidates.collect();
+        let oldest = *candidates.last().ok_or(BackupError::NotFound)?;
+        let cluster = |series: &[Backup]| series[0].series.cluster_id;
+        if candidates.iter().any(|it| cluster(it) != cluster(oldest)) {
+            return Err(BackupError::SeveralClusters);
+        }
+        // A series that began after the revision contains it only if it was not compacted then.
+        let revision = selection.revision.unwrap_or(i64::MAX);
+        let began_before = candidates
+            .into_iter()
+            .find(|series| series[0].revision <= revision);
+        Ok(began_before.unwrap_or(oldest))
+    }
+}

@@ -1,0 +1,263 @@
+use std::{
+    io,
+    ops::Range,
+    sync::{Arc, Mutex},
+    time::{Duration, SystemTime},
+};
+
+use bytes::Bytes;
+use futures_util::FutureExt as _;
+use proptest::prelude::*;
+use quorate_core::{
+    Command, Entry, Import, StateMachine, Valid, View,
+    auth::Author,
+    kv::{KeyRange, KeyValue},
+    request::{PutRequest, RangeRequest},
+};
+use quorate_model::transitions;
+use quorate_runtime::BoxFuture;
+
+use super::*;
+
+const HOUR: Duration = Duration::from_secs(3600);
+const POLICY: Policy = Policy {
+    full_interval: Duration::from_secs(10 * 3600),
+    retention: Some(Duration::from_secs(45 * 3600)),
+};
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Fault {
+    Lost,
+    AnswerLost,
+    Damaged,
+}
+
+/// A store whose next write may fail.
+#[derive(Default)]
+struct Faulty(MemoryStore, Mutex<Option<Fault>>);
+
+impl Store for Faulty {
+    fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
+        self.0.list()
+    }
+
+    fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
+        let fault = self.1.lock().unwrap().take();
+        let mut content = parts.collect::<Vec<_>>().concat();
+        content[5_000] ^= u8::from(fault == Some(Fault::Damaged));
+        if fault != Some(Fault::Lost) {
+            self.0.files().insert(name.to_owned(), content.into());
+        }
+        Box::pin(async move {
+            match fault {
+                Some(Fault::Lost | Fault::AnswerLost) => Err(io::ErrorKind::TimedOut.into()),
+                Some(Fault::Damaged) | None => Ok(()),
+            }
+        })
+    }
+
+    fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
+        self.0.read(name, range)
+    }
+
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        self.0.remove(name)
+    }
+}
+
+struct Leader {
+    state: StateMachine,
+    store: Arc<Faulty>,
+    writer: Writer,
+    now: Duration,
+}
+
+impl Leader {
+    fn new(store: Arc<Faulty>, cluster_id: u64) -> Self {
+        Self {
+            state: StateMachine::new(),
+            writer: Writer::new(store.clone(), POLICY, cluster_id, 2),
+            store,
+            now: Duration::ZERO,
+        }
+    }
+
+    fn apply(&mut self, command: Command) {
+        let index = self.state.applied_index() + 1;
+        self.state.apply(Entry {
+            index,
+            term: 2,
+            time_ms: index,
+            author: Author::Member,
+            command,
+        });
+        while self.state.compact_step(100) {}
+    }
+
+    fn back_up(&mut self) -> Result<Option<Backup>, BackupError> {
+        self.now += HOUR;
+        self.writer
+            .back_up(self.state.view(), self.now)
+            .now_or_never()
+            .unwrap()
+    }
+
+    /// Makes a put and a backup in each hour.
+    fn run(&mut self, hours: usize) {
+        let put = PutRequest {
+            key: "k".into(),
+            value: "v".into(),
+            lease: None,
+            prev_kv: false,
+            ignore_value: false,
+            ignore_lease: false,
+        };
+        for _ in 0..hours {
+            self.apply(Command::Put(
+                Valid::<PutRequest>::check(put.clone()).unwrap(),
+            ));
+            self.back_up().unwrap().unwrap();
+        }
+    }
+
+    fn catalog(&self) -> Catalog {
+        Catalog::read(&*self.store).now_or_never().unwrap().unwrap()
+    }
+
+    fn restore(&self, selection: Selection) -> Result<StateMachine, BackupError> {
+        let catalog = self.catalog();
+        let loaded = load(
+            &*self.store,
+            catalog.select(&selection)?,
+            selection.revision,
+        );
+        let state = loaded.now_or_never().unwrap()?.finish(Vec::new()).unwrap();
+        state.validate();
+        Ok(state)
+    }
+}
+
+fn keys(view: &View) -> Vec<KeyValue> {
+    let all = RangeRequest::new(KeyRange::From("\0".into()));
+    view.range(&Valid::<RangeRequest>::check(all).unwrap())
+        .unwrap()
+        .kvs
+}
+
+fn rounds() -> impl Strategy<Value = Vec<(Vec<Command>, Option<Fault>)>> {
+    let faults = prop::sample::select(&[Fault::Lost, Fault::AnswerLost, Fault::Damaged][..]);
+    let commands = prop::collection::vec(transitions::command(20), 0..15);
+    prop::collection::vec((commands, prop::option::weighted(0.3, faults)), 1..8)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
+
+    #[test]
+    fn restores_the_last_backup_and_every_revision(rounds in rounds()) {
+        let mut leader = Leader::new(Arc::default(), 1);
+        let mut history = vec![leader.state.view()];
+        for (commands, fault) in rounds.into_iter().chain([(Vec::new(), None)]) {
+            for command in commands {
+                leader.apply(command);
+                history.push(leader.state.view());
+            }
+            *leader.store.1.lock().unwrap() = fault;
+            if leader.back_up().is_err() {
+                prop_assert!(fault.is_some());
+                continue;
+            }
+            let expected = Import::of(&leader.state).finish(Vec::new()).unwrap();
+            let restored = leader.restore(Selection::default()).unwrap();
+            prop_assert_eq!(restored.state_hash(), expected.state_hash());
+        }
+        history.dedup_by_key(|view| view.revision());
+        for view in history {
+            let revision = Some(view.revision());
+            match leader.restore(Selection { revision, ..Selection::default() }) {
+                Ok(restored) => prop_assert_eq!(keys(&restored), keys(&view)),
+                Err(BackupError::Compacted { requested, .. }) => {
+                    prop_assert!(requested < leader.state.compact_revision());
+                }
+                Err(error) => panic!("{error}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn restores_nothing_that_is_later_than_the_time() {
+    let mut leader = Leader::new(Arc::default(), 1);
+    leader.run(12);
+    assert_eq!(leader.back_up().unwrap(), None, "nothing has changed");
+    let revision_at = |time| {
+        let time = Some(SystemTime::UNIX_EPOCH + time);
+        let restored = leader.restore(Selection {
+            time,
+            ..Selection::default()
+        });
+        restored.ok().map(|state| state.revision())
+    };
+    assert_eq!(revision_at(HOUR / 2), None);
+    assert_eq!(revision_at(5 * HOUR - Duration::from_millis(1)), Some(5));
+    assert_eq!(revision_at(5 * HOUR + Duration::from_secs(1)), Some(6));
+    assert_eq!(revision_at(100 * HOUR), Some(13));
+}
+
+#[test]
+fn removes_only_old_series_of_its_own_cluster() {
+    let mut other = Leader::new(Arc::default(), 2);
+    other.run(1);
+    other
+        .store
+        .0
+        .files()
+        .insert("notes.txt".into(), Bytes::new());
+    let mut leader = Leader::new(other.store, 1);
+    leader.run(70);
+    let kept_at = |now| {
+        leader.writer.prune(now).now_or_never().unwrap().unwrap();
+        let numbers = leader
+            .catalog()
+            .series()
+            .map(|it| it[0].series.number)
+            .collect::<Vec<_>>();
+        assert!(leader.store.0.files().contains_key("notes.txt"));
+        numbers
+    };
+    // Series 4 covers the hours from 21 to 31.
+    assert_eq!(kept_at(70 * HOUR), [1, 4, 5, 6, 7, 8]);
+    assert_eq!(kept_at(9_000 * HOUR), [1, 6, 7, 8]);
+    let ambiguous = leader.restore(Selection::default());
+    assert!(matches!(ambiguous, Err(BackupError::SeveralClusters)));
+    for (id, revision) in [("1", 2), ("8.1", 63), ("8", 71)] {
+        let id = id.parse().ok();
+        let restored = leader.restore(Selection {
+            id,
+            ..Selection::default()
+        });
+        assert_eq!(restored.unwrap().revision(), revision);
+    }
+}
+
+#[test]
+fn a_missing_file_is_noticed_and_ends_the_series() {
+    for missing in [0, 1] {
+        let mut leader = Leader::new(Arc::default(), 1);
+        leader.run(3);
+        let name = leader.catalog().backups()[missing].name();
+        leader.store.0.files().remove(&name);
+        let restored = leader.restore(Selection::default());
+        assert!(matches!(restored, Err(BackupError::Invalid(..))));
+        assert!(leader.back_up().unwrap().unwrap().is_full());
+    }
+}
+
+#[test]
+fn a_cluster_that_has_lost_its_data_writes_no_backup() {
+    let mut leader = Leader::new(Arc::default(), 1);
+    leader.run(3);
+    let mut empty = Leader::new(leader.store, 1);
+    assert!(matches!(empty.back_up(), Err(BackupError::Behind(4))));
+    assert_eq!(empty.restore(Selection::default()).unwrap().revision(), 4);
+}

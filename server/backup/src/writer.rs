@@ -1,0 +1,220 @@
+//! Writes backups, and removes old ones.
+
+use std::{
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use quorate_core::{View, kv::LeaseId};
+use quorate_snapshot::{DIGEST_BYTES, Export};
+
+use crate::{Backup, BackupError, Catalog, Series, Store, load};
+
+/// A series ends when its incremental backups are larger than the full one, and larger than this. This
+/// limits the time and the memory of a restore.
+const INCREMENTAL_BYTES_MAX: u64 = 64 << 20;
+
+/// This many series are kept however old they are, since a clock may jump ahead.
+const SERIES_KEPT_MIN: usize = 3;
+
+/// When full backups are written and removed.
+#[derive(Clone, Copy, Debug)]
+pub struct Policy {
+    /// Maximum time between two full backups.
+    pub full_interval: Duration,
+    /// How far back a restore must be possible. `None` keeps all backups.
+    pub retention: Option<Duration>,
+}
+
+/// Writes the backups of one leader.
+pub struct Writer {
+    store: Arc<dyn Store>,
+    policy: Policy,
+    cluster_id: u64,
+    term: u64,
+    /// The highest number of a series that this writer has used.
+    number: u64,
+    open: Option<OpenSeries>,
+}
+
+/// The series that the next backup may continue.
+struct OpenSeries {
+    /// The highest sequence number that was used.
+    sequence: u64,
+    /// The verified files, beginning with the full backup.
+    files: Vec<Backup>,
+    /// The state in the last of them.
+    saved: Summary,
+}
+
+/// Differs between two states of a cluster if their backups would restore different data.
+#[derive(PartialEq)]
+struct Summary {
+    revision: i64,
+    compact_revision: i64,
+    auth: (bool, u64),
+    leases: Vec<(LeaseId, i64)>,
+}
+
+impl Summary {
+    fn of(view: &View) -> Self {
+        Self {
+            revision: view.revision(),
+            compact_revision: view.compact_revision(),
+            auth: (view.auth_enabled(), view.auth_revision()),
+            leases: view.leases().map(|(id, ttl_s, _)| (id, ttl_s)).collect(),
+        }
+    }
+}
+
+impl Writer {
+    /// Creates the writer for the leader of `term`.
+    pub fn new(store: Arc<dyn Store>, policy: Policy, cluster_id: u64, term: u64) -> Self {
+        Self {
+            store,
+            policy,
+            cluster_id,
+            term,
+            number: 0,
+            open: None,
+        }
+    }
+
+    /// Writes a backup of `view`, and reads it again to verify it. `now` is the time since the Unix
+    /// epoch. Returns `None` if the last backup is up to date. Blocks the thread while it encodes.
+    ///
+    /// # Errors
+    /// [`BackupError::Store`], [`BackupError::Damaged`] and [`BackupError::Behind`]. The next backup
+    /// includes the changes of the failed one.
+    pub async fn back_up(
+        &mut self,
+        view: View,
+        now: Duration,
+    ) -> Result<Option<Backup>, BackupError> {
+        // Rounded up, so that a restore to a time contains no later changes.
+        let time = SystemTime::UNIX_EPOCH + Duration::from_secs(now.as_secs() + 1);
+        let catalog = Catalog::read(&*self.store).await?;
+        let summary = Summary::of(&view);
+        // A member that has lost its data would otherwise push out the backups that it needs.
+        if let Some(newest) = catalog.newest_of(self.cluster_id)
+            && newest.revision > summary.revision
+        {
+            return Err(BackupError::Behind(newest.revision));
+        }
+        self.open
+            .take_if(|open| !open.may_continue(&catalog, &self.policy, time));
+        if self
+            .open
+            .as_ref()
+            .is_some_and(|open| open.ends_with(&summary))
+        {
+            return Ok(None);
+        }
+        let (series, sequence, export) = self.next_file(&catalog, view);
+        let backup = Backup {
+            series,
+            sequence,
+            time,
+            revision: summary.revision,
+            bytes: export.bytes() + DIGEST_BYTES,
+        };
+        self.write(&backup, export).await?;
+        match &mut self.open {
+            Some(open) => {
+                open.files.push(backup);
+                open.saved = summary;
+            }
+            None => {
+                self.open = Some(OpenSeries {
+                    sequence,
+                    files: vec![backup],
+                    saved: summary,
+                })
+            }
+        }
+        Ok(Some(backup))
+    }
+
+    /// Continues the open series. Begins another one if there is none, or if changes since its last
+    /// backup are compacted.
+    fn next_file(&mut self, catalog: &Catalog, view: View) -> (Series, u64, Export) {
+        if let Some(open) = &mut self.open
+            && let Some(export) = Export::incremental(&view, open.saved.revision)
+        {
+            open.sequence += 1;
+            return (open.files[0].series, open.sequence, export);
+        }
+        self.open = None;
+        let listed = catalog.backups().last().map_or(0, |it| it.series.number);
+        self.number = self.number.max(listed).saturating_add(1);
+        let series = Series {
+            number: self.number,
+            cluster_id: self.cluster_id,
+            term: self.term,
+        };
+        (series, 0, Export::new(&view))
+    }
+
+    async fn write(&mut self, backup: &Backup, export: Export) -> Result<(), BackupError> {
+        let name = backup.name();
+        self.store.write(&name, Box::new(export)).await?;
+        let verified = load::read(&*self.store, backup, &mut |_| {}).await;
+        if verified.is_err() {
+            // If the file cannot be removed, no later backup depends on it.
+            self.open = None;
+            let _ = self.store.remove(&name).await;
+        }
+        verified
+    }
+
+    /// Removes the series of this cluster that the retention time does not need. `now` is the time
+    /// since the Unix epoch.
+    ///
+    /// # Errors
+    /// [`BackupError::Store`].
+    pub async fn prune(&self, now: Duration) -> Result<(), BackupError> {
+        let Some(retention) = self.policy.retention else {
+            return Ok(());
+        };
+        let oldest_needed = SystemTime::UNIX_EPOCH + now.saturating_sub(retention);
+        let catalog = Catalog::read(&*self.store).await?;
+        let own = catalog
+            .series()
+            .filter(|it| it[0].series.cluster_id == self.cluster_id);
+        let own: Vec<&[Backup]> = own.collect();
+        for position in 0..own.len().saturating_sub(SERIES_KEPT_MIN) {
+            // A series covers the time until the next one begins.
+            if own[position + 1][0].time <= oldest_needed {
+                for backup in own[position].iter().rev() {
+                    self.store.remove(&backup.name()).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl OpenSeries {
+    fn ends_with(&self, state: &Summary) -> bool {
+        let has_failed = self
+            .files
+            .last()
+            .is_some_and(|it| it.sequence < self.sequence);
+        !has_failed && self.saved == *state
+    }
+
+    fn may_continue(&self, catalog: &Catalog, policy: &Policy, now: SystemTime) -> bool {
+        let (full, listed) = (self.files[0], catalog.backups());
+        // An operator or a rule of the bucket may have removed files.
+        let is_intact = self.files.iter().all(|it| listed.binary_search(it).is_ok());
+        // An upload of the previous leader may have arrived late.
+        let newest = catalog.newest_of(full.series.cluster_id);
+        let incremental_bytes: u64 = self.files[1..].iter().map(|it| it.bytes).sum();
+        is_intact
+            && newest.is_some_and(|newest| newest.series == full.series)
+            && incremental_bytes <= full.bytes.max(INCREMENTAL_BYTES_MAX)
+            && now
+                .duration_since(full.time)
+                .is_ok_and(|age| age < policy.full_interval)
+    }
+}

@@ -1,0 +1,21 @@
+//! Metrics of scheduled backups.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use quorate_metrics::Page;
+
+use crate::node::Node;
+
+pub(super) fn add(page: &mut Page, node: &Node) {
+    let metrics = &node.metrics().backups;
+    page.counter(
+        "quorate_backup_failures_total",
+        "Number of scheduled backups that were not written, or not verified.",
+        metrics.failures.get(),
+    );
+    page.gauge(
+        "quorate_backup_last_success_timestamp_seconds",
+        "When this member last brought the backups up to date; 0 if never.",
+        metrics.succeeded_at_s.load(Relaxed),
+    );
+}

@@ -1,0 +1,87 @@
+//! `quorate restore`: creates a data directory from a snapshot, or from a data directory of etcd.
+
+use std::{fs::File, mem, path::Path};
+
+use quorate_core::Import;
+use quorate_server::{
+    cli::{BumpFlags, RestoreCommand},
+    config::Config,
+    server::RestoredMember,
+};
+use quorate_snapshot::Snapshot;
+
+use super::{Result, at, data_dir, etcd_dir, say, snapshot_file};
+
+/// How the members of the new cluster get their data.
+pub(super) enum Origin {
+    /// From one file. If the revision is kept, the cluster has the ID that `etcdutl` would give it.
+    File,
+    /// Each from a place of its own, or at a time of its own, so it may differ. The text tells the
+    /// operator how to avoid that.
+    Varying(String),
+}
+
+pub(crate) async fn run(command: RestoreCommand) -> Result {
+    let config = data_dir::configuration(&command.member)?;
+    let path = &command.snapshot;
+    let (data, origin) = if path.is_dir() {
+        let advice = "If their logs end differently, all must import a copy of the directory with the \
+                      highest term and, within it, the highest index.";
+        let members_max = match command.force_new_cluster {
+            true => usize::MAX,
+            false => config.initial.cluster()?.members.len(),
+        };
+        (
+            etcd_dir::read(path, members_max)?,
+            Origin::Varying(advice.to_owned()),
+        )
+    } else {
+        let snapshot = read(path, command.skip_hash_check).map_err(at(path))?;
+        (snapshot.data, Origin::File)
+    };
+    restore(&config, data, command.bump, origin).await
+}
+
+fn read(path: &Path, skip_hash_check: bool) -> Result<Snapshot> {
+    let file = File::open(path)?;
+    match skip_hash_check {
+        true => Ok(Snapshot::read(file)?),
+        false => snapshot_file::read(&file),
+    }
+}
+
+/// Creates the data directory, and prints what to do next.
+pub(super) async fn restore(
+    config: &Config,
+    mut data: Import,
+    bump: BumpFlags,
+    origin: Origin,
+) -> Result {
+    let revision = data.revision;
+    data.bump_revision(bump.bump_revision);
+    let mut member = RestoredMember::new(config, data)?;
+    if bump.bump_revision > 0 || matches!(origin, Origin::Varying(_)) {
+        member.bind_cluster_to_data();
+    }
+    data_dir::create(&config.data_dir, &member).await?;
+    let state = member.state();
+    say(format!(
+        "restored revision {revision} to {}",
+        config.data_dir.display()
+    ));
+    if state.revision() > revision {
+        say(format!(
+            "The revision is now {}, and earlier ones are compacted, so that clients notice the restore.",
+            state.revision()
+        ));
+    }
+    if let Origin::Varying(advice) = origin
+        && state.members().len() > 1
+    {
+        say(format!("All members need the same data. {advice}"));
+    }
+    data_dir::say_start(config);
+    // The process ends now. Freeing each key would only delay that.
+    mem::forget(member);
+    Ok(())
+}

@@ -1,0 +1,73 @@
+//! Snapshots as files of the operator.
+
+use std::{
+    fs::{self, File},
+    io::{BufWriter, Write as _},
+    os::unix::fs::{FileExt as _, OpenOptionsExt as _},
+    path::{Path, PathBuf},
+    thread,
+};
+
+use quorate_core::View;
+use quorate_snapshot::{DigestCheck, Export, Snapshot};
+
+use super::{Result, at};
+
+/// How much is read or written at once.
+const BUFFER_BYTES: usize = 256 << 10;
+
+/// Snapshots contain all secrets of a cluster.
+const MODE: u32 = 0o600;
+
+/// Reads a snapshot, and checks its digest at the same time.
+pub(super) fn read(file: &File) -> Result<Snapshot> {
+    thread::scope(|scope| {
+        let checked = scope.spawn(|| check_digest(file));
+        let snapshot = Snapshot::read(file);
+        checked.join().expect("the check does not panic")?;
+        Ok(snapshot?)
+    })
+}
+
+fn check_digest(file: &File) -> Result {
+    let bytes = file.metadata()?.len();
+    let (mut check, mut buffer) = (DigestCheck::new(bytes)?, vec![0; BUFFER_BYTES]);
+    for offset in (0..bytes).step_by(BUFFER_BYTES) {
+        let part = &mut buffer[..(bytes - offset).min(BUFFER_BYTES as u64) as usize];
+        file.read_exact_at(part, offset)?;
+        check.update(part);
+    }
+    Ok(check.finish()?)
+}
+
+/// Writes a snapshot. The file appears when it is complete.
+pub(super) fn write(path: &Path, view: &View) -> Result {
+    let (file, partial) = create_partial(path)?;
+    let write = || {
+        let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
+        Export::new(view).try_for_each(|part| file.write_all(&part))?;
+        file.into_inner()?.sync_all()?;
+        fs::rename(&partial, path)
+    };
+    Ok(write().map_err(at(path))?)
+}
+
+/// Creates a file without a name in the directory of `path`.
+pub(super) fn temporary(path: &Path) -> Result<File> {
+    let (file, partial) = create_partial(path)?;
+    fs::remove_file(&partial).map_err(at(&partial))?;
+    Ok(file)
+}
+
+fn create_partial(path: &Path) -> Result<(File, PathBuf)> {
+    let partial = path.with_added_extension("part");
+    let mut options = File::options();
+    options
+        .read(true)
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(MODE);
+    let file = options.open(&partial).map_err(at(&partial))?;
+    Ok((file, partial))
+}

@@ -1,0 +1,179 @@
+//! Scheduled backups, in a directory and, if there is a server for it, in an S3 bucket.
+
+use std::{
+    fs,
+    io::{self, Write as _},
+    path::Path,
+    process::Command,
+    time::Duration,
+};
+
+use quorate_proto::etcdserverpb::DeleteRangeRequest;
+
+use super::{contents::Contents, create, creating, execute, fill, text};
+use crate::harness::{Cluster, FAST_ALONE, Member, Port, Process, QUORATE, eventually, run};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// User and password of the S3 server.
+const SECRET: &str = "only-for-tests";
+
+/// Where the backups are.
+struct Place {
+    location: String,
+    environment: Vec<(&'static str, String)>,
+}
+
+impl Place {
+    async fn execute(&self, mut command: Command) -> Result<String, String> {
+        command
+            .arg(&self.location)
+            .env_clear()
+            .envs(self.environment.clone());
+        execute(command).await
+    }
+
+    async fn ask(&self, subcommand: &str) -> Result<String, String> {
+        let mut command = Command::new(QUORATE);
+        command.args(["backup", subcommand]);
+        self.execute(command).await
+    }
+
+    async fn wait_for(&self, revision: i64) {
+        let listed = async || {
+            self.ask("list")
+                .await
+                .ok()
+                .filter(|it| it.contains(&format!(" {revision}  ")))
+        };
+        eventually("the revision is in a backup", LIMIT, listed).await;
+    }
+
+    async fn restore(&self, directory: &Path, flags: &[&str]) -> Cluster {
+        let mut cluster = Cluster::stopped(directory, 1, FAST_ALONE);
+        let member = &mut cluster.members[0];
+        let command = creating(&[&[QUORATE, "backup", "restore"], flags].concat(), member);
+        self.execute(command).await.expect("restored");
+        member.start();
+        member.serves().await;
+        cluster
+    }
+
+    /// Starts a member that writes backups here.
+    async fn start(&self, member: &Member) -> Process {
+        let mut command = member.command();
+        command.args(["--backup-to", &self.location, "--backup-interval=200ms"]);
+        command.envs(self.environment.clone());
+        let process = Process::spawn(&mut command, &member.data_dir().with_extension("log"));
+        member.serves().await;
+        process
+    }
+
+    /// Somebody deletes all keys by mistake, and then the member is lost.
+    async fn recover(&self, directory: &Path) {
+        let mut source = Cluster::start(directory, 1, FAST_ALONE).await;
+        let member = &mut source.members[0];
+        let client = member.client().clone();
+        fill(&client).await;
+        // More than one part of an upload.
+        for _ in 0..8 {
+            client.put("large", vec![7; 1 << 20]).await.expect("put");
+        }
+        member.stop().await;
+        let process = self.start(member).await;
+        member.wait_for_log("full backup written").await;
+        let before = client.put("k0", "the last good value").await.expect("put");
+        let keys = client.local("").await.expect("keys");
+        let mistake = DeleteRangeRequest {
+            key: "a".into(),
+            range_end: "z".into(),
+            prev_kv: false,
+        };
+        client.call(mistake).await.expect("deleted");
+        self.wait_for(before + 1).await;
+        let expected = Contents::of(&client).await;
+        process.kill();
+
+        let said = self.ask("verify").await.expect("valid");
+        assert!(
+            said.contains(&format!("ok, revision {}, 0 keys", before + 1)),
+            "{said}"
+        );
+        let newest = self
+            .restore(&create(directory, "newest"), &["--bump-revision=0"])
+            .await;
+        Contents::of(newest.members[0].client())
+            .await
+            .assert_same(&expected, "restored");
+        let earlier = self
+            .restore(
+                &create(directory, "earlier"),
+                &[&format!("--revision={before}")],
+            )
+            .await;
+        assert!(earlier.members[0].client().local("").await.expect("keys") == keys);
+    }
+}
+
+#[test]
+fn backups_in_a_directory_are_restored_and_verified() {
+    run(async |directory| {
+        let backups = directory.join("backups");
+        let place = Place {
+            location: text(&backups).to_owned(),
+            environment: Vec::new(),
+        };
+        place.recover(&directory).await;
+
+        let first = |directory: &Path| {
+            let entries = fs::read_dir(directory).expect("readable").flatten();
+            entries.map(|entry| entry.path()).min().expect("not empty")
+        };
+        let full = first(&first(&backups));
+        let mut content = fs::read(&full).expect("readable");
+        content[100_000] ^= 1;
+        fs::write(&full, content).expect("writable");
+        let said = place.ask("verify").await.expect_err("damaged");
+        assert!(said.contains(".db: expected sha256"), "{said}");
+    });
+}
+
+#[test]
+fn backups_in_a_bucket_are_restored() {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ci/s3-server");
+    let said = Command::new(script).output().expect("it runs").stdout;
+    let program = String::from_utf8_lossy(&said).trim().to_owned();
+    if program.starts_with("skipped") {
+        // The test harness does not capture this.
+        let _ = writeln!(io::stderr(), "{program}");
+        return;
+    }
+    run(async |directory| {
+        let (port, buckets) = (Port::free(), create(&directory, "buckets"));
+        create(&buckets, "bucket");
+        let mut command = Command::new(program);
+        command.args([
+            "server",
+            text(&buckets),
+            "--address",
+            &format!("127.0.0.1:{}", port.number()),
+        ]);
+        command.env_clear().envs([
+            ("HOME", text(&directory)),
+            ("MINIO_ROOT_USER", SECRET),
+            ("MINIO_ROOT_PASSWORD", SECRET),
+            ("MINIO_BROWSER", "off"),
+            ("MINIO_UPDATE", "off"),
+        ]);
+        let _server = Process::spawn(&mut command, &directory.join("s3.log"));
+        let place = Place {
+            location: "s3://bucket/some/prefix".to_owned(),
+            environment: vec![
+                ("AWS_ENDPOINT_URL", port.url()),
+                ("AWS_ACCESS_KEY_ID", SECRET.to_owned()),
+                ("AWS_SECRET_ACCESS_KEY", SECRET.to_owned()),
+            ],
+        };
+        place.recover(&directory).await;
+    });
+}

@@ -1,0 +1,130 @@
+//! Everything that clients can read from a member.
+
+use std::time::Duration;
+
+use quorate_client::prefix_range;
+use quorate_proto::{
+    etcdserverpb::{
+        AuthRoleGetRequest, AuthRoleListRequest, AuthStatusRequest, AuthUserGetRequest,
+        AuthUserListRequest, HashKvRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest,
+        RangeRequest,
+    },
+    mvccpb::{Event, KeyValue},
+};
+use tonic::Status;
+
+use crate::harness::Client;
+
+/// Number of revisions whose hashes are compared, in addition to the current one.
+const HASHES: u64 = 20;
+
+/// Enough for a million keys.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The data of a member without writers.
+#[derive(Default)]
+pub(super) struct Contents {
+    keys: Vec<KeyValue>,
+    history: Vec<Event>,
+    /// Hashes, leases, users and roles.
+    lines: Vec<String>,
+}
+
+impl Contents {
+    /// If authentication is enabled, the password of `root` must be `pw`.
+    pub(super) async fn of(client: &Client) -> Self {
+        let client = client.with_timeout(TIMEOUT);
+        let client = client.with_token(client.log_in("root", "pw").await.ok().as_deref());
+        let mut contents = Self::default();
+        contents.read_keys(&client).await.expect("keys");
+        contents.read_leases(&client).await.expect("leases");
+        contents.read_auth(&client).await.expect("users and roles");
+        contents
+    }
+
+    pub(super) fn assert_same(&self, expected: &Self, what: &str) {
+        assert_same(&self.keys, &expected.keys, what);
+        assert_same(&self.history, &expected.history, what);
+        assert_same(&self.lines, &expected.lines, what);
+    }
+
+    async fn read_keys(&mut self, client: &Client) -> Result<(), Status> {
+        let (key, range_end) = prefix_range("");
+        let all = client
+            .call(RangeRequest {
+                key,
+                range_end,
+                ..RangeRequest::default()
+            })
+            .await?;
+        self.keys = all.kvs;
+        let revision = all.header.expect("a header").revision;
+        let hash = client.call(HashKvRequest { revision: 0 }).await?;
+        let compacted = hash.compact_revision;
+        self.lines
+            .push(format!("{compacted} to {revision}: hash {}", hash.hash));
+        let first = compacted.max(1) + 1;
+        if first > revision {
+            return Ok(());
+        }
+        let mut random = hash.hash;
+        for _ in 0..HASHES {
+            let revision = first + i64::from(random) % (revision - first + 1);
+            let hash = client.call(HashKvRequest { revision }).await?.hash;
+            self.lines.push(format!("hash at {revision}: {hash}"));
+            random = random.rotate_left(7).wrapping_add(hash);
+        }
+        let mut watch = client.watch("", first).await?;
+        let last = |history: &[Event]| Some(history.last()?.kv.as_ref()?.mod_revision);
+        while last(&self.history) < Some(revision) {
+            self.history.extend(watch.response().await?.events);
+        }
+        Ok(())
+    }
+
+    async fn read_leases(&mut self, client: &Client) -> Result<(), Status> {
+        let mut leases = client.call(LeaseLeasesRequest {}).await?.leases;
+        leases.sort_by_key(|lease| lease.id);
+        for id in leases.into_iter().map(|lease| lease.id) {
+            let mut lease = client
+                .call(LeaseTimeToLiveRequest { id, keys: true })
+                .await?;
+            lease.keys.sort();
+            self.lines.push(format!(
+                "lease {id}: {} s, {:?}",
+                lease.granted_ttl, lease.keys
+            ));
+        }
+        Ok(())
+    }
+
+    async fn read_auth(&mut self, client: &Client) -> Result<(), Status> {
+        let status = client.call(AuthStatusRequest {}).await?;
+        self.lines.push(format!(
+            "auth {} at {}",
+            status.enabled, status.auth_revision
+        ));
+        for name in client.call(AuthUserListRequest {}).await?.users {
+            let user = client
+                .call(AuthUserGetRequest { name: name.clone() })
+                .await?;
+            let logs_in = client.log_in(&name, "pw").await.is_ok();
+            self.lines
+                .push(format!("user {name}: {:?}, {logs_in}", user.roles));
+        }
+        for name in client.call(AuthRoleListRequest {}).await?.roles {
+            let role = client
+                .call(AuthRoleGetRequest { role: name.clone() })
+                .await?;
+            self.lines.push(format!("role {name}: {:?}", role.perm));
+        }
+        Ok(())
+    }
+}
+
+/// Shows only the first difference.
+fn assert_same<T: PartialEq + std::fmt::Debug>(found: &[T], expected: &[T], what: &str) {
+    for position in 0..found.len().max(expected.len()) {
+        assert_eq!(found.get(position), expected.get(position), "{what}");
+    }
+}

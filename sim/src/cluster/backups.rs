@@ -1,0 +1,227 @@
+//! The store for the members' backups, and clusters that are restored from it.
+
+use std::{
+    error::Error,
+    io,
+    ops::Range,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use madsim::{
+    runtime::Handle,
+    time::{sleep, timeout},
+};
+use quorate_backup::{BackupError, Catalog, MemoryStore, Parts, Selection, Store, load};
+use quorate_core::{Import, Valid, kv::KeyRange, request::RangeRequest, response::RangeResponse};
+use quorate_runtime::BoxFuture;
+use quorate_server::server::{self, Hooks, RestoredMember};
+
+use super::options;
+use crate::{
+    disk::SimDisk,
+    history::What,
+    plan::{Plan, Stream},
+    recorder::Recorder,
+};
+
+/// The number of the only member of the first restored cluster.
+const FIRST_RESTORED: u64 = 100;
+
+/// More revisions than any run has.
+const BUMP_REVISION: i64 = 1_000_000;
+
+/// Maximum delay of an upload that arrives after it has failed, in milliseconds.
+const LATE_MS_MAX: u64 = 3_000;
+
+/// How often the store is listed while a backup is awaited.
+const POLL: Duration = Duration::from_millis(200);
+
+type Failure = Box<dyn Error + Send + Sync>;
+
+/// A slow store whose operations may fail. A failed upload may arrive later.
+pub struct BackupStore {
+    files: Arc<MemoryStore>,
+    plan: Plan,
+    random: Mutex<Stream>,
+    recorder: Recorder,
+    restores: AtomicU64,
+}
+
+impl BackupStore {
+    pub(super) fn new(plan: &Plan, recorder: &Recorder) -> Self {
+        Self {
+            files: Arc::default(),
+            plan: plan.clone(),
+            random: Mutex::new(Stream::new(plan.seed, "backup-store")),
+            recorder: recorder.clone(),
+            restores: AtomicU64::new(0),
+        }
+    }
+
+    fn draw(&self, max: u64) -> u64 {
+        self.random
+            .lock()
+            .expect("lock is not poisoned")
+            .between(0, max)
+    }
+
+    /// Takes the time of an operation, and decides whether it fails.
+    async fn operate(&self) -> io::Result<()> {
+        let backups = self
+            .plan
+            .backups
+            .expect("members make backups only if the plan has them");
+        sleep(Duration::from_millis(self.draw(backups.store_ms))).await;
+        if self.recorder.is_quiet() || self.draw(99) >= backups.failures_percent {
+            return Ok(());
+        }
+        self.recorder.fault("the store of backups fails once");
+        Err(io::ErrorKind::TimedOut.into())
+    }
+
+    /// Waits until the newest backup contains all that is committed now, and restores it. All faults
+    /// must be over.
+    pub async fn restore_everything(&self) {
+        if self.plan.backups.is_none() {
+            return;
+        }
+        let revision = self.recorder.revision();
+        let complete = async {
+            while newest(&self.files).await < Some(revision) {
+                sleep(POLL).await;
+            }
+        };
+        match timeout(Duration::from_millis(self.plan.schedule.quiet_ms), complete).await {
+            Ok(()) => self.restore(0).await,
+            Err(_) => {
+                let text = format!("the newest backup does not reach revision {revision}");
+                self.recorder.push(What::NotRestored { text });
+            }
+        }
+    }
+
+    /// Restores the newest backup without its last `back` revisions, and records the keys of the new
+    /// cluster. Does nothing if there is no backup yet, or if this revision was compacted.
+    pub async fn restore(&self, back: u64) {
+        if let Err(error) = self.try_restore(back).await {
+            let text = error.to_string();
+            self.recorder.push(What::NotRestored { text });
+        }
+    }
+
+    async fn try_restore(&self, back: u64) -> Result<(), Failure> {
+        // These operations take no time, so the files do not change in between.
+        let files = &*self.files;
+        let Some(newest) = newest(files).await else {
+            return Ok(());
+        };
+        let promised = newest.saturating_sub_unsigned(back).max(1);
+        let revision = (back > 0).then_some(promised);
+        let catalog = Catalog::read(files).await?;
+        let backups = catalog.select(&Selection {
+            revision,
+            ..Selection::default()
+        })?;
+        let mut data = match load(files, backups, revision).await {
+            Err(BackupError::Compacted { .. }) => return Ok(()),
+            loaded => loaded?,
+        };
+        data.bump_revision(BUMP_REVISION);
+        let number = FIRST_RESTORED + self.restores.fetch_add(1, Relaxed);
+        let node = Handle::current()
+            .create_node()
+            .ip(options::ip(number))
+            .build();
+        let read = node
+            .spawn(start_and_read(self.plan.clone(), number, data))
+            .await;
+        Handle::current().kill(node.id());
+        let RangeResponse { revision, kvs, .. } = read??;
+        self.recorder.push(What::Restored {
+            promised,
+            revision,
+            kvs,
+        });
+        Ok(())
+    }
+}
+
+/// The revision of the backup that is restored by default.
+async fn newest(files: &MemoryStore) -> Option<i64> {
+    let catalog = Catalog::read(files).await.ok()?;
+    Some(catalog.select(&Selection::default()).ok()?.last()?.revision)
+}
+
+/// Restores a member, which loses its power before its first start. Returns all of its keys.
+async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeResponse, Failure> {
+    let config = options::config(&plan, number, &[number], false);
+    let disk = SimDisk::new(plan.seed, number, plan.cluster.fsync_us);
+    disk.power_on();
+    RestoredMember::new(&config, data)?
+        .write(Arc::new(disk.clone()))
+        .await?;
+    disk.crash();
+    disk.power_on();
+    let hooks = Hooks {
+        observer: None,
+        traffic: None,
+        on_fatal: Arc::new(|reason| panic!("a restored member fails: {reason}")),
+    };
+    let server = server::start(
+        &config,
+        Arc::new(disk),
+        options::tuning(&plan, number),
+        hooks,
+    )
+    .await?;
+    // Leases begin to expire when the member leads.
+    let view = server.node().view();
+    server.node().read_barrier().await?;
+    let all = RangeRequest::new(KeyRange::From("\0".into()));
+    Ok(view.range(&Valid::<RangeRequest>::check(all)?)?)
+}
+
+impl Store for BackupStore {
+    fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
+        Box::pin(async {
+            self.operate().await?;
+            self.files.list().await
+        })
+    }
+
+    fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let Err(error) = self.operate().await else {
+                return self.files.write(name, parts).await;
+            };
+            if self.draw(1) == 0 {
+                let (files, name) = (self.files.clone(), name.to_owned());
+                let delay = Duration::from_millis(self.draw(LATE_MS_MAX));
+                madsim::task::spawn(async move {
+                    sleep(delay).await;
+                    files.write(&name, parts).await
+                });
+            }
+            Err(error)
+        })
+    }
+
+    fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            self.operate().await?;
+            self.files.read(name, range).await
+        })
+    }
+
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            self.operate().await?;
+            self.files.remove(name).await
+        })
+    }
+}

@@ -1,0 +1,45 @@
+//! Scheduled backups, and restores of them.
+
+use std::num::NonZeroU64;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Fault, Plan, generate::WARM_UP_MS};
+
+/// The `--backup-…` flags of all members, and the store that they share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Backups {
+    /// Time between two backups, in milliseconds.
+    pub interval_ms: NonZeroU64,
+    /// Maximum time between two full backups, in milliseconds.
+    pub full_interval_ms: NonZeroU64,
+    /// How long backups are kept, in milliseconds.
+    pub retention_ms: u64,
+    /// Maximum duration of an operation of the store, in milliseconds.
+    pub store_ms: u64,
+    /// Share of these operations that fail until all faults are over, in percent.
+    pub failures_percent: u64,
+}
+
+impl Plan {
+    /// Adds backups, and restores at random times.
+    pub(super) fn add_backups(&mut self) {
+        let stream = &mut self.stream("backups");
+        let mut time =
+            |min, max| NonZeroU64::new(stream.magnitude(min, max)).expect("at least min");
+        self.backups = Some(Backups {
+            interval_ms: time(200, 2_000),
+            full_interval_ms: time(2_000, 60_000),
+            retention_ms: stream.magnitude(1_000, 60_000),
+            store_ms: stream.magnitude(1, 300),
+            failures_percent: stream.pick(&[0, 5, 20]),
+        });
+        for _ in 0..stream.between(3, 10) {
+            let back = stream.magnitude(1, 300) - 1;
+            let at_ms = stream.between(WARM_UP_MS, self.schedule.run_ms - 1);
+            self.schedule.faults.push(Fault::Restore { back }.at(at_ms));
+        }
+        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
+    }
+}
