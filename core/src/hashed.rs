@@ -8,6 +8,10 @@ use std::{
 /// Number of parts for a map that can hold millions of values.
 pub(crate) const MANY: usize = 1024;
 
+/// A part shrinks when it has room for this many times its values, so that a burst does not keep its
+/// memory.
+const SPARE_FACTOR_MAX: usize = 8;
+
 /// A map from 64-bit hashes to values.
 ///
 /// With a million values, a lookup in an ordered map causes a cache miss on each of its lower
@@ -46,7 +50,12 @@ impl<V> Hashed<V> {
 
     pub(crate) fn remove(&mut self, hash: u64) -> Option<V> {
         let part = self.part(hash);
-        self.0[part].remove(&hash)
+        let part = &mut self.0[part];
+        let removed = part.remove(&hash);
+        if part.capacity() > SPARE_FACTOR_MAX * (part.len() + 1) {
+            part.shrink_to(2 * part.len());
+        }
+        removed
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -112,6 +121,18 @@ mod tests {
             assert_eq!(map.get(hash_number(1_000)), None);
             assert_eq!(map.len(), 999);
         }
+    }
+
+    #[test]
+    fn releases_the_memory_of_removed_values() {
+        let mut map = Hashed::new(1);
+        for number in 0..10_000 {
+            map.insert(hash_number(number), ());
+        }
+        for number in 0..10_000 {
+            map.remove(hash_number(number));
+        }
+        assert!(map.0[0].capacity() <= SPARE_FACTOR_MAX);
     }
 
     #[test]

@@ -6,7 +6,12 @@ use super::{
     StreamId, batch::Replay, create::Spec, index::Index, outgoing::Outgoing,
     response::WatchResponse, watcher::WatcherId,
 };
-use crate::{Error, kv::Event, limits::WatchLimits, probe};
+use crate::{
+    Error,
+    kv::Event,
+    limits::{WATCH_SHORT_SCAN_EVENTS_MAX, WatchLimits},
+    probe,
+};
 
 /// Revisions with all their events, in order.
 pub type Revisions<'a> = Box<dyn Iterator<Item = (i64, Arc<[Event]>)> + 'a>;
@@ -103,17 +108,16 @@ impl CatchUp {
         })
     }
 
-    /// Whether this takes much longer than usual, because a revision has very many events.
+    /// Whether this reads so many events that it should not delay other streams.
     pub fn is_long(&self, view: &impl History) -> bool {
         let Work::Scan(watchers) = &self.work else {
             return true;
         };
         let events_max = self.limits.catch_up_events_max;
         let from = watchers.iter().map(|lagging| lagging.next).min();
-        from.is_some_and(|from| {
-            view.events_in_whole_revisions(from, events_max)
-                > events_max + self.limits.inline_events_max
-        })
+        let short_max =
+            (events_max + self.limits.inline_events_max).min(WATCH_SHORT_SCAN_EVENTS_MAX);
+        from.is_some_and(|from| view.events_in_whole_revisions(from, events_max) > short_max)
     }
 }
 

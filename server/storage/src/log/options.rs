@@ -4,8 +4,8 @@
 /// it.
 const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// Memory for entries that replication and apply read.
-const CACHE_BYTES_MAX: usize = 64 << 20;
+/// Memory for entries that replication and apply read. Older ones are read from the files.
+const CACHE_BYTES_MAX: usize = 16 << 20;
 
 /// Memory for accepted entries that are not on disk yet. Further appends wait.
 const QUEUE_BYTES_MAX: usize = 64 << 20;
