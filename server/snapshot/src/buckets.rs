@@ -13,11 +13,6 @@ pub(crate) const MEMBERS: &str = "members";
 pub(crate) const MEMBERS_REMOVED: &str = "members_removed";
 pub(crate) const META: &str = "meta";
 
-/// Replaces `meta` in an incremental snapshot, so that `etcdutl` refuses the file. It has one more key:
-/// the revision after which the versions begin.
-pub(crate) const INCREMENT: &str = "quorateIncrement";
-pub(crate) const BASE: &[u8] = b"baseRevision";
-
 /// Keys in the bucket `auth`.
 pub(crate) const ENABLED: &[u8] = b"authEnabled";
 pub(crate) const REVISION: &[u8] = b"authRevision";
@@ -26,6 +21,9 @@ pub(crate) const REVISION: &[u8] = b"authRevision";
 pub(crate) const APPLIED_INDEX: &[u8] = b"consistent_index";
 pub(crate) const SCHEDULED: &[u8] = b"scheduledCompactRev";
 pub(crate) const FINISHED: &[u8] = b"finishedCompactRev";
+
+/// In the bucket `meta` of an incremental snapshot: the revision after which its versions begin.
+pub(crate) const BASE: &[u8] = b"quorateBaseRevision";
 
 /// A lease, as in `lease.proto` of etcd.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]

@@ -17,7 +17,10 @@ use quorate_proto::{
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    bolt::write::{Bucket, Database, Elements},
+    bolt::{
+        INCREMENTAL_MAGIC, MAGIC,
+        write::{Bucket, Database, Elements},
+    },
     buckets::{self, Lease, Member, RevisionKey},
 };
 
@@ -37,7 +40,7 @@ pub struct Export {
 impl Export {
     /// Determines the content of the file. Takes long if there are many keys.
     pub fn new(view: &View) -> Self {
-        Self::with(view, view.key_versions(), (buckets::META, meta(view)))
+        Self::with(view, view.key_versions(), meta(view), MAGIC)
     }
 
     /// Like [`Self::new`], but omits the versions of keys up to the revision `base`. Only
@@ -47,10 +50,10 @@ impl Export {
         let versions = view.key_versions_after(base)?;
         let mut meta = meta(view);
         meta.push((buckets::BASE.into(), base.to_be_bytes().into()));
-        Some(Self::with(view, versions, (buckets::INCREMENT, meta)))
+        Some(Self::with(view, versions, meta, INCREMENTAL_MAGIC))
     }
 
-    fn with(view: &View, versions: KeyVersions, meta: (&'static str, Content)) -> Self {
+    fn with(view: &View, versions: KeyVersions, meta: Content, magic: u32) -> Self {
         let small = [
             (buckets::ALARM, alarms(view)),
             (buckets::AUTH, auth(view)),
@@ -63,7 +66,7 @@ impl Export {
             (buckets::LEASE, leases(view)),
             (buckets::MEMBERS, members(view)),
             (buckets::MEMBERS_REMOVED, Vec::new()),
-            meta,
+            (buckets::META, meta),
         ];
         let small = small.into_iter().map(|(name, mut content)| {
             content.sort_unstable();
@@ -74,7 +77,7 @@ impl Export {
         all.push((buckets::KEY, Box::new(Keys(versions))));
         all.sort_unstable_by_key(|(name, _)| *name);
         Self {
-            database: Database::new(all),
+            database: Database::new(all, magic),
             digest: Some(Sha256::new()),
         }
     }

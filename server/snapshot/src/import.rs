@@ -81,10 +81,10 @@ impl Snapshot {
                     (buckets::ALARM, _) => {
                         AlarmMember::decode(key).ok().map(|it| self.alarms.push(it))
                     }
-                    (buckets::INCREMENT, buckets::BASE) => {
+                    (buckets::META, buckets::BASE) => {
                         number(value).map(|it| base = it.cast_signed())
                     }
-                    (buckets::META | buckets::INCREMENT, _) => self.read_meta(key, value),
+                    (buckets::META, _) => self.read_meta(key, value),
                     (buckets::MEMBERS, _) => self.read_member(value),
                     _ => Some(()),
                 }

@@ -20,7 +20,12 @@ const META: u16 = 0x04;
 /// Flag of a leaf element whose value is a bucket.
 const IS_BUCKET: u32 = 0x01;
 
-const MAGIC: u32 = 0xED0C_DAED;
+pub(crate) const MAGIC: u32 = 0xED0C_DAED;
+
+/// Replaces [`MAGIC`] in an incremental snapshot. `etcdutl` would otherwise restore it as a cluster that
+/// lacks most keys.
+pub(crate) const INCREMENTAL_MAGIC: u32 = u32::from_le_bytes(*b"incr");
+
 const VERSION: u32 = 2;
 
 /// Size of the content of a meta page, and of the part before its checksum.

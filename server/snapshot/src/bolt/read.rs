@@ -3,8 +3,8 @@
 use std::io::{self, Read, Seek, SeekFrom};
 
 use super::{
-    BRANCH, CHECKED_BYTES, ELEMENT_BYTES, HEADER_BYTES, IS_BUCKET, LEAF, MAGIC, META_BYTES,
-    PAGE_BYTES, VERSION, checksum,
+    BRANCH, CHECKED_BYTES, ELEMENT_BYTES, HEADER_BYTES, INCREMENTAL_MAGIC, IS_BUCKET, LEAF, MAGIC,
+    META_BYTES, PAGE_BYTES, VERSION, checksum,
 };
 
 /// Possible sizes of a page: that of the machine that has created the file.
@@ -211,7 +211,8 @@ fn read_meta(source: &mut (impl Read + Seek), offset: u64) -> Result<Option<Meta
         result => result?,
     }
     let meta = &page[HEADER_BYTES..];
-    let is_valid = (u32_at(meta, 0), u32_at(meta, 4)) == (MAGIC, VERSION)
+    let is_valid = [MAGIC, INCREMENTAL_MAGIC].contains(&u32_at(meta, 0))
+        && u32_at(meta, 4) == VERSION
         && checksum(&meta[..CHECKED_BYTES]) == u64_at(meta, CHECKED_BYTES);
     let page_bytes = u64::from(u32_at(meta, 8));
     let is_possible = (1 << 10..=PAGE_BYTES_MAX).contains(&page_bytes);

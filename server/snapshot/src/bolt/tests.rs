@@ -15,7 +15,7 @@ fn file(buckets: Vec<(&'static str, Content)>) -> Vec<u8> {
     let buckets = buckets
         .into_iter()
         .map(|(name, elements)| (name, boxed(elements)));
-    let database = Database::new(buckets.collect());
+    let database = Database::new(buckets.collect(), super::MAGIC);
     let bytes = database.bytes();
     let file = database.flatten().collect::<Vec<u8>>();
     assert_eq!((file.len() as u64, file.len() % PAGE_BYTES), (bytes, 0));

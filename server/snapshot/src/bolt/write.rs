@@ -2,8 +2,8 @@
 //! determined before anything is written.
 
 use super::{
-    BRANCH, CHECKED_BYTES, ELEMENT_BYTES, HEADER_BYTES, IS_BUCKET, LEAF, MAGIC, META, PAGE_BYTES,
-    VERSION, checksum,
+    BRANCH, CHECKED_BYTES, ELEMENT_BYTES, HEADER_BYTES, IS_BUCKET, LEAF, META, PAGE_BYTES, VERSION,
+    checksum,
 };
 
 /// Number of meta pages.
@@ -146,7 +146,7 @@ pub(crate) struct Database {
 
 impl Database {
     /// `buckets` must be sorted by name.
-    pub(crate) fn new(buckets: Vec<Bucket>) -> Self {
+    pub(crate) fn new(buckets: Vec<Bucket>, magic: u32) -> Self {
         let mut page = META_PAGES;
         let (names, buckets): (Vec<&str>, Vec<_>) = buckets.into_iter().unzip();
         let trees = buckets
@@ -168,6 +168,7 @@ impl Database {
         let mut head = Vec::new();
         for transaction in (0..META_PAGES).rev() {
             put_meta(
+                magic,
                 META_PAGES - 1 - transaction,
                 root[0].page,
                 page,
@@ -266,13 +267,13 @@ fn put_branch<'a>(
     pad(run, start, out);
 }
 
-fn put_meta(page: u64, root: u64, pages: u64, transaction: u64, out: &mut Vec<u8>) {
+fn put_meta(magic: u32, page: u64, root: u64, pages: u64, transaction: u64, out: &mut Vec<u8>) {
     let start = out.len();
     out.extend(page.to_le_bytes());
     out.extend(META.to_le_bytes());
     out.resize(start + HEADER_BYTES, 0);
     let content = out.len();
-    for number in [MAGIC, VERSION, PAGE_BYTES as u32, 0] {
+    for number in [magic, VERSION, PAGE_BYTES as u32, 0] {
         out.extend(number.to_le_bytes());
     }
     for number in [root, 0, NO_FREELIST, pages, transaction] {

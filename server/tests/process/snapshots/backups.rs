@@ -1,9 +1,10 @@
 //! Scheduled backups, in a directory and, if there is a server for it, in an S3 bucket.
 
 use std::{
+    collections::BTreeSet,
     fs,
     io::{self, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
@@ -11,7 +12,7 @@ use std::{
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
 use super::{contents::Contents, create, creating, execute, fill, text};
-use crate::harness::{Cluster, FAST_ALONE, Member, Port, Process, QUORATE, eventually, run};
+use crate::harness::{Cluster, FAST_ALONE, Member, Port, Process, QUORATE, eventually, peers, run};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -125,11 +126,21 @@ fn backups_in_a_directory_are_restored_and_verified() {
         };
         place.recover(&directory).await;
 
-        let first = |directory: &Path| {
+        let list = |directory: &Path| -> BTreeSet<PathBuf> {
             let entries = fs::read_dir(directory).expect("readable").flatten();
-            entries.map(|entry| entry.path()).min().expect("not empty")
+            entries.map(|entry| entry.path()).collect()
         };
-        let full = first(&first(&backups));
+        let mut files = list(list(&backups).first().expect("a series"));
+        let full = files.pop_first().expect("a full backup");
+        let incremental = files.pop_first().expect("an incremental one");
+        if let Some(peers) = peers() {
+            for (file, is_snapshot) in [(&full, true), (&incremental, false)] {
+                let mut restore = Command::new(peers.etcd.with_file_name("etcdutl"));
+                restore.args(["snapshot", "restore", text(file), "--data-dir"]);
+                restore.arg(directory.join(is_snapshot.to_string()));
+                assert_eq!(execute(restore).await.is_ok(), is_snapshot);
+            }
+        }
         let mut content = fs::read(&full).expect("readable");
         content[100_000] ^= 1;
         fs::write(&full, content).expect("writable");
