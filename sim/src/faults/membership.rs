@@ -207,9 +207,8 @@ impl Injector {
         let server: Arc<Node> = leader.server()?;
         let node = Handle::current().get_node(leader.node())?;
         let written = node.spawn(async move {
-            let nothing = Command::LeaseRenew {
-                renewals: Vec::new(),
-            };
+            // No member leads in this term, so the command has no effect.
+            let nothing = Command::LeaseRenewalsFlushed { term: 0 };
             let written = server.propose(&Author::Member, &nothing).await;
             written.ok().map(|_| server.members())
         });

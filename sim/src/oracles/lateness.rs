@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use super::{Finding, clocks::Clocks, ledger::Ledger, seconds};
-use crate::history::{History, LeaseChange, What};
+use crate::history::{History, LeaseChange, Record, What};
 
 /// Maximum time between two entries while a leader can commit, by its own clock. Time stamps are
 /// appended every second.
@@ -45,21 +45,22 @@ pub(super) struct Life {
 pub(super) struct Lateness<'a> {
     ledger: &'a Ledger<'a>,
     clocks: &'a Clocks,
-    leaders: BTreeMap<u64, u64>,
+    /// The leader of each term, and when it was first seen.
+    leaders: BTreeMap<u64, (u64, u64)>,
     hindered: Vec<Hindered>,
 }
 
 impl<'a> Lateness<'a> {
     pub(super) fn of(history: &History, ledger: &'a Ledger<'a>, clocks: &'a Clocks) -> Self {
-        let leader = |what: &What| match what {
-            What::Leader { member, term } => Some((*term, *member)),
+        let leader = |record: &Record| match record.what {
+            What::Leader { member, term } => Some((term, (member, record.at_ns))),
             _ => None,
         };
         let records = history.records().iter();
         Self {
             ledger,
             clocks,
-            leaders: records.filter_map(|record| leader(&record.what)).collect(),
+            leaders: records.rev().filter_map(leader).collect(),
             hindered: hindered(history),
         }
     }
@@ -97,8 +98,9 @@ impl<'a> Lateness<'a> {
                 }
             } else if before.at_ns >= life.renewed_ns
                 && !self.is_hindered(before.at_ns, entry.at_ns)
+                && !self.is_replaced(entry.term, entry.at_ns)
                 // A leader that is not recorded was in office only briefly, so its time is ignored.
-                && let Some(leader) = self.leaders.get(&entry.term)
+                && let Some((leader, _)) = self.leaders.get(&entry.term)
             {
                 let counted_ns = self.clocks.counted_ns(*leader, before.at_ns, entry.at_ns);
                 lived_ns += Some(counted_ns)
@@ -122,6 +124,13 @@ impl<'a> Lateness<'a> {
             seconds(lived_ns - allowed_ns - slack_ns),
         );
         Finding::err(text, [life.end])
+    }
+
+    /// Whether the leader of `term` has a successor. If that one commits the last entries of the term,
+    /// the time before them was without a leader.
+    fn is_replaced(&self, term: u64, at_ns: u64) -> bool {
+        let mut later = self.leaders.range(term + 1..);
+        later.any(|(_, (_, since_ns))| *since_ns <= at_ns)
     }
 
     fn is_hindered(&self, from_ns: u64, to_ns: u64) -> bool {
