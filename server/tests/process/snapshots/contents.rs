@@ -1,6 +1,6 @@
 //! Everything that clients can read from a member.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use quorate_client::prefix_range;
 use quorate_proto::{
@@ -16,7 +16,7 @@ use tonic::Status;
 use crate::harness::Client;
 
 /// Number of revisions whose hashes are compared, in addition to the current one.
-const HASHES: u64 = 20;
+const HASHES: usize = 20;
 
 /// Enough for a million keys.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -59,25 +59,42 @@ impl Contents {
             .await?;
         self.keys = all.kvs;
         let revision = all.header.expect("a header").revision;
-        let hash = client.call(HashKvRequest { revision: 0 }).await?;
-        let compacted = hash.compact_revision;
+        let current = client.call(HashKvRequest { revision: 0 }).await?;
+        let compacted = current.compact_revision;
         self.lines
-            .push(format!("{compacted} to {revision}: hash {}", hash.hash));
+            .push(format!("revisions {compacted} to {revision}"));
         let first = compacted.max(1) + 1;
         if first > revision {
+            self.lines.push(format!("hash {}", current.hash));
             return Ok(());
         }
-        let mut random = hash.hash;
-        for _ in 0..HASHES {
-            let revision = first + i64::from(random) % (revision - first + 1);
+        let mut watch = client.watch("", first).await?;
+        while self
+            .history
+            .last()
+            .is_none_or(|last| kv(last).mod_revision < revision)
+        {
+            self.history.extend(watch.response().await?.events);
+        }
+        // After a compaction, etcd has another hash at a revision that deletes a key and puts it again
+        // (docs/etcd/snapshot.md §4).
+        let revisions = self
+            .history
+            .chunk_by(|a, b| kv(a).mod_revision == kv(b).mod_revision);
+        let comparable = revisions.filter(|events| {
+            let keys: BTreeSet<_> = events.iter().map(|event| &kv(event).key).collect();
+            compacted < 0 || keys.len() == events.len()
+        });
+        let mut left: Vec<i64> = comparable
+            .map(|events| kv(&events[0]).mod_revision)
+            .collect();
+        // The newest one first. Each hash selects the next revision.
+        let mut next = left.len().saturating_sub(1);
+        for _ in 0..left.len().min(1 + HASHES) {
+            let revision = left.swap_remove(next % left.len());
             let hash = client.call(HashKvRequest { revision }).await?.hash;
             self.lines.push(format!("hash at {revision}: {hash}"));
-            random = random.rotate_left(7).wrapping_add(hash);
-        }
-        let mut watch = client.watch("", first).await?;
-        let last = |history: &[Event]| Some(history.last()?.kv.as_ref()?.mod_revision);
-        while last(&self.history) < Some(revision) {
-            self.history.extend(watch.response().await?.events);
+            next = hash as usize;
         }
         Ok(())
     }
@@ -120,6 +137,10 @@ impl Contents {
         }
         Ok(())
     }
+}
+
+fn kv(event: &Event) -> &KeyValue {
+    event.kv.as_ref().expect("an event has a key")
 }
 
 /// Shows only the first difference.
