@@ -130,6 +130,11 @@ impl Contents {
                 .push(format!("user {name}: {:?}, {logs_in}", user.roles));
         }
         for name in client.call(AuthRoleListRequest {}).await?.roles {
+            // Like etcd 3.6, Quorate shows that this role allows everything, whatever it was granted.
+            if name == "root" {
+                self.lines.push("role root".to_owned());
+                continue;
+            }
             let role = client
                 .call(AuthRoleGetRequest { role: name.clone() })
                 .await?;

@@ -1,6 +1,7 @@
 //! Data moves from etcd to Quorate and back, with the real `etcdutl`.
 //!
-//! `QUORATE_HISTORIES=500` and `QUORATE_KEYS=1000000` make these tests larger.
+//! `QUORATE_HISTORIES=500` and `QUORATE_KEYS=1000000` make these tests larger. `QUORATE_SEED` is the seed
+//! of the first history.
 
 use std::{env, fs, path::Path, process::Command, time::Duration};
 
@@ -27,7 +28,7 @@ const KEYS_PER_TXN: u64 = 100;
 /// Enough for a million keys.
 const START_LIMIT: Duration = Duration::from_secs(120);
 
-fn size(variable: &str, default: u64) -> u64 {
+fn number(variable: &str, default: u64) -> u64 {
     env::var(variable).map_or(default, |text| text.parse().expect("a number"))
 }
 
@@ -82,7 +83,7 @@ fn a_snapshot_of_etcd_survives_the_round_trip() {
         let etcd = Cluster::start_program(&peers.etcd, directory, 1, FAST_ALONE).await;
         let (client, value) = (etcd.members[0].client(), "v".repeat(256));
         fill(client).await;
-        for txn in 0..size("QUORATE_KEYS", 1_000) / KEYS_PER_TXN {
+        for txn in 0..number("QUORATE_KEYS", 1_000) / KEYS_PER_TXN {
             let puts = (0..KEYS_PER_TXN).map(|key| RequestOp {
                 request: Some(Request::RequestPut(put(
                     &format!("many/{key:02}/{txn:08}"),
@@ -107,7 +108,8 @@ fn a_snapshot_of_etcd_survives_the_round_trip() {
 #[test]
 fn random_histories_in_the_log_of_etcd_survive_the_round_trip() {
     let Some(peers) = peers() else { return };
-    for seed in 1..=size("QUORATE_HISTORIES", 4) {
+    let first = number("QUORATE_SEED", 1);
+    for seed in first..first + number("QUORATE_HISTORIES", 4) {
         println!("seed {seed}");
         run(async |directory| {
             let (data, early) = (directory.join("data"), directory.join("early.db"));
@@ -119,8 +121,8 @@ fn random_histories_in_the_log_of_etcd_survive_the_round_trip() {
             let mut etcd = Session::start(&program, &directory, &Settings::default(), &flags).await;
             let mut user = None;
             let steps = generate(seed, STEPS).into_iter().flat_map(|it| it.steps);
-            for (number, step) in steps.enumerate() {
-                if number == STEPS / 4 {
+            for (position, step) in steps.enumerate() {
+                if position == STEPS / 4 {
                     save(etcd.client(), &early).await;
                 }
                 match step {
