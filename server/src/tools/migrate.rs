@@ -30,6 +30,9 @@ const ROUNDS_MAX: usize = 10;
 /// watch.
 const COPIES_MAX: usize = 3;
 
+const ALARM_RAISED: &str = "etcd has the alarm CORRUPT; if an earlier migration has raised it and its \
+                            copy was never used, run `etcdctl alarm disarm`";
+
 struct Migration {
     command: MigrateCommand,
     config: Config,
@@ -40,11 +43,7 @@ pub(crate) async fn run(command: MigrateCommand) -> Result {
     let config = data_dir::configuration(&command.member)?;
     let source = Source::connect(&command).await?;
     if source.alarm(AlarmAction::Get).await? {
-        return Err(
-            "etcd has the alarm CORRUPT; if an earlier migration has raised it and its copy was \
-                    never used, run `etcdctl alarm disarm`"
-                .into(),
-        );
+        return Err(ALARM_RAISED.into());
     }
     let migration = Migration {
         command,
@@ -68,15 +67,11 @@ pub(crate) async fn run(command: MigrateCommand) -> Result {
     let Err(error) = switched else {
         return Ok(());
     };
-    Err(
-        match migration.source.alarm(AlarmAction::Deactivate).await {
-            Ok(_) => format!("{error}; etcd accepts writes again").into(),
-            Err(other) => {
-                format!("{error}; cannot allow writes again ({other}); run `etcdctl alarm disarm`")
-                    .into()
-            }
-        },
-    )
+    let state = match migration.source.alarm(AlarmAction::Deactivate).await {
+        Ok(_) => "etcd accepts writes again".to_owned(),
+        Err(other) => format!("cannot allow writes again ({other}); run `etcdctl alarm disarm`"),
+    };
+    Err(format!("{error}; {state}").into())
 }
 
 impl Migration {

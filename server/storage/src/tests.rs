@@ -182,7 +182,7 @@ fn refuses_an_etcd_directory() {
         let claimed = Directory::claim(disk, &owner(), 7).await;
         let error = claimed.err().expect("etcd's directory").to_string();
         assert!(
-            error.contains("imported") && error.contains("member"),
+            error.contains("the data of an etcd member") && error.contains("/member"),
             "{error}"
         );
     });

@@ -73,7 +73,10 @@ fn waiting_member_keeps_its_instance_and_can_be_replaced() {
 #[test]
 fn refuses_directories_with_other_data() {
     run(async {
-        for (name, expected) in [("member", "imported"), ("log-0000000000000001", "identity")] {
+        for (name, expected) in [
+            ("member", "etcd member"),
+            ("log-0000000000000001", "identity"),
+        ] {
             let disk = disk(1);
             disk.open_file(name, true).unwrap();
             let error = Identity::claim(&disk, &infra1(), 1).await.unwrap_err();
