@@ -76,8 +76,7 @@ pub const WATCH_CATCH_UP_WATCHERS_MAX: usize = 128;
 /// Maximum number of events read by one scan of the history; the first revision may exceed it.
 pub const WATCH_CATCH_UP_EVENTS_MAX: usize = 10_000;
 
-/// Maximum number of events read by a scan on a thread that serves other streams, too: about half a
-/// millisecond of work.
+/// Maximum number of events read by a scan on a thread that serves other streams, too.
 pub const WATCH_SHORT_SCAN_EVENTS_MAX: usize = 1_000;
 
 /// Maximum number of events in a revision that the hub processes while holding its lock: some

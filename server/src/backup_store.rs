@@ -1,4 +1,4 @@
-//! A directory or an S3 bucket as the store for backups.
+//! Stores backups in a directory or an S3 bucket.
 
 use std::{
     fmt::Display,

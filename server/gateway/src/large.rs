@@ -62,7 +62,8 @@ impl LargeMessage {
         Ok(std::mem::take(&mut self.json))
     }
 
-    /// Converts a field, or opens or closes an object. Returns `false` if none is possible.
+    /// Converts a field, or opens or closes an object. Returns `false` if more input is needed, or if the
+    /// message is complete.
     fn step(&mut self, received: &mut BytesMut) -> Result<bool, ConvertError> {
         let Some(object) = self.open.last_mut() else {
             return Ok(false);

@@ -138,8 +138,8 @@ impl Messages {
         Ok(())
     }
 
-    /// Returns the rest of the JSON. An error between two messages is the last line. An error within
-    /// a message breaks the response off.
+    /// Returns the rest of the JSON. An error between two messages is sent as the last line. An error
+    /// within a message aborts the response.
     fn into_parts(self) -> impl Stream<Item = Result<Bytes, Status>> {
         stream::try_unfold(self, |mut messages| async {
             let part = match messages.next().await {

@@ -193,7 +193,7 @@ fn auth_request(change: AuthChange) -> Result<Option<AuthRequest>, Unsupported> 
 }
 
 /// Decodes the hash of a password. etcd 3.4 logs the password instead. It is not hashed here, because
-/// each member of the new cluster would get another hash.
+/// each member of the new cluster would get a different hash.
 fn hash(password: &str, encoded: &str) -> Result<String, Unsupported> {
     if encoded.is_empty() && !password.is_empty() {
         return Err(Unsupported);

@@ -16,7 +16,7 @@ use super::{Result, at, data_dir, etcd_dir, say, snapshot_file};
 pub(super) enum Origin {
     /// From one file. If the revision is kept, the cluster has the ID that `etcdutl` would give it.
     File,
-    /// Each from a place of its own, or at a time of its own, so it may differ. The text tells the
+    /// Each member reads its own source, so the data may differ between them. The text tells the
     /// operator how to avoid that.
     Varying(String),
 }
