@@ -22,7 +22,7 @@ use tokio::{
 use tokio_rustls::{TlsConnector, rustls::pki_types::ServerName};
 use tonic::{body::Body, codegen::Service};
 
-use crate::LoadError;
+use crate::{LoadError, coalesced::Coalesced};
 
 /// Large enough that flow control does not slow the server down.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
@@ -91,7 +91,7 @@ impl Channel {
             .initial_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(FRAME_BYTES_MAX)
-            .handshake(stream)
+            .handshake(Coalesced::new(stream))
             .await?;
         tokio::spawn(async move {
             // An error also fails all calls on the connection.

@@ -8,6 +8,7 @@
 
 mod channel;
 mod client;
+mod coalesced;
 mod data;
 mod error;
 mod keep_alive;

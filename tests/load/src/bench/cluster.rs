@@ -124,16 +124,25 @@ impl Cluster {
     /// Stops all members one after the other and starts them with additional flags. Returns the
     /// time from the start of the processes until all members have answered a linearizable read.
     pub(super) fn restart(&mut self, flags: &[&str]) -> Result<Duration, LoadError> {
-        self.stop()?;
+        self.restart_after(Signal::TERM, flags)
+    }
+
+    /// Like [`Self::restart`], but kills the members.
+    pub(super) fn crash(&mut self) -> Result<Duration, LoadError> {
+        self.restart_after(Signal::KILL, &[])
+    }
+
+    fn restart_after(&mut self, signal: Signal, flags: &[&str]) -> Result<Duration, LoadError> {
+        self.stop(signal)?;
         let start = Instant::now();
         self.launch(flags)?;
         Ok(start.elapsed())
     }
 
-    fn stop(&self) -> Result<(), LoadError> {
+    fn stop(&self, signal: Signal) -> Result<(), LoadError> {
         for member in &self.members {
             if let Some(server) = &member.server {
-                server.signal(Signal::TERM)?;
+                server.signal(signal)?;
                 let what = format!("the end of {}", member.name);
                 poll(&what, WAIT_LIMIT, || Ok(server.ended()))?;
             }
@@ -144,7 +153,7 @@ impl Cluster {
     /// Replaces the data of the only member by a snapshot. Returns the time from the start of the
     /// restore until the member has answered a linearizable read.
     pub(super) fn restore(&mut self, snapshot: &Path) -> Result<Duration, LoadError> {
-        self.stop()?;
+        self.stop(Signal::TERM)?;
         let member = &self.members[0];
         fs::remove_dir_all(&member.data_dir).map_err(LoadError::system("remove the data"))?;
         let (program, arguments) = match self.program.is_etcd() {

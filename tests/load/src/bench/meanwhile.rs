@@ -30,8 +30,10 @@ const DELETION: &str = "deleting all keys at once (serializable reads)";
 
 const CLIENTS: usize = 16;
 
-/// Pause after each disturbance.
+/// Pause after each disturbance, but at most a multiple of its duration. Otherwise, hardly any
+/// request would overlap with short ones.
 const PAUSE: Duration = Duration::from_millis(200);
+const PAUSE_FACTOR: u32 = 4;
 
 /// Maximum time until a checkpoint that is due at start begins.
 const CHECKPOINT_BEGINS: Duration = Duration::from_secs(1);
@@ -96,7 +98,7 @@ pub(super) fn call(trial: &mut Trial<'_>, cluster: &Cluster, load: &Load, title:
             let (answered, duration) = timeline.disturb(|| call.ask(&cluster.endpoint()));
             answered?;
             durations.push(duration);
-            thread::sleep(PAUSE);
+            thread::sleep(PAUSE.min(duration * PAUSE_FACTOR));
         }
         Ok(durations.iter().sum::<Duration>() / durations.len() as u32)
     });

@@ -8,6 +8,7 @@ mod certs;
 mod cluster;
 mod crowd;
 mod failover;
+mod history;
 mod meanwhile;
 mod members;
 mod million;
@@ -53,7 +54,7 @@ pub struct Options {
     /// Numbers of clients, instead of the defaults of each workload
     #[arg(long, value_delimiter = ',')]
     clients: Vec<usize>,
-    /// Number of keys for `million`, `meanwhile` and `wide-read`
+    /// Number of keys for `million`, `crash`, `meanwhile` and `wide-read`
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
     /// Requests per second in `meanwhile` and `members`

@@ -51,6 +51,7 @@ pub(super) enum Side {
 pub(super) enum Section {
     Steady,
     Million,
+    History,
     Meanwhile,
     Crowd,
     Failover,

@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::{
-    attacks, crowd, failover, meanwhile, members, million,
+    attacks, crowd, failover, history, meanwhile, members, million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot,
     trial::{Trial, load_keys, megabytes},
@@ -35,6 +35,10 @@ pub(super) enum Suite {
     Connect,
     /// A million keys: load time, memory, disk usage, restart time
     Million,
+    /// Restart time after a million keys were written twice and the server was killed
+    Crash,
+    /// Memory after 30 seconds of puts
+    Sustained,
     /// Latency while a million keys are read, counted, compacted or deleted, or a checkpoint is
     /// written
     Meanwhile,
@@ -88,6 +92,8 @@ impl Suite {
         };
         let (workload, own_clients) = match self {
             Self::Million => return single(million::TITLE, million::load),
+            Self::Crash => return single(history::CRASH, history::crash),
+            Self::Sustained => return single(history::SUSTAINED, history::sustained),
             Self::Meanwhile => return single("meanwhile", meanwhile::measure),
             Self::Snapshot => return single("snapshot", snapshot::measure),
             Self::WatchFanOut => return single(crowd::FAN_OUT, crowd::fan_out),

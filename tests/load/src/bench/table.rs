@@ -37,6 +37,7 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
     out += &table.wide("Speed", Section::Steady, &speed, true);
     out += &table.wide("Server resources", Section::Steady, &cost, true);
     out += &table.by_metric(&keys, Section::Million);
+    out += &table.by_metric("Old versions", Section::History);
     out += &table.wide(&latency, Section::Meanwhile, &delays, false);
     out += &table.by_metric("Many clients and large responses", Section::Crowd);
     out += &table.by_metric("Failover with three members", Section::Failover);
@@ -56,7 +57,7 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
         targets::attacks(results),
     );
     if options.peer.is_some() && !options.is_attack() {
-        let titles = ["target", "required", "measured", ""].map(str::to_owned);
+        let titles = ["target", "required", "measured", "reached", ""].map(str::to_owned);
         out += &markdown("Targets", &titles, targets::judged(results));
     }
     for note in &results.notes {

@@ -1,7 +1,7 @@
 //! Performance targets of Quorate, and whether the results meet them.
 
 use super::{
-    crowd, failover, meanwhile, members, million,
+    crowd, failover, history, meanwhile, members, million,
     results::{
         BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX, DISTURBED_OVER_QUIET, DISTURBED_P99,
         DURATION, EVENT_AFTER_PUT, Metric, NEXT_WRITE, OPERATIONS, P99, PEAK, PEAK_GROWTH,
@@ -23,12 +23,14 @@ use Limit::{AtLeast, AtMost, OwnAtMost};
 
 /// Title of the row, metric and limit of each target.
 const TARGETS: &[(&str, Metric, Limit)] = &[
-    ("put, 1 client", OPERATIONS, AtLeast(1.3)),
+    ("put, 1 client", OPERATIONS, AtLeast(1.4)),
     ("put, 1 client", P99, AtMost(0.6)),
     ("put, 64 clients", OPERATIONS, AtLeast(1.8)),
-    ("put, 256 clients", OPERATIONS, AtLeast(1.8)),
-    ("put, 1000 clients", OPERATIONS, AtLeast(1.8)),
-    ("put, 64 clients", CPU, AtMost(0.45)),
+    ("put, 256 clients", OPERATIONS, AtLeast(2.2)),
+    ("put, 1000 clients", OPERATIONS, AtLeast(2.2)),
+    ("put, 64 clients", CPU, AtMost(0.375)),
+    ("put, 256 clients", CPU, AtMost(0.375)),
+    ("put, 1000 clients", CPU, AtMost(0.375)),
     ("range, 64 clients", OPERATIONS, AtLeast(2.2)),
     ("range, 1000 clients", OPERATIONS, AtLeast(2.2)),
     ("range, 64 clients", CPU, AtMost(0.4)),
@@ -37,6 +39,10 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
     ("lease-keepalive, 64 clients", OPERATIONS, AtLeast(1.0)),
     ("put, 64 clients, 3 members", OPERATIONS, AtLeast(1.8)),
     ("put, 1000 clients, 3 members", OPERATIONS, AtLeast(1.8)),
+    ("range, 64 clients, 3 members", OPERATIONS, AtLeast(2.2)),
+    ("range, 1000 clients, 3 members", OPERATIONS, AtLeast(2.2)),
+    (history::CRASH, RESTART, AtMost(0.4)),
+    (history::SUSTAINED, RESIDENT, AtMost(1.0)),
     (million::TITLE, RESIDENT, AtMost(0.75)),
     (million::TITLE, RESTART, AtMost(0.4)),
     (million::TITLE, DISK, AtMost(1.0)),
@@ -70,6 +76,9 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
     (failover::KILLED, NEXT_WRITE, AtMost(0.8)),
     (failover::SUSPENDED, NEXT_WRITE, AtMost(0.8)),
 ];
+
+/// Number of characters of a bar.
+const BAR_WIDTH: usize = 10;
 
 /// During an attack, requests may take this much longer, or half as long as with the peer.
 const ATTACKED_OVER_QUIET_MAX: f64 = 5.0;
@@ -109,7 +118,7 @@ pub(super) fn attacks(results: &Results) -> Vec<Vec<String>> {
     lines.collect()
 }
 
-/// Returns the cells of a table row for each target: metric, limit, measured value, verdict.
+/// Returns the cells of a table row for each target: metric, limit, measured value, bar, verdict.
 pub(super) fn judged(results: &Results) -> Vec<Vec<String>> {
     let lines = TARGETS.iter().map(|(title, metric, limit)| {
         let (sign, bound, unit) = match *limit {
@@ -121,22 +130,28 @@ pub(super) fn judged(results: &Results) -> Vec<Vec<String>> {
             AtLeast(_) | AtMost(_) => row.ratio(metric),
             OwnAtMost(..) => row.spread(metric, Side::Quorate),
         });
-        let (measured, verdict) = match measured.map(|spread| spread.median) {
-            None => ("–".to_owned(), "not measured"),
+        let (measured, bar, verdict) = match measured.map(|spread| spread.median) {
+            None => ("–".to_owned(), String::new(), "not measured"),
             Some(value) => {
-                let is_met = match limit {
-                    AtLeast(_) => value >= bound,
-                    AtMost(_) | OwnAtMost(..) => value <= bound,
+                let reached = match limit {
+                    AtLeast(_) => value / bound,
+                    AtMost(_) | OwnAtMost(..) => bound / value,
                 };
-                let verdict = if is_met { "met" } else { "**missed**" };
-                (format!("{value:.2}{unit}"), verdict)
+                let verdict = if reached >= 1.0 { "met" } else { "**missed**" };
+                (format!("{value:.2}{unit}"), bar(reached), verdict)
             }
         };
         let required = format!("{sign} {bound}{unit}");
         let target = format!("{title}: {metric}");
-        vec![target, required, measured, verdict.to_owned()]
+        vec![target, required, measured, bar, verdict.to_owned()]
     });
     lines.collect()
+}
+
+/// Shows which share of a target is reached. The bar is full only if the target is met.
+fn bar(reached: f64) -> String {
+    let filled = (reached.min(1.0) * BAR_WIDTH as f64) as usize;
+    "█".repeat(filled) + &"░".repeat(BAR_WIDTH - filled)
 }
 
 #[cfg(test)]
@@ -145,6 +160,15 @@ mod tests {
 
     use super::*;
     use crate::bench::suite::{ON_THREE, Suite};
+
+    #[test]
+    fn a_bar_is_full_only_if_the_target_is_met() {
+        let bars = [0.0, 0.99, 1.0, f64::INFINITY].map(bar);
+        assert_eq!(
+            bars,
+            ["░░░░░░░░░░", "█████████░", "██████████", "██████████"]
+        );
+    }
 
     #[test]
     fn rows_of_targets_for_numbers_of_clients_exist() {
