@@ -136,9 +136,9 @@ impl Default for WatchLimits {
     }
 }
 
-/// Maximum number of keys that one step of physical compaction examines: about half a millisecond
-/// of work.
-pub const COMPACT_STEP_KEYS: usize = 200;
+/// Maximum number of keys that one step of physical compaction examines: less than 0.1 ms of work.
+/// A write may have to wait for several steps.
+pub const COMPACT_STEP_KEYS: usize = 32;
 
 /// Size in bytes of one chunk of a checkpoint. Only a large record makes a chunk much longer.
 pub const CHECKPOINT_CHUNK_BYTES: usize = 64 * 1024;

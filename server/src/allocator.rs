@@ -6,16 +6,23 @@
 
 #![expect(unsafe_code, reason = "an allocator cannot be safe")]
 
-use std::alloc::{GlobalAlloc, Layout};
+use std::{
+    alloc::{GlobalAlloc, Layout},
+    time::Duration,
+};
 
 use libmimalloc_sys::{mi_collect, mi_malloc, mi_realloc, mi_zalloc};
 use mimalloc::MiMalloc;
+use quorate_runtime::{clock, task};
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 
 /// Alignment of all blocks that are not smaller than this.
 const NATURAL_ALIGNMENT: usize = 16;
+
+/// Less than the second after which mimalloc purges free memory on whichever thread calls it next.
+const PURGE_INTERVAL: Duration = Duration::from_millis(800);
 
 /// mimalloc. Its Rust interface always requests an alignment, for which most blocks need a slow
 /// search and a larger block. This is omitted where the alignment is natural, which saves
@@ -27,6 +34,17 @@ struct Allocator;
 pub(crate) fn release_unused() {
     // SAFETY: there are no preconditions.
     unsafe { mi_collect(false) }
+}
+
+/// Returns free memory to the system regularly. After a compaction, this takes many milliseconds, so
+/// it needs a thread that serves no requests.
+pub(crate) async fn purge() {
+    task::lower_priority();
+    loop {
+        clock::sleep(PURGE_INTERVAL).await;
+        // SAFETY: there are no preconditions.
+        unsafe { mi_collect(true) }
+    }
 }
 
 /// Whether every block of this size has this alignment. Blocks are as large as requested, rounded up

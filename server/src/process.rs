@@ -89,6 +89,7 @@ pub(crate) fn run(config: &Config) -> Result<(), StartError> {
     if config.locks_memory {
         lock_memory()?;
     }
+    task::spawn_thread("purge", allocator::purge).map_err(StartError::System)?;
     let runtime = task::main_thread().map_err(StartError::System)?;
     let ended = runtime.block_on(run_member(config, client_connections));
     // Lookups of host names cannot be canceled. Waiting for them could take many seconds.

@@ -35,9 +35,10 @@ enum Source {
 }
 
 impl CompactionHash {
+    /// Does not wait while the hash is being computed.
     fn is_known(&self) -> bool {
-        let source = self.source.lock().expect("hashing does not panic");
-        matches!(*source, Source::Known(_))
+        let source = self.source.try_lock();
+        source.is_ok_and(|source| matches!(*source, Source::Known(_)))
     }
 
     /// Returns the hash. The first call reads the whole store.

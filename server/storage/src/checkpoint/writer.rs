@@ -1,6 +1,6 @@
 //! Writes checkpoints.
 
-use std::{io, sync::Arc};
+use std::{io, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use quorate_core::probe;
@@ -19,12 +19,13 @@ use super::{
     },
 };
 
-/// Buffered bytes after which the buffer is written.
-const WRITE_BYTES: usize = 1 << 20;
+/// Limits of the size of a write. Each one is synced, and a sync of the log may have to wait for it.
+const WRITE_BYTES_MIN: usize = 128 << 10;
+const WRITE_BYTES_MAX: usize = 1 << 20;
 
-/// Unsynced bytes after which the file is synced. A single sync at the end would delay the log's
-/// syncs.
-const SYNC_BYTES: u64 = 1 << 20;
+/// Size of a write for each microsecond that the fastest one has taken. On a disk with slow syncs,
+/// small writes would hardly shorten the wait of the log, but make the checkpoint take very long.
+const WRITE_BYTES_PER_US: u128 = 400;
 
 /// Writes a checkpoint. The checkpoint exists only after [`CheckpointWriter::commit`]. If the
 /// writer is dropped instead, the next start removes the temporary file.
@@ -37,7 +38,9 @@ pub struct CheckpointWriter {
     buffer: BytesMut,
     written_bytes: u64,
     synced_bytes: u64,
-    unsynced_bytes_max: u64,
+    /// Whether each write is synced.
+    is_synced: bool,
+    fastest_sync: Option<Duration>,
     content: Extent,
 }
 
@@ -70,7 +73,8 @@ impl CheckpointWriter {
             buffer: BytesMut::from(header),
             written_bytes: 0,
             synced_bytes: 0,
-            unsynced_bytes_max: SYNC_BYTES,
+            is_synced: true,
+            fastest_sync: None,
             content: Extent {
                 checksum,
                 ..Extent::default()
@@ -80,7 +84,7 @@ impl CheckpointWriter {
 
     /// Syncs only at the end. This is faster, but would delay the log of a running member.
     pub fn sync_once(&mut self) {
-        self.unsynced_bytes_max = u64::MAX;
+        self.is_synced = false;
     }
 
     /// Position of the last entry that the checkpoint covers.
@@ -121,10 +125,8 @@ impl CheckpointWriter {
         self.buffer.extend_from_slice(&header);
         self.buffer.extend_from_slice(&chunk);
         self.content.add(chunk.len(), crc);
-        if self.buffer.len() >= WRITE_BYTES {
-            let unsynced_bytes = self.written_bytes + self.buffer.len() as u64 - self.synced_bytes;
-            self.write_buffer(unsynced_bytes >= self.unsynced_bytes_max)
-                .await?;
+        if self.buffer.len() >= self.write_bytes() {
+            self.write_buffer(self.is_synced).await?;
         }
         Ok(true)
     }
@@ -156,6 +158,16 @@ impl CheckpointWriter {
         }
     }
 
+    fn write_bytes(&self) -> usize {
+        if !self.is_synced {
+            return WRITE_BYTES_MAX;
+        }
+        let bytes = self.fastest_sync.unwrap_or_default().as_micros() * WRITE_BYTES_PER_US;
+        usize::try_from(bytes)
+            .unwrap_or(usize::MAX)
+            .clamp(WRITE_BYTES_MIN, WRITE_BYTES_MAX)
+    }
+
     async fn write_buffer(&mut self, sync: bool) -> Result<(), StorageError> {
         let bytes = self.buffer.split().freeze();
         let end = self.written_bytes + bytes.len() as u64;
@@ -169,9 +181,11 @@ impl CheckpointWriter {
         }
         self.written_bytes = end;
         if sync {
+            let time = began.elapsed();
+            self.fastest_sync = Some(self.fastest_sync.map_or(time, |fastest| fastest.min(time)));
             self.checkpoints
                 .syncs()
-                .synced(end - self.synced_bytes, began.elapsed());
+                .synced(end - self.synced_bytes, time);
             self.synced_bytes = end;
         }
         Ok(())
