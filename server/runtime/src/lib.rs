@@ -14,6 +14,8 @@ mod signal;
 pub mod stages;
 pub mod task;
 pub mod turns;
+#[cfg(not(madsim))]
+mod wake;
 
 pub use changes::Changes;
 pub use signal::Signal;

@@ -32,6 +32,8 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    #[cfg(not(madsim))]
+    let future = crate::wake::Batched::new(future);
     tokio::spawn(future)
 }
 
@@ -118,6 +120,11 @@ impl Workers {
         source::Workers::start(count).map(Self)
     }
 
+    /// Returns a pool that consists of the caller's runtime.
+    pub fn current() -> Self {
+        Self(source::Workers::current())
+    }
+
     /// Starts a pool with one thread per core.
     ///
     /// # Errors
@@ -163,6 +170,7 @@ mod real {
     };
 
     use super::ThreadHandle;
+    use crate::wake;
 
     /// Number of threads per worker for [`super::run_blocking`]. Further work waits. There are more than a
     /// single connection can use.
@@ -181,11 +189,13 @@ mod real {
     }
 
     pub(super) fn main_thread() -> io::Result<Runtime> {
-        Builder::new_current_thread()
+        let runtime = Builder::new_current_thread()
             .enable_all()
             .thread_name("run_blocking")
             .on_thread_start(|| set_niceness(APART_NICE))
-            .build()
+            .build()?;
+        runtime.spawn(wake::run());
+        Ok(runtime)
     }
 
     pub(super) async fn run_blocking<T: Send + 'static>(
@@ -250,8 +260,8 @@ mod real {
 
     struct Worker {
         handle: Handle,
-        /// The thread ends when this is dropped.
-        _running: oneshot::Sender<()>,
+        /// A thread that the pool has started ends when this is dropped.
+        _running: Option<oneshot::Sender<()>>,
     }
 
     impl Workers {
@@ -259,10 +269,19 @@ mod real {
             let workers = (0..count.get())
                 .map(start_worker)
                 .collect::<io::Result<_>>()?;
-            Ok(Self(Arc::new(Pool {
-                workers,
-                next: AtomicUsize::new(0),
-            })))
+            Ok(Self::of(workers))
+        }
+
+        pub(super) fn current() -> Self {
+            Self::of(vec![Worker {
+                handle: Handle::current(),
+                _running: None,
+            }])
+        }
+
+        fn of(workers: Vec<Worker>) -> Self {
+            let next = AtomicUsize::new(0);
+            Self(Arc::new(Pool { workers, next }))
         }
 
         pub(super) fn spawn_on_next(&self, future: impl Future<Output = ()> + Send + 'static) {
@@ -288,6 +307,7 @@ mod real {
             .thread_name(format!("run_blocking-{index}"))
             .on_thread_start(|| set_niceness(APART_NICE))
             .build()?;
+        runtime.spawn(wake::run());
         let handle = runtime.handle().clone();
         let (running, stopped) = oneshot::channel::<()>();
         thread::Builder::new()
@@ -297,7 +317,7 @@ mod real {
             })?;
         Ok(Worker {
             handle,
-            _running: running,
+            _running: Some(running),
         })
     }
 }
@@ -348,6 +368,10 @@ mod simulated {
     impl Workers {
         pub(super) fn start(_count: NonZeroUsize) -> io::Result<Self> {
             Ok(Self)
+        }
+
+        pub(super) fn current() -> Self {
+            Self
         }
 
         pub(super) fn spawn_on_next(&self, future: impl Future<Output = ()> + Send + 'static) {

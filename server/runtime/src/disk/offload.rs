@@ -32,6 +32,19 @@ impl Offloaded {
         };
         (Self { disk, operations }, run)
     }
+
+    /// Runs many operations, and the computations between them, on the disk's thread. This is faster
+    /// than passing each one to it. `work` receives the wrapped disk.
+    ///
+    /// # Errors
+    /// The thread has stopped.
+    pub async fn run<F>(&self, work: impl FnOnce(Arc<dyn Disk>) -> F) -> io::Result<F::Output>
+    where
+        F: Future<Output: Send + 'static> + Send + 'static,
+    {
+        let work = Box::pin(work(self.disk.clone()));
+        run(&self.operations, async { Ok(work.await) }).await
+    }
 }
 
 async fn run<T: Send + 'static>(
