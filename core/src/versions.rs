@@ -1,7 +1,5 @@
 //! All stored versions of all keys, for exports.
 
-use std::ops::Bound;
-
 use crate::{selection::Pair, store::record::Record, view::View};
 
 /// Versions of keys, ordered by revision. Shares them with the state, so it takes eight bytes for each.
@@ -52,7 +50,8 @@ impl View {
         let compacted = self.compact_revision();
         let mut versions = Vec::new();
         if compacted > 0 {
-            for (_, of_key) in self.store.contents(Bound::Unbounded) {
+            for (history, start) in self.store.contents(&[]) {
+                let of_key = history.from(start);
                 versions.extend(of_key.take_while(|it| it.at().main <= compacted).cloned());
             }
             versions.sort_by_cached_key(Record::at);

@@ -1,7 +1,11 @@
 //! The service of the peer port. Checks that the caller belongs to the same cluster, and passes
 //! each call to raft or to the node.
 
-use std::{pin::Pin, sync::Arc};
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use futures_util::Stream;
 use quorate_core::{Version, kv::LeaseId};
@@ -10,18 +14,22 @@ use quorate_replication::{
     peers::{CLUSTER_ID_KEY, MEMBER_ID_KEY, MEMBER_REMOVED, PEER_MESSAGE_BYTES_MAX},
     raft::TracedService,
 };
-use tonic::{Request, Response, Status, Streaming};
+use quorate_runtime::clock::{self, Instant};
+use tonic::{Request, Response, Status, Streaming, metadata::MetadataMap};
 
 use crate::{
     admission::Admission,
     node::{Node, PeerCalls},
 };
 
+/// Minimum time between two warnings about callers from a different cluster.
+const MISMATCH_WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
 /// Implements the protocol between members.
-#[derive(Clone)]
 pub(crate) struct PeerService {
     admission: Arc<Admission>,
     cluster_id: String,
+    next_warning: Mutex<Instant>,
 }
 
 /// Creates the service. Until the member takes part in the cluster, it only answers introductions.
@@ -33,6 +41,7 @@ pub(crate) fn service(
     let service = PeerService {
         admission,
         cluster_id,
+        next_warning: Mutex::new(Instant::START),
     };
     peer_server::PeerServer::new(service)
         .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
@@ -44,10 +53,10 @@ impl PeerService {
     fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let claimed = request.metadata().get(CLUSTER_ID_KEY);
         if claimed.is_none_or(|claimed| claimed.as_bytes() != self.cluster_id.as_bytes()) {
+            self.warn_of_mismatch(request.metadata());
             return Err(Status::failed_precondition("cluster ID mismatch"));
         }
-        let caller = request.metadata().get(MEMBER_ID_KEY);
-        let caller = caller.and_then(|id| u64::from_str_radix(id.to_str().ok()?, 16).ok());
+        let caller = id_in(request.metadata(), MEMBER_ID_KEY);
         let is_removed = |node: &Arc<Node>| {
             node.with_state(|state| caller.is_some_and(|id| state.members().is_removed(id)))
         };
@@ -55,6 +64,22 @@ impl PeerService {
             true => Err(Status::permission_denied(MEMBER_REMOVED)),
             false => Ok(()),
         }
+    }
+
+    fn warn_of_mismatch(&self, metadata: &MetadataMap) {
+        let mut next = self.next_warning.lock().expect("lock is not poisoned");
+        if clock::now() < *next {
+            return;
+        }
+        *next = clock::now() + MISMATCH_WARNING_INTERVAL;
+        let id = |key| id_in(metadata, key).map(|id| format!("{id:x}"));
+        tracing::warn!(
+            local_cluster_id = self.cluster_id,
+            remote_cluster_id = id(CLUSTER_ID_KEY),
+            remote_member_id = id(MEMBER_ID_KEY),
+            "request cluster ID mismatch: all members must be started with the same initial \
+             cluster, or restored from the same data"
+        );
     }
 
     /// Returns the handler of Raft calls, after a check of the caller.
@@ -68,6 +93,10 @@ impl PeerService {
         self.check(request)?;
         Ok(self.admission.node()?.peer_calls())
     }
+}
+
+fn id_in(metadata: &MetadataMap, key: &str) -> Option<u64> {
+    u64::from_str_radix(metadata.get(key)?.to_str().ok()?, 16).ok()
 }
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
@@ -131,7 +160,7 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<peer::ReadIndexRequest>,
     ) -> Result<Response<peer::ReadIndexResponse>, Status> {
-        let index = self.node(&request)?.read_index().await?;
+        let index = self.node(&request)?.read_index(request.get_ref()).await?;
         Ok(Response::new(peer::ReadIndexResponse { index }))
     }
 

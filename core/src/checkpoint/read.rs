@@ -12,6 +12,7 @@ use crate::{
     response::HashKv,
     store::{
         FIRST_CHANGE, NEVER_COMPACTED, Store,
+        history::History,
         record::{Generation, KEY_BYTES_MAX, Record, Revision},
     },
     view::View,
@@ -34,9 +35,9 @@ pub struct Restore {
     /// The key whose versions are being read.
     key: Option<Vec<u8>>,
     /// The versions of `key` read so far.
-    versions: Vec<Record>,
+    versions: Option<History>,
     /// The changes for the event log, ordered by key.
-    changes: Vec<Record>,
+    changes: Vec<(Revision, Record)>,
 }
 
 /// The type of the last record. The records must be in this order.
@@ -83,7 +84,7 @@ impl Restore {
             state: View::empty(),
             auth: AuthReader::default(),
             key: None,
-            versions: Vec::new(),
+            versions: None,
             changes: Vec::new(),
         }
     }
@@ -118,8 +119,7 @@ impl Restore {
 
     fn finish_keys(mut self) -> Result<StateMachine, DecodeError> {
         self.finish_key()?;
-        self.changes.sort_by_cached_key(Record::at);
-        if !self.state.store.restore_log(&self.changes) {
+        if !self.state.store.restore_log(self.changes) {
             return Err(DecodeError::Inconsistent("revisions are missing"));
         }
         Ok(StateMachine::restored(self.state))
@@ -306,10 +306,9 @@ impl Restore {
         let Some(key) = &self.key else {
             return Ok(());
         };
-        let versions = std::mem::take(&mut self.versions);
-        let newest = versions.last();
-        let newest = newest.ok_or(DecodeError::Inconsistent("a key has no versions"))?;
-        let lease = newest.lease();
+        let versions = self.versions.take();
+        let versions = versions.ok_or(DecodeError::Inconsistent("a key has no versions"))?;
+        let lease = versions.newest().lease();
         if lease.is_some_and(|id| !self.state.leases.contains(id)) {
             return Err(DecodeError::Inconsistent(
                 "a key is attached to a lease that does not exist",
@@ -346,9 +345,12 @@ impl Restore {
     fn add_version(&mut self, version: Record) -> Result<(), DecodeError> {
         self.check_version(&version)?;
         if version.at().main >= self.state.store.compact_revision() {
-            self.changes.push(version.clone());
+            self.changes.push((version.at(), version.clone()));
         }
-        self.versions.push(version);
+        match &mut self.versions {
+            Some(versions) => versions.push(version),
+            None => self.versions = Some(History::new(version)),
+        }
         Ok(())
     }
 
@@ -356,7 +358,7 @@ impl Restore {
     fn check_version(&self, version: &Record) -> Result<(), DecodeError> {
         let store = &self.state.store;
         let compact_revision = store.compact_revision();
-        let last = self.versions.last();
+        let last = self.versions.as_ref().map(History::newest);
         let main = version.at().main;
         let possible = (FIRST_CHANGE..=store.revision()).contains(&main)
             && match last {

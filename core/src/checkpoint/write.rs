@@ -32,7 +32,7 @@ enum Next {
     Auth(auth::Next),
     Leases(Bound<LeaseId>),
     /// The next key, and the number of its versions that are already written.
-    Keys(Bound<Vec<u8>>, usize),
+    Keys(Vec<u8>, usize),
     Nothing,
 }
 
@@ -98,21 +98,22 @@ impl Checkpoint {
                 return Next::Leases(Bound::Excluded(id));
             }
         }
-        Next::Keys(Bound::Unbounded, 0)
+        Next::Keys(Vec::new(), 0)
     }
 
     /// Appends keys until the chunk is full, starting with `from` but without its first `skip`
     /// versions. Returns the next record to write.
-    fn write_keys(&self, from: Bound<&[u8]>, mut skip: usize, out: &mut Vec<u8>) -> Next {
-        for (key, versions) in self.view.store.contents(from) {
+    fn write_keys(&self, from: &[u8], mut skip: usize, out: &mut Vec<u8>) -> Next {
+        for (history, start) in self.view.store.contents(from) {
+            let key = history.newest().key();
             if skip == 0 {
                 out.push(tag::KEY);
                 put_bytes(out, key);
             }
-            for (position, version) in (0..).zip(versions).skip(skip) {
+            for (position, version) in (skip..).zip(history.from(start + skip)) {
                 write_version(version, out);
                 if out.len() >= self.chunk_bytes {
-                    return Next::Keys(Bound::Included(key.to_vec()), position + 1);
+                    return Next::Keys(key.to_vec(), position + 1);
                 }
             }
             skip = 0;
@@ -144,9 +145,7 @@ impl Iterator for Checkpoint {
                     Next::auth(auth::write(&self.view.auth, next, self.chunk_bytes, out))
                 }
                 Next::Leases(from) => self.write_leases(from, out),
-                Next::Keys(from, skip) => {
-                    self.write_keys(from.as_ref().map(|key| key.as_slice()), skip, out)
-                }
+                Next::Keys(from, skip) => self.write_keys(&from, skip, out),
                 Next::Nothing => break,
             };
         }

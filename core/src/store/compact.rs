@@ -6,7 +6,7 @@
 //! revision itself are kept for watchers that start there. This way, the work is proportional to
 //! the amount of removed data.
 
-use super::{Store, key::KeyRef, version_bytes};
+use super::{Store, version_bytes};
 use crate::{error::Error, probe};
 
 impl Store {
@@ -84,19 +84,10 @@ impl Store {
         if remove == 0 {
             return (0, true);
         }
-        let removed = (0..remove).map(|position| version_bytes(history.get(position)));
-        let removed_bytes: u64 = removed.sum();
-        let all = remove == history.len();
+        let removed_bytes: u64 = history.from(0).take(remove).map(version_bytes).sum();
+        probe!(KeyRemoved if remove == history.len());
         self.size_bytes -= removed_bytes;
-        let probe = KeyRef::new(key);
-        if all {
-            probe!(KeyRemoved);
-            self.keys.remove(&probe);
-        } else if let Some((key, versions)) = self.keys.get_key_value_mut(&probe)
-            && let Some((key, versions)) = versions.drop_oldest(key, remove)
-        {
-            self.keys.insert(key, versions);
-        }
+        self.keys.drop_oldest(key, remove);
         (remove, remove == unreachable)
     }
 }

@@ -6,7 +6,6 @@
 
 use super::{
     Store,
-    history::History,
     record::{Record, Revision},
 };
 use crate::{error::Error, response::HashKv};
@@ -68,9 +67,8 @@ impl Store {
 
     /// Iterates over the versions that are live at `revision`.
     fn live_versions(&self, revision: i64) -> impl Iterator<Item = &Record> {
-        let histories = self.keys.iter().map(History::new);
-        let newest = histories.filter_map(move |history| history.at(revision));
-        newest.filter(|record| !record.is_tombstone())
+        let histories = self.keys.iter();
+        histories.filter_map(move |history| history.live_at(revision))
     }
 }
 

@@ -1,150 +1,122 @@
 //! The history of a key: its versions since the last compaction, oldest first.
 
-use std::sync::Arc;
+use std::mem;
 
 use imbl::Vector;
+use triomphe::Arc;
 
-use super::{
-    key::Key,
-    record::{Record, Revision},
-};
+use super::record::{Record, Revision};
 
 /// Maximum number of versions stored in a `Vec`, which is copied as a whole when it is modified
 /// while a view shares it. More versions are stored in a tree, of which only the modified nodes are
 /// copied.
-const FEW_VERSIONS_MAX: usize = 32;
+const FEW_VERSIONS_MAX: usize = 64;
 
-/// The versions of a key in the tree; `None` if there is only one and the [`Key`] shares it. Most
-/// keys have a single version and need no memory here.
+/// The versions of a key in ascending order of revisions. Cloning is O(1).
 #[derive(Clone, Debug)]
-pub(crate) struct Versions(Option<Arc<VersionList>>);
+pub(crate) struct History {
+    newest: Record,
+    older: Older,
+}
 
+/// All versions but the newest. Most keys have few, and need no allocation here.
 #[derive(Clone, Debug)]
-enum VersionList {
-    Few(Vec<Record>),
-    Many(Vector<Record>),
+enum Older {
+    None,
+    One(Record),
+    Few(Arc<Vec<Record>>),
+    Many(Arc<Vector<Record>>),
 }
 
-/// A key with its versions in ascending order of revisions. There is at least one version.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct History<'a> {
-    pub(crate) key: &'a Key,
-    versions: &'a Versions,
-}
-
-/// Creates the tree's entry for a key with these versions, at least one, oldest first.
-pub(crate) fn entry(versions: Vec<Record>) -> (Key, Versions) {
-    let newest = versions.last().expect("a history is never empty");
-    let key = Key::of(newest);
-    let alone = versions.len() == 1 && newest.is(key.record());
-    let several = (!alone).then(|| Arc::new(VersionList::of(versions)));
-    (key, Versions(several))
-}
-
-impl VersionList {
-    fn of(versions: Vec<Record>) -> Self {
-        if versions.len() <= FEW_VERSIONS_MAX {
-            Self::Few(versions)
-        } else {
-            Self::Many(versions.into())
-        }
-    }
-
+impl Older {
     fn push(&mut self, version: Record) {
         match self {
-            Self::Few(few) if few.len() < FEW_VERSIONS_MAX => few.push(version),
+            Self::None => *self = Self::One(version),
+            Self::One(one) => *self = Self::Few(Arc::new(vec![one.clone(), version])),
+            Self::Few(few) if few.len() < FEW_VERSIONS_MAX => Arc::make_mut(few).push(version),
             Self::Few(few) => {
-                let mut many = Vector::from(std::mem::take(few));
-                many.push_back(version);
-                *self = Self::Many(many);
+                let many = Arc::make_mut(few).drain(..).chain([version]).collect();
+                *self = Self::Many(Arc::new(many));
             }
-            Self::Many(many) => many.push_back(version),
+            Self::Many(many) => Arc::make_mut(many).push_back(version),
+        }
+    }
+}
+
+impl History {
+    pub(crate) fn new(first: Record) -> Self {
+        Self {
+            newest: first,
+            older: Older::None,
         }
     }
 
-    fn drop_oldest(&mut self, count: usize) {
-        match self {
-            Self::Few(few) => {
-                few.drain(..count);
-            }
-            Self::Many(many) => {
+    /// Appends a version, which must be newer than all others.
+    pub(crate) fn push(&mut self, version: Record) {
+        assert!(self.newest.at() < version.at(), "a key's versions ascend");
+        self.older.push(mem::replace(&mut self.newest, version));
+    }
+
+    /// Removes the oldest `count` versions, which must not be all.
+    pub(crate) fn drop_oldest(&mut self, count: usize) {
+        assert!(count < self.len(), "a history is never empty");
+        let kept = count..self.len() - 1;
+        match &mut self.older {
+            // Only half the limit, so that a key near the limit is not converted on each put.
+            Older::Many(many) if kept.len() > FEW_VERSIONS_MAX / 2 => {
+                let many = Arc::make_mut(many);
                 *many = many.split_off(count);
-                // Only half the limit, so that a key near the limit is not converted on each put.
-                if many.len() <= FEW_VERSIONS_MAX / 2 {
-                    *self = Self::Few(many.iter().cloned().collect());
-                }
+            }
+            _ => {
+                let mut older = Older::None;
+                kept.for_each(|position| older.push(self.get(position).clone()));
+                self.older = older;
             }
         }
-    }
-}
-
-impl Versions {
-    /// Appends a version of `key`, which must be newer than all others.
-    pub(crate) fn push(&mut self, key: &Key, version: Record) {
-        let newest = History::new((key, self)).newest().at();
-        assert!(newest < version.at(), "a key's versions ascend");
-        match &mut self.0 {
-            None => {
-                let few = vec![key.record().clone(), version];
-                self.0 = Some(Arc::new(VersionList::Few(few)));
-            }
-            Some(several) => Arc::make_mut(several).push(version),
-        }
-    }
-
-    /// Removes the oldest `count` versions of `key`. Returns a new entry to store instead of this
-    /// one if the key shares a removed version, or if a single version is left.
-    #[must_use]
-    pub(crate) fn drop_oldest(&mut self, key: &Key, count: usize) -> Option<(Key, Versions)> {
-        let history = History::new((key, self));
-        let left = history.len() - count;
-        assert!(left > 0, "a history is never empty");
-        if left == 1 || key.record().at() < history.get(count).at() {
-            let versions = (count..history.len()).map(|position| history.get(position).clone());
-            return Some(entry(versions.collect()));
-        }
-        if let Some(several) = &mut self.0 {
-            Arc::make_mut(several).drop_oldest(count);
-        }
-        None
-    }
-}
-
-impl<'a> History<'a> {
-    pub(crate) fn new((key, versions): (&'a Key, &'a Versions)) -> Self {
-        Self { key, versions }
     }
 
     pub(crate) fn len(&self) -> usize {
-        match self.versions.0.as_deref() {
-            None => 1,
-            Some(VersionList::Few(few)) => few.len(),
-            Some(VersionList::Many(many)) => many.len(),
+        1 + match &self.older {
+            Older::None => 0,
+            Older::One(_) => 1,
+            Older::Few(few) => few.len(),
+            Older::Many(many) => many.len(),
         }
     }
 
     /// Returns the version at a position, which must be less than [`Self::len`].
-    pub(crate) fn get(&self, position: usize) -> &'a Record {
-        match self.versions.0.as_deref() {
-            None => {
-                assert!(position == 0, "positions are below the length");
-                self.key.record()
-            }
-            Some(VersionList::Few(few)) => &few[position],
-            Some(VersionList::Many(many)) => &many[position],
-        }
+    pub(crate) fn get(&self, position: usize) -> &Record {
+        assert!(position < self.len(), "positions are below the length");
+        let older = match &self.older {
+            Older::None => None,
+            Older::One(one) => (position == 0).then_some(one),
+            Older::Few(few) => few.get(position),
+            Older::Many(many) => many.get(position),
+        };
+        older.unwrap_or(&self.newest)
     }
 
-    pub(crate) fn newest(&self) -> &'a Record {
-        match self.versions.0.as_deref() {
-            None => self.key.record(),
-            Some(VersionList::Few(few)) => few.last().expect("a history is never empty"),
-            Some(VersionList::Many(many)) => many.last().expect("a history is never empty"),
-        }
+    /// Iterates over the versions from a position on.
+    pub(crate) fn from(&self, position: usize) -> impl Iterator<Item = &Record> {
+        (position..self.len()).map(|position| self.get(position))
+    }
+
+    pub(crate) fn newest(&self) -> &Record {
+        &self.newest
+    }
+
+    /// Whether the key exists after its newest version.
+    pub(crate) fn is_live(&self) -> bool {
+        !self.newest.is_tombstone()
+    }
+
+    /// Returns the version of the key at main revision `main`, if it existed then.
+    pub(crate) fn live_at(&self, main: i64) -> Option<&Record> {
+        self.at(main).filter(|version| !version.is_tombstone())
     }
 
     /// Returns the newest version at main revision `main`, which may be a tombstone.
-    pub(crate) fn at(&self, main: i64) -> Option<&'a Record> {
+    pub(crate) fn at(&self, main: i64) -> Option<&Record> {
         let newest = self.newest();
         if newest.at().main <= main {
             return Some(newest);
@@ -157,7 +129,7 @@ impl<'a> History<'a> {
     }
 
     /// Returns the version that was created by the change `at`.
-    pub(crate) fn find(&self, at: Revision) -> Option<&'a Record> {
+    pub(crate) fn find(&self, at: Revision) -> Option<&Record> {
         let position = self.count_before(at);
         (position < self.len())
             .then(|| self.get(position))
@@ -202,12 +174,9 @@ impl<'a> History<'a> {
     /// and their create revisions and version numbers are consistent. The predecessors of the
     /// oldest version may be compacted.
     pub(crate) fn validate(&self) {
-        assert!(self.len() > 0);
-        let held = self.key.record().at();
-        assert!(held >= self.get(0).at(), "the tree holds on to {held:?}");
         for position in 0..self.len() {
             let version = self.get(position);
-            assert_eq!(version.key(), self.key.bytes());
+            assert_eq!(version.key(), self.newest.key());
             if let Some(generation) = version.generation() {
                 let main = version.at().main;
                 assert!(generation.version >= 1);
@@ -266,7 +235,14 @@ mod tests {
         versions
     }
 
-    fn show(history: History<'_>, from: usize) -> String {
+    fn history(text: &str) -> History {
+        let mut versions = versions(text).into_iter();
+        let mut history = History::new(versions.next().unwrap());
+        versions.for_each(|version| history.push(version));
+        history
+    }
+
+    fn show(history: &History, from: usize) -> String {
         history.validate();
         let words: Vec<String> = (from..history.len())
             .map(|position| {
@@ -280,8 +256,7 @@ mod tests {
 
     #[test]
     fn a_read_returns_the_newest_version_at_its_revision() {
-        let (key, versions) = entry(versions("3.0 5.2 7.0x 7.1 9.0x"));
-        let history = History::new((&key, &versions));
+        let history = history("3.0 5.2 7.0x 7.1 9.0x");
         let at = |main| {
             let version = history.at(main);
             version.map(|version| (version.at().main, version.at().sub))
@@ -300,11 +275,10 @@ mod tests {
     #[test]
     fn compaction_keeps_visible_versions() {
         let check = |text: &str, compact_revision, expected: &str| {
-            let (key, versions) = entry(versions(text));
-            let history = History::new((&key, &versions));
+            let history = history(text);
             let start = history.logical_start(compact_revision);
             assert_eq!(
-                show(history, start),
+                show(&history, start),
                 expected,
                 "{text} compacted to {compact_revision}"
             );
@@ -325,26 +299,20 @@ mod tests {
     #[test]
     fn a_history_grows_and_shrinks_across_all_representations() {
         let words: Vec<String> = (2..102).map(|main| format!("{main}.0")).collect();
-        let mut all = versions(&words.join(" ")).into_iter();
-        let (mut key, mut versions) = entry(all.by_ref().take(1).collect());
-        for (length, version) in (2..).zip(all) {
-            versions.push(&key, version);
-            assert_eq!(History::new((&key, &versions)).len(), length);
+        for length in 1..words.len() {
+            let text = words[..length].join(" ");
+            assert_eq!(show(&history(&text), 0), text);
         }
-        let (shared_key, shared) = (key.clone(), versions.clone());
+        let mut history = history(&words.join(" "));
+        let shared = history.clone();
         for first in [9, 16, 23, 60, 80, 87, 100, 101] {
-            let history = History::new((&key, &versions));
-            let count = (0..).position(|at| history.get(at).at().main == first);
-            if let Some(entry) = versions.drop_oldest(&key.clone(), count.unwrap()) {
-                (key, versions) = entry;
-            }
-            let left = show(History::new((&key, &versions)), 0);
-            assert_eq!(left, words[first as usize - 2..].join(" "));
+            let count = history.from(0).position(|it| it.at().main == first);
+            history.drop_oldest(count.unwrap());
+            assert_eq!(show(&history, 0), words[first as usize - 2..].join(" "));
         }
-        assert!(versions.0.is_none());
-        let shared = History::new((&shared_key, &shared));
+        assert!(matches!(history.older, Older::None));
         assert_eq!(
-            show(shared, 0),
+            show(&shared, 0),
             words.join(" "),
             "a shared copy does not change"
         );

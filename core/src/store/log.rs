@@ -3,7 +3,7 @@
 
 use imbl::Vector;
 
-use super::record::Record;
+use super::record::{Record, Revision};
 
 /// The revision of the first change in an empty store.
 pub(crate) const FIRST_CHANGE: i64 = 2;
@@ -15,6 +15,8 @@ pub(crate) const FIRST_CHANGE: i64 = 2;
 pub(crate) struct EventLog {
     first: i64,
     end: i64,
+    /// The revision of the newest change.
+    last: Option<Revision>,
     changes: Vector<Record>,
 }
 
@@ -24,6 +26,7 @@ impl EventLog {
         Self {
             first,
             end: first,
+            last: None,
             changes: Vector::new(),
         }
     }
@@ -74,17 +77,18 @@ impl EventLog {
     }
 
     /// Appends a change of the last main revision or of the next one. Returns `false` and appends
-    /// nothing if there would be a gap.
+    /// nothing if there would be a gap. `at` is the revision of the record; reading it from there
+    /// would be a cache miss during a restore.
     #[must_use]
-    pub(crate) fn push(&mut self, record: Record) -> bool {
-        let at = record.at();
-        let last = self.changes.back().map(Record::at);
-        let follows = match last {
+    pub(crate) fn push(&mut self, at: Revision, record: Record) -> bool {
+        debug_assert_eq!(at, record.at());
+        let follows = match self.last {
             Some(last) if last.main == at.main => at.sub == last.sub + 1,
             _ => at.main == self.end && at.sub == 0,
         };
         if follows {
             self.end = at.main + 1;
+            self.last = Some(at);
             self.changes.push_back(record);
         }
         follows
@@ -104,10 +108,10 @@ impl EventLog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::store::record::Revision;
 
-    fn change(main: i64, sub: u32) -> Record {
-        Record::tombstone(Revision { main, sub }, b"k")
+    fn push(log: &mut EventLog, main: i64, sub: u32) -> bool {
+        let at = Revision { main, sub };
+        log.push(at, Record::tombstone(at, b"k"))
     }
 
     #[test]
@@ -115,13 +119,16 @@ mod tests {
         let mut log = EventLog::new(FIRST_CHANGE);
         for main in 2..300 {
             for sub in 0..1 + main as u32 % 2 {
-                assert!(log.push(change(main, sub)));
+                assert!(push(&mut log, main, sub));
             }
         }
         for first in 2..250 {
             assert_eq!((log.first(), log.end()), (first, 300));
             for from in [first, first + 7, 299] {
-                assert_eq!(log.from(from).next().unwrap().at(), change(from, 0).at());
+                assert_eq!(
+                    log.from(from).next().unwrap().at(),
+                    Revision { main: from, sub: 0 }
+                );
             }
             assert_eq!(log.from(first - 1).count(), log.from(first).count());
             assert_eq!(log.from(300).count(), 0);
@@ -134,10 +141,10 @@ mod tests {
     #[test]
     fn rejects_changes_out_of_order() {
         let mut log = EventLog::new(5);
-        assert!(!log.push(change(4, 0)) && !log.push(change(6, 0)) && !log.push(change(5, 1)));
-        assert!(log.push(change(5, 0)) && log.push(change(5, 1)));
-        assert!(!log.push(change(5, 1)) && !log.push(change(5, 3)) && !log.push(change(7, 0)));
-        assert!(log.push(change(6, 0)));
+        assert!(!push(&mut log, 4, 0) && !push(&mut log, 6, 0) && !push(&mut log, 5, 1));
+        assert!(push(&mut log, 5, 0) && push(&mut log, 5, 1));
+        assert!(!push(&mut log, 5, 1) && !push(&mut log, 5, 3) && !push(&mut log, 7, 0));
+        assert!(push(&mut log, 6, 0));
         assert_eq!(log.end(), 7);
     }
 }

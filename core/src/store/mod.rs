@@ -8,24 +8,22 @@
 mod compact;
 mod compaction_hashes;
 mod hash;
-mod history;
-mod key;
+pub(crate) mod history;
 mod log;
 mod range;
 pub(crate) mod record;
+mod tree;
 mod validate;
 pub(crate) mod write;
 
-use std::{ops::Bound, sync::Arc};
-
-use imbl::OrdMap;
+use std::sync::Arc;
 
 use self::{
     compaction_hashes::CompactionHashes,
-    history::{History, Versions, entry},
-    key::{Key, KeyRef},
+    history::History,
     log::EventLog,
-    record::Record,
+    record::{Record, Revision},
+    tree::{Histories, Tree},
 };
 use crate::{
     error::Error,
@@ -44,12 +42,10 @@ const VERSION_OVERHEAD_BYTES: usize = 128;
 /// The key space at one revision, with its history since the compact revision.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
-    keys: OrdMap<Key, Versions>,
+    keys: Tree,
     log: EventLog,
     revision: i64,
     compact_revision: i64,
-    /// Number of keys that exist at the current revision.
-    live_keys: usize,
     size_bytes: u64,
     /// Position in the log from which physical compaction continues; `None` if there is nothing to
     /// remove.
@@ -77,11 +73,10 @@ impl Store {
     /// [`Self::restore_log`].
     pub(crate) fn restore(revision: i64, compact_revision: i64) -> Self {
         Self {
-            keys: OrdMap::new(),
+            keys: Tree::new(),
             log: EventLog::new(FIRST_CHANGE.max(compact_revision)),
             revision,
             compact_revision,
-            live_keys: 0,
             size_bytes: 0,
             sweep: None,
             compaction_hashes: CompactionHashes::default(),
@@ -99,7 +94,7 @@ impl Store {
 
     /// Number of keys that exist at the current revision.
     pub(crate) fn live_keys(&self) -> usize {
-        self.live_keys
+        self.keys.live()
     }
 
     /// Estimated size of all stored versions in bytes. Shrinks only when compacted versions are
@@ -110,12 +105,11 @@ impl Store {
 
     /// Whether the key exists at the current revision.
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
-        self.history(key)
-            .is_some_and(|history| !history.newest().is_tombstone())
+        self.history(key).is_some_and(History::is_live)
     }
 
-    fn history(&self, key: &[u8]) -> Option<History<'_>> {
-        self.keys.get_key_value(&KeyRef::new(key)).map(History::new)
+    fn history(&self, key: &[u8]) -> Option<&History> {
+        self.keys.get(key)
     }
 
     /// Iterates over the newest versions of the keys of a range, in key order. Includes deletions since
@@ -145,37 +139,20 @@ impl Store {
     }
 
     /// Iterates over the histories of the keys of a range, in key order.
-    fn histories(
-        &self,
-        range: &KeyRange,
-    ) -> impl DoubleEndedIterator<Item = History<'_>> + use<'_> {
-        let at = |key| Bound::Included(KeyRef::new(key));
-        // A single key needs one descent of the tree, a range one for each end.
-        let (alone, bounds) = match range {
-            KeyRange::Key(key) => (self.history(key), None),
-            KeyRange::From(start) => (None, Some((at(start), Bound::Unbounded))),
-            KeyRange::Range { start, end } if start < end => {
-                (None, Some((at(start), Bound::Excluded(KeyRef::new(end)))))
-            }
-            // The range ends before it starts, so it is empty.
-            KeyRange::Range { .. } => (None, None),
-        };
-        let several = bounds.map(|bounds| self.keys.range(bounds).map(History::new));
-        alone.into_iter().chain(several.into_iter().flatten())
+    fn histories(&self, range: &KeyRange) -> Histories<'_> {
+        match range {
+            KeyRange::Key(key) => self.keys.only(key),
+            KeyRange::From(start) => self.keys.range(start, None),
+            KeyRange::Range { start, end } => self.keys.range(start, Some(end)),
+        }
     }
 
-    /// Iterates over the logical content in key order, starting at `from`: each key with its
-    /// versions, oldest first.
-    pub(crate) fn contents(
-        &self,
-        from: Bound<&[u8]>,
-    ) -> impl Iterator<Item = (&[u8], impl Iterator<Item = &Record>)> {
-        let from = from.map(KeyRef::new);
-        let histories = self.keys.range((from, Bound::Unbounded)).map(History::new);
-        histories.filter_map(|history| {
+    /// Iterates over the logical content in key order, starting at the key `from`: each history with
+    /// the position of its oldest logical version.
+    pub(crate) fn contents(&self, from: &[u8]) -> impl Iterator<Item = (&History, usize)> {
+        self.keys.range(from, None).filter_map(|history| {
             let start = history.logical_start(self.compact_revision);
-            let versions = (start..history.len()).map(move |position| history.get(position));
-            (start < history.len()).then_some((history.key.bytes(), versions))
+            (start < history.len()).then_some((history, start))
         })
     }
 
@@ -228,73 +205,54 @@ impl Store {
     }
 
     /// Changes one key. `change` receives the current version, if the key exists, and returns the
-    /// new one. Needs one descent of the tree for an existing key and two for a new one.
+    /// new one.
     fn change(&mut self, key: &[u8], change: impl FnOnce(Option<&Record>) -> Record) -> Change {
-        let change = match self.keys.get_key_value_mut(&KeyRef::new(key)) {
-            None => {
-                let record = change(None);
-                self.insert(vec![record.clone()]);
-                Change {
-                    record,
-                    before: None,
-                    prev: None,
-                }
-            }
-            Some((key, versions)) => {
-                let history = History::new((key, versions));
-                let exists = |record: &&Record| !record.is_tombstone();
-                let before = Some(history.newest()).filter(exists).cloned();
-                probe!(KeyPutAgain if before.is_none());
-                let record = change(before.as_ref());
-                let prev = history.at(record.at().main - 1).filter(exists).cloned();
-                versions.push(key, record.clone());
-                Change {
-                    record,
-                    before,
-                    prev,
-                }
-            }
-        };
-        self.size_bytes += version_bytes(&change.record);
-        self.live_keys += usize::from(!change.record.is_tombstone());
-        self.live_keys -= usize::from(change.before.is_some());
-        change
+        let mut changed = None;
+        self.keys.push(key, |history| {
+            let before = history.filter(|it| it.is_live()).map(History::newest);
+            probe!(KeyPutAgain if history.is_some() && before.is_none());
+            let record = change(before);
+            let prev = history.and_then(|history| history.live_at(record.at().main - 1));
+            self.size_bytes += version_bytes(&record);
+            changed = Some(Change {
+                record: record.clone(),
+                before: before.cloned(),
+                prev: prev.cloned(),
+            });
+            record
+        });
+        changed.expect("the tree has asked for the version")
     }
 
-    /// Stores all versions of a new key, at least one, oldest first.
-    fn insert(&mut self, versions: Vec<Record>) {
-        let (key, versions) = entry(versions);
-        self.keys.insert(key, versions);
-    }
-
-    /// Adds a key from a checkpoint with all of its versions, oldest first.
-    pub(crate) fn restore_key(&mut self, versions: Vec<Record>) {
-        self.size_bytes += versions.iter().map(version_bytes).sum::<u64>();
-        let newest = versions.last();
-        self.live_keys += usize::from(newest.is_some_and(|record| !record.is_tombstone()));
-        self.insert(versions);
+    /// Adds a key from a checkpoint, which must be greater than all others.
+    pub(crate) fn restore_key(&mut self, history: History) {
+        self.size_bytes += history.from(0).map(version_bytes).sum::<u64>();
+        self.keys.append(history);
     }
 
     /// Rebuilds the event log of a restored store from all changes since the compact revision,
-    /// inclusive, in order of revisions. Returns `false` if the changes have gaps or do not end at
+    /// inclusive, with their revisions. Returns `false` if the changes have gaps or do not end at
     /// the store's revision, which means that the checkpoint is invalid.
     ///
     /// Only those of the compact revision may be incomplete, if they were imported: etcd removes some
     /// of them. The log then begins after them.
     #[must_use]
-    pub(crate) fn restore_log(&mut self, changes: &[Record]) -> bool {
-        let (at_compact, later) = changes
-            .split_at(changes.partition_point(|change| change.at().main <= self.compact_revision));
-        let subs = at_compact.iter().map(|change| change.at().sub);
+    pub(crate) fn restore_log(&mut self, mut changes: Vec<(Revision, Record)>) -> bool {
+        changes.sort_unstable_by_key(|(at, _)| *at);
+        let later = changes.partition_point(|(at, _)| at.main <= self.compact_revision);
+        let at_compact = &changes[..later];
+        let subs = at_compact.iter().map(|(at, _)| at.sub);
         let is_complete = !at_compact.is_empty() && subs.eq(0..at_compact.len() as u32);
-        let logged = if is_complete { changes } else { later };
         if !is_complete {
-            if at_compact.iter().any(Record::is_tombstone) {
+            if at_compact.iter().any(|(_, change)| change.is_tombstone()) {
                 return false;
             }
             self.log = EventLog::new(FIRST_CHANGE.max(self.compact_revision + 1));
         }
-        let has_no_gaps = logged.iter().all(|change| self.log.push(change.clone()));
+        let mut logged = changes
+            .into_iter()
+            .skip(if is_complete { 0 } else { later });
+        let has_no_gaps = logged.all(|(at, change)| self.log.push(at, change));
         has_no_gaps && self.log.end() == (self.revision + 1).max(FIRST_CHANGE)
     }
 }

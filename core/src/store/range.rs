@@ -82,8 +82,7 @@ impl Store {
         };
         let mut live = self
             .histories(&request.range)
-            .filter_map(|history| history.at(at))
-            .filter(|version| !version.is_tombstone())
+            .filter_map(|history| history.live_at(at))
             .peekable();
         let mut bytes = 0;
         let first = std::iter::from_fn(|| {
@@ -120,16 +119,14 @@ impl Store {
 
     /// Returns the selected records of a range at a revision, and the total number of keys.
     fn scan(&self, range: &KeyRange, at: i64, take: Take) -> (Vec<Record>, usize) {
-        let mut live = self
-            .histories(range)
-            .filter_map(|history| history.at(at))
-            .filter(|version| !version.is_tombstone());
+        let mut histories = self.histories(range);
+        let live = histories.by_ref().filter_map(|history| history.live_at(at));
         let records = match take {
             Take::Nothing => Vec::new(),
-            Take::First(max) => shared(live.by_ref().take(max)),
-            Take::Last(max) => shared(live.by_ref().rev().take(max)),
+            Take::First(max) => shared(live.take(max)),
+            Take::Last(max) => shared(live.rev().take(max)),
         };
-        let count = records.len() + live.count();
+        let count = records.len() + histories.count_live(at);
         (records, count)
     }
 }

@@ -1,7 +1,7 @@
 //! A version of a key in a single allocation.
 //!
-//! The layout determines the memory use of a store with small values: a reference count, forty
-//! bytes of numbers, and the bytes of the key followed by those of the value. All other structures
+//! The layout determines the memory use of a store with small values: a reference count, a length,
+//! 32 bytes of numbers, the key, the value, and the lease if there is one. All other structures
 //! refer to records by thin pointers. Readers and watchers get [`Bytes`] that keep the record alive
 //! instead of copies.
 
@@ -49,14 +49,16 @@ struct Head {
     create_revision: i64,
     /// 0 for a tombstone.
     version: i64,
-    /// 0 for none.
-    lease: i64,
     sub: u32,
-    key_bytes: u32,
+    /// The length of the key, and [`HAS_LEASE`].
+    layout: u32,
 }
 
+/// Set if the ID of a lease follows the value.
+const HAS_LEASE: u32 = 1 << 31;
+
 /// Maximum size of a key in bytes. The limits on requests are far lower.
-pub(crate) const KEY_BYTES_MAX: usize = u32::MAX as usize;
+pub(crate) const KEY_BYTES_MAX: usize = HAS_LEASE as usize - 1;
 
 impl Record {
     /// Creates the record of a put. The key must not be longer than [`KEY_BYTES_MAX`].
@@ -75,11 +77,14 @@ impl Record {
             main: at.main,
             create_revision,
             version,
-            lease: lease.map_or(0, LeaseId::get),
             sub: at.sub,
-            key_bytes: key_bytes(key),
+            layout: key_bytes(key) | lease.map_or(0, |_| HAS_LEASE),
         };
-        Self(ThinArc::from_header_and_slice(head, &[key, value].concat()))
+        let bytes = match lease {
+            None => [key, value].concat(),
+            Some(lease) => [key, value, &lease.get().to_ne_bytes()].concat(),
+        };
+        Self(ThinArc::from_header_and_slice(head, &bytes))
     }
 
     /// Creates the record of a delete.
@@ -88,20 +93,28 @@ impl Record {
             main: at.main,
             create_revision: 0,
             version: 0,
-            lease: 0,
             sub: at.sub,
-            key_bytes: key_bytes(key),
+            layout: key_bytes(key),
         };
         Self(ThinArc::from_header_and_slice(head, key))
     }
 
-    /// Whether both share the same allocation.
-    pub(crate) fn is(&self, other: &Self) -> bool {
-        self.0.ptr() == other.0.ptr()
-    }
-
     fn head(&self) -> &Head {
         &self.0.header.header
+    }
+
+    fn key_bytes(&self) -> usize {
+        (self.head().layout & !HAS_LEASE) as usize
+    }
+
+    /// Returns the key with the value, and the lease.
+    fn split_lease(&self) -> (&[u8], Option<LeaseId>) {
+        match self.0.slice.split_last_chunk() {
+            Some((data, id)) if self.head().layout & HAS_LEASE != 0 => {
+                (data, LeaseId::new(i64::from_ne_bytes(*id)))
+            }
+            _ => (&self.0.slice, None),
+        }
     }
 
     pub(crate) fn at(&self) -> Revision {
@@ -110,12 +123,12 @@ impl Record {
     }
 
     pub(crate) fn key(&self) -> &[u8] {
-        &self.0.slice[..self.head().key_bytes as usize]
+        &self.0.slice[..self.key_bytes()]
     }
 
     /// The value; empty for a tombstone.
     pub(crate) fn value(&self) -> &[u8] {
-        &self.0.slice[self.head().key_bytes as usize..]
+        &self.as_ref()[self.key_bytes()..]
     }
 
     pub(crate) fn is_tombstone(&self) -> bool {
@@ -146,19 +159,19 @@ impl Record {
     }
 
     pub(crate) fn lease(&self) -> Option<LeaseId> {
-        LeaseId::new(self.head().lease)
+        self.split_lease().1
     }
 
     /// Returns the key without copying it. The result keeps the record alive.
     pub(crate) fn shared_key(&self) -> Bytes {
         let mut key = Bytes::from_owner(self.clone());
-        key.truncate(self.head().key_bytes as usize);
+        key.truncate(self.key_bytes());
         key
     }
 
     /// Returns the value without copying it. The result keeps the record alive.
     pub(crate) fn shared_value(&self) -> Bytes {
-        Bytes::from_owner(self.clone()).split_off(self.head().key_bytes as usize)
+        Bytes::from_owner(self.clone()).split_off(self.key_bytes())
     }
 
     /// Returns the key-value pair without copying it, or `None` for a tombstone.
@@ -168,7 +181,7 @@ impl Record {
             version,
         } = self.generation()?;
         let mut key = Bytes::from_owner(self.clone());
-        let value = key.split_off(self.head().key_bytes as usize);
+        let value = key.split_off(self.key_bytes());
         Some(KeyValue {
             key,
             create_revision,
@@ -183,7 +196,7 @@ impl Record {
 /// The bytes of the key followed by those of the value.
 impl AsRef<[u8]> for Record {
     fn as_ref(&self) -> &[u8] {
-        &self.0.slice
+        self.split_lease().0
     }
 }
 
@@ -200,7 +213,8 @@ impl fmt::Debug for Record {
 }
 
 fn key_bytes(key: &[u8]) -> u32 {
-    u32::try_from(key.len()).expect("keys are checked against KEY_BYTES_MAX")
+    assert!(key.len() <= KEY_BYTES_MAX, "keys are checked before");
+    key.len() as u32
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Invariants of a [`Store`] between any two log entries; see [`crate::View::validate`].
 
-use super::{FIRST_CHANGE, Store, history::History, version_bytes};
+use super::{FIRST_CHANGE, Store, version_bytes};
 
 impl Store {
     /// Checks the consistency of all data structures.
@@ -8,6 +8,7 @@ impl Store {
         assert!(self.revision >= 1 && self.compact_revision <= self.revision);
         assert_eq!(self.log.end(), self.revision + 1);
         assert!(self.log.first() <= (self.compact_revision + 1).max(FIRST_CHANGE));
+        self.keys.validate();
         self.invariant_histories();
         self.invariant_log();
     }
@@ -15,21 +16,19 @@ impl Store {
     /// Checks the histories and the totals. After physical compaction, no compacted version may
     /// be left.
     fn invariant_histories(&self) {
-        let (mut size_bytes, mut live_keys) = (0, 0);
-        for history in self.keys.iter().map(History::new) {
-            let key = history.key;
-            assert!(!key.bytes().is_empty());
+        let mut size_bytes = 0;
+        for history in self.keys.iter() {
+            let key = history.newest().key();
+            assert!(!key.is_empty());
             history.validate();
             assert!(history.newest().at().main <= self.revision);
-            live_keys += usize::from(!history.newest().is_tombstone());
-            let versions = (0..history.len()).map(|position| history.get(position));
-            size_bytes += versions.map(version_bytes).sum::<u64>();
+            size_bytes += history.from(0).map(version_bytes).sum::<u64>();
             if self.sweep.is_none() {
                 let start = history.logical_start(self.compact_revision);
                 assert_eq!(start, 0, "compacted versions are left of {key:?}");
             }
         }
-        assert_eq!((self.size_bytes, self.live_keys), (size_bytes, live_keys));
+        assert_eq!(self.size_bytes, size_bytes);
     }
 
     /// Checks that the log contains exactly the versions since the compact revision, without gaps.
@@ -53,8 +52,8 @@ impl Store {
                 "the history lacks the logged change {record:?}"
             );
         }
-        let kept = self.keys.iter().map(History::new).map(|history| {
-            let versions = (0..history.len()).map(|position| history.get(position));
+        let kept = self.keys.iter().map(|history| {
+            let versions = history.from(0);
             versions.filter(|version| version.at().main >= from).count()
         });
         assert_eq!(logged, kept.sum::<usize>(), "the log has all changes");

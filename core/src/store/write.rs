@@ -150,7 +150,7 @@ impl<'a> Write<'a> {
         let lease = change.record.lease();
         probe!(KeyChangesLease if lease.is_some() && lease_before.is_some() && lease != lease_before);
         self.leases.move_key(key, lease_before, lease);
-        let follows = self.store.log.push(change.record.clone());
+        let follows = self.store.log.push(at, change.record.clone());
         assert!(follows, "changes are logged in order");
         let prev = || change.prev.as_ref().and_then(Record::key_value);
         self.events.push(Event::of(&change.record, prev));

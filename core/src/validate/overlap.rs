@@ -46,11 +46,18 @@ impl<'a> Writes<'a> {
                 writes.add_nested(nested)?;
             }
         }
+        let mut own = Vec::new();
         for op in ops {
             if let Op::Put(request) = op {
                 writes.check_put(&request.key)?;
-                writes.puts.insert(&request.key);
+                own.push(&request.key[..]);
             }
+        }
+        // Building a set at once needs far fewer comparisons than inserting each key.
+        let expected = writes.puts.len() + own.len();
+        writes.puts.append(&mut BTreeSet::from_iter(own));
+        if writes.puts.len() < expected {
+            return Err(Error::DuplicateKey);
         }
         Ok(writes)
     }

@@ -255,6 +255,8 @@ fn http_settings(options: &ServeOptions) -> auto::Builder<Executor> {
     builder
         .http2()
         .timer(Timer)
+        // Responses to gRPC calls have no date. `Services` adds it to pages.
+        .auto_date_header(false)
         .keep_alive_interval(options.keep_alive_interval)
         .keep_alive_timeout(options.keep_alive_timeout)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)

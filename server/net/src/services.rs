@@ -9,13 +9,14 @@ use std::{
     future::{self, Future},
     net::SocketAddr,
     sync::Arc,
+    time::UNIX_EPOCH,
 };
 
 use axum::Router;
 use futures_util::future::Either;
 use http::{Request, Response, Version, header};
 use hyper::body::Incoming;
-use quorate_runtime::stages;
+use quorate_runtime::{clock, stages};
 use tonic::{Status, body::Body, codegen::BoxFuture, server::NamedService};
 use tower::{Service, ServiceExt as _};
 
@@ -104,7 +105,7 @@ impl Services {
         let page = self.pages.clone().oneshot(request);
         Either::Right(Box::pin(async {
             match page.await {
-                Ok(response) => response.map(|body| Body::new(body).into()),
+                Ok(response) => with_date(response).map(|body| Body::new(body).into()),
                 Err(never) => match never {},
             }
         }))
@@ -185,6 +186,13 @@ impl GrpcServices {
             ResponseBody::of(response, counted)
         }
     }
+}
+
+fn with_date<B>(mut response: Response<B>) -> Response<B> {
+    if let Ok(date) = httpdate::fmt_http_date(UNIX_EPOCH + clock::wall()).try_into() {
+        response.headers_mut().insert(header::DATE, date);
+    }
+    response
 }
 
 fn unknown_service(path: &str) -> Status {

@@ -5,9 +5,20 @@ use std::marker::PhantomData;
 use prost::Message;
 use tonic::{
     Status,
-    codec::{Codec, EncodeBuf, Encoder},
+    codec::{BufferSettings, Codec, EncodeBuf, Encoder},
 };
 use tonic_prost::ProstDecoder;
+
+/// Initial size of the two buffers of each call. With tonic's default of 8 KiB, the calls in progress
+/// do not fit into the CPU's cache.
+const BUFFER_BYTES: usize = 512;
+
+/// Messages of a stream are sent together up to this size, as by default.
+const BATCH_BYTES: usize = 32 << 10;
+
+fn buffer_settings() -> BufferSettings {
+    BufferSettings::new(BUFFER_BYTES, BATCH_BYTES)
+}
 
 /// Like tonic's codec for prost, but allocates the buffer of a message once, at its full size.
 /// Otherwise a large response would be copied each time its buffer grows.
@@ -35,7 +46,7 @@ where
     }
 
     fn decoder(&mut self) -> Self::Decoder {
-        ProstDecoder::default()
+        ProstDecoder::new(buffer_settings())
     }
 }
 
@@ -46,6 +57,10 @@ pub struct MessageEncoder<T>(PhantomData<T>);
 impl<T: Message> Encoder for MessageEncoder<T> {
     type Item = T;
     type Error = Status;
+
+    fn buffer_settings(&self) -> BufferSettings {
+        buffer_settings()
+    }
 
     fn encode(&mut self, message: T, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
         buffer.reserve(message.encoded_len());

@@ -62,7 +62,7 @@ impl Context {
             return Ok(self.certificate_author(caller));
         };
         let author = match &self.node.auth().tokens {
-            Tokens::Simple(tokens) => self.simple_author(tokens, token).await,
+            Tokens::Simple(tokens) => Box::pin(self.simple_author(tokens, token)).await,
             Tokens::Jwt(tokens) => tokens
                 .verify(token)
                 .map(|(name, auth_revision)| Author::User {
@@ -120,7 +120,7 @@ impl Context {
             answer => return answer,
         }
         // If this fails, its error is returned instead of a denial that may be outdated.
-        self.node.read_barrier().await?;
+        Box::pin(self.node.read_barrier()).await?;
         let answer = self.permit_here(caller, &may).await;
         probe!(PermittedAfterBarrier if answer.is_ok());
         answer

@@ -28,16 +28,19 @@ pub(super) fn check_at_learner<T>(
     context: &Context,
     request: &Request<T>,
 ) -> Result<Caller, ApiError> {
-    check_values(request.metadata(), context.node.leader())?;
+    check_values(request.metadata(), || context.node.leader())?;
     Ok(Caller::of(request))
 }
 
-fn check_values(metadata: &MetadataMap, leader: Option<u64>) -> Result<(), ApiError> {
+fn check_values(
+    metadata: &MetadataMap,
+    leader: impl FnOnce() -> Option<u64>,
+) -> Result<(), ApiError> {
     let version = metadata.get("client-api-version");
     if version.is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
         return Err(ApiError::InvalidClientApiVersion);
     }
-    if requires_leader(metadata) && leader.is_none() {
+    if requires_leader(metadata) && leader().is_none() {
         return Err(NodeError::NoLeader.into());
     }
     Ok(())
@@ -102,27 +105,27 @@ mod tests {
     fn a_required_leader_must_exist() {
         let required = metadata("hasleader", b"true");
         assert_eq!(
-            check_values(&required, None),
+            check_values(&required, || None),
             Err(NodeError::NoLeader.into())
         );
-        assert_eq!(check_values(&required, Some(1)), Ok(()));
-        assert_eq!(check_values(&metadata("hasleader", b"1"), None), Ok(()));
-        assert_eq!(check_values(&MetadataMap::new(), None), Ok(()));
+        assert_eq!(check_values(&required, || Some(1)), Ok(()));
+        assert_eq!(check_values(&metadata("hasleader", b"1"), || None), Ok(()));
+        assert_eq!(check_values(&MetadataMap::new(), || None), Ok(()));
     }
 
     #[test]
     fn the_client_version_must_be_utf_8() {
         assert_eq!(
-            check_values(&metadata("client-api-version", b"3.7"), None),
+            check_values(&metadata("client-api-version", b"3.7"), || None),
             Ok(())
         );
         assert_eq!(
-            check_values(&metadata("client-api-version", "ü".as_bytes()), None),
+            check_values(&metadata("client-api-version", "ü".as_bytes()), || None),
             Ok(())
         );
         let garbage = metadata("client-api-version", b"\xff\xfe");
         assert_eq!(
-            check_values(&garbage, None),
+            check_values(&garbage, || None),
             Err(ApiError::InvalidClientApiVersion)
         );
     }

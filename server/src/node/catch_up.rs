@@ -42,7 +42,8 @@ impl CatchUp {
     /// See [`Node::caught_up`](super::Node::caught_up).
     pub(super) async fn done(&self) -> Result<(), NodeError> {
         if !self.is_done() {
-            self.reads.barrier().await?;
+            // Boxed, because it is rare and would enlarge the future of each request.
+            Box::pin(self.reads.barrier()).await?;
             self.done.raise();
         }
         Ok(())

@@ -66,9 +66,15 @@ impl PeerCalls {
     }
 
     /// Returns the index that a follower must have applied before a linearizable read.
-    pub(crate) async fn read_index(&self) -> Result<u64, Status> {
+    pub(crate) async fn read_index(&self, request: &peer::ReadIndexRequest) -> Result<u64, Status> {
         if self.consensus.leadership().leader != Some(self.consensus.member_id()) {
             return Err(Status::failed_precondition("not leader"));
+        }
+        let confirmed = self
+            .consensus
+            .read_index_with(request.member_id, request.term);
+        if let Some(index) = confirmed.await {
+            return Ok(index);
         }
         self.reads
             .index()

@@ -20,6 +20,9 @@ use crate::slow_requests::APPLYING;
 /// of a large value is refused at the same size as in etcd.
 const ENVELOPE_BYTES: usize = 15;
 
+/// Commands up to this size are encoded with one allocation.
+const COMMAND_BYTES_USUAL: usize = 512;
+
 /// Maximum number of proposals of one member that wait to be applied. etcd limits the gap between
 /// the committed and the applied index to the same number instead.
 pub(super) const PROPOSALS_MAX: usize = 5000;
@@ -80,7 +83,7 @@ impl Proposer {
         if command.since().is_some() && !self.replica.with_state(|state| state.supports(command)) {
             return Err(NodeError::NotSupported);
         }
-        let mut encoded = Vec::new();
+        let mut encoded = Vec::with_capacity(COMMAND_BYTES_USUAL);
         encode_command(author, command, &mut encoded);
         if encoded.len() + ENVELOPE_BYTES > self.max_request_bytes {
             return Err(NodeError::TooLarge);
@@ -114,7 +117,7 @@ impl Proposer {
                 let found = self
                     .stopping
                     .unless_raised(self.consensus.wait_for_leader());
-                let _ = clock::timeout_at(deadline, found).await;
+                let _ = Box::pin(clock::timeout_at(deadline, found)).await;
                 continue;
             };
             stages::begin("consensus");
@@ -144,7 +147,7 @@ impl Proposer {
                         probe::proposal(request_id, ProposalStep::Retried { applied_term });
                     }
                     let pause = clock::sleep(SAME_LEADER_PAUSE);
-                    self.consensus.while_led_by(leader, pause).await;
+                    Box::pin(self.consensus.while_led_by(leader, pause)).await;
                     continue;
                 }
                 Ok(Err(Lost::Superseded)) => {

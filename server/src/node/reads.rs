@@ -135,20 +135,20 @@ impl Reads {
         if self.is_newest() && !self.stopping.is_raised() {
             return Ok(());
         }
-        let reach = async {
-            stages::begin("confirming the leader");
-            let index = self.index().await?;
-            stages::begin("applying earlier writes");
-            probe!(ReadWaits if self.replica.with_state(|state| state.applied_index()) < index);
-            self.replica.applied_index.reached(index).await;
-            match self.stopping.is_raised() {
-                true => Err(NodeError::Stopped),
-                false => Ok(()),
-            }
-        };
-        clock::timeout(self.request_timeout, reach)
-            .await
-            .unwrap_or(Err(NodeError::Timeout))
+        let begun = clock::now();
+        stages::begin_at("confirming the leader", begun);
+        let index = self.index().await?;
+        stages::begin("applying earlier writes");
+        if self.replica.applied_index.get() < index {
+            probe!(ReadWaits);
+            let reached = self.replica.applied_index.reached(index);
+            let reached = Box::pin(clock::timeout_at(begun + self.request_timeout, reached));
+            reached.await.map_err(|_| NodeError::Timeout)?;
+        }
+        match self.stopping.is_raised() {
+            true => Err(NodeError::Stopped),
+            false => Ok(()),
+        }
     }
 
     /// Whether this member's state is certain to contain everything that was ever acknowledged,
@@ -224,7 +224,11 @@ impl Reads {
         }
         let mut rpc = self.peers.get(leader)?.rpc();
         let limit = self.consensus.election_timeout() * ROUND_ELECTIONS;
-        let answer = clock::timeout(limit, rpc.read_index(ReadIndexRequest {}));
+        let request = ReadIndexRequest {
+            member_id: self.consensus.member_id(),
+            term: self.consensus.saved_term(),
+        };
+        let answer = clock::timeout(limit, rpc.read_index(request));
         let response = self.consensus.while_led_by(leader, answer).await?;
         Some(Round {
             index: response.ok()?.ok()?.into_inner().index,

@@ -210,7 +210,7 @@ impl SpaceGuard {
             let raised = self.raised.until(|| self.is_raised().then_some(()));
             let raised = self.stopping.unless_raised(raised);
             // Without a majority, the alarm cannot be raised, but there is still no space.
-            let _ = clock::timeout(self.request_timeout, raised).await;
+            let _ = Box::pin(clock::timeout(self.request_timeout, raised)).await;
         }
         Err(Error::NoSpace.into())
     }

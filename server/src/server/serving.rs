@@ -145,14 +145,16 @@ pub(super) fn serve_monitoring(
     serve_at_once(listeners, services, workers, connections)
 }
 
+/// Serves other members on the caller's thread, which also runs Raft. So their messages need not pass
+/// between threads, and do not wait behind requests of clients.
 pub(super) fn serve_peers(
     listeners: Vec<(Listener, Security)>,
-    workers: &Workers,
     cluster_id: u64,
     admission: &Arc<Admission>,
 ) -> Port {
     let service = peer_service::service(cluster_id, admission.clone());
     let services = Arc::new(GrpcServices::default().with(service));
     let services = Services::new(services, http::peer_pages(admission.clone()));
-    serve_at_once(listeners, services, workers, ConnectionLimit::default())
+    let here = Workers::current();
+    serve_at_once(listeners, services, &here, ConnectionLimit::default())
 }

@@ -4,9 +4,9 @@ use std::{io, sync::Arc, time::Duration};
 
 use futures_util::{Stream, TryStreamExt as _};
 use openraft::{
-    OptionalSend, RaftSnapshotBuilder,
+    LogIdOptionExt as _, OptionalSend, RaftSnapshotBuilder,
     alias::SnapshotOf,
-    storage::{EntryResponder, RaftStateMachine},
+    storage::{EntryResponder, RaftLogStorage as _, RaftStateMachine},
 };
 use quorate_core::{View, probe};
 use quorate_runtime::{clock, task};
@@ -15,16 +15,19 @@ use quorate_storage::{
 };
 
 use super::{
-    convert, founding,
+    convert,
+    decoded::{self, DecodedEntry},
+    founding,
+    log_store::LogStore,
     snapshot::{self, StoredSnapshot},
-    types::{EncodedProposal, LogId, Payload, SnapshotMeta, StoredMembership, TypeConfig},
+    types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
 };
 use crate::{peers::Peers, replica::Replica};
 
 /// A checkpoint is written in bursts of this length. After each burst, the writer pauses for a
 /// multiple of the burst's duration, so that requests can use the CPU and the disk.
 const ENCODE_BURST: Duration = Duration::from_millis(1);
-const ENCODE_REST_FACTOR: u32 = 3;
+const ENCODE_REST_FACTOR: u32 = 2;
 
 /// Maximum pause. A long burst is usually caused by a slow sync, and needs no pause of the same
 /// length.
@@ -73,21 +76,40 @@ impl Applier {
         self.peers.check_removal(&members);
     }
 
-    async fn apply_one(&mut self, log_id: LogId, payload: Payload) -> io::Result<()> {
+    /// Applies the committed entries after the checkpoint. openraft would do this when it starts, but
+    /// it reads only 64 entries at a time, and applies none in the meantime.
+    pub(super) async fn replay(&mut self, mut log: LogStore) -> io::Result<()> {
+        let committed = log.read_committed().await?;
+        if committed <= self.last_applied {
+            return Ok(());
+        }
+        let indexes = self.last_applied.next_index()..committed.next_index();
+        let mut batches = decoded::read_ahead(log, indexes)?;
+        while let Some(entries) = batches.recv().await {
+            for entry in entries? {
+                self.apply_one(entry).await;
+            }
+            // This thread also serves the peer port.
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    async fn apply_one(&mut self, entry: DecodedEntry) {
+        let log_id = entry.log_id;
         let (index, term) = (convert::entry_index(&log_id), convert::term_of(&log_id));
-        match payload.proposal {
+        match entry.proposal {
             None => self.replica.skip(index, term),
-            Some(EncodedProposal(proposal)) => {
-                self.replica.apply(index, term, proposal).await?;
+            Some(proposal) => {
+                self.replica.apply(proposal).await;
                 probe!(EntryApplied);
             }
         }
-        if let Some(membership) = payload.membership {
+        if let Some(membership) = entry.membership {
             self.membership = StoredMembership::new(Some(log_id), *membership);
             self.follow_members();
         }
         self.last_applied = Some(log_id);
-        Ok(())
     }
 }
 
@@ -104,7 +126,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
-            self.apply_one(entry.log_id, entry.payload).await?;
+            self.apply_one(DecodedEntry::new(entry)?).await;
             if let Some(responder) = responder {
                 responder.send(());
             }

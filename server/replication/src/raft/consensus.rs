@@ -6,10 +6,7 @@ use std::{
 };
 
 use openraft::{
-    ReadPolicy,
-    async_runtime::watch::WatchReceiver as _,
-    errors::{ClientWriteError, RaftError},
-    raft::ClientWriteResult,
+    async_runtime::watch::WatchReceiver as _, errors::ClientWriteError, raft::ClientWriteResult,
 };
 use quorate_core::{command::Proposal, probe, probe::ProposalStep};
 use quorate_runtime::{BoxFuture, task};
@@ -56,24 +53,6 @@ pub enum NotAccepted {
     UnknownOutcome,
 }
 
-/// Log position that must be applied before a linearizable read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReadIndex {
-    /// Term of the leader that has confirmed the position.
-    pub term: u64,
-    /// Log index.
-    pub index: u64,
-}
-
-/// Why there is no read index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReadIndexError {
-    /// This member is not the leader, or a majority has not confirmed its leadership in time.
-    NotLeader,
-    /// Raft has stopped.
-    Stopped,
-}
-
 impl Consensus {
     /// Starts Raft with the recovered data. `replica` must have been restored from the newest
     /// checkpoint; later entries are replayed before this returns or soon after. `tap` observes
@@ -95,13 +74,14 @@ impl Consensus {
             let append_patience = append_patience(&options);
             let mut log_store = LogStore::new(storage)?;
             let is_founder = founding::begin(&mut log_store, &options).await?;
-            let applier = Applier::new(
+            let mut applier = Applier::new(
                 replica,
                 peers.clone(),
                 storage.checkpoints.clone(),
                 options.checkpoint_chunk_bytes,
             )
             .await?;
+            applier.replay(log_store.clone()).await?;
             let transfers = Transfers::default();
             let acknowledged = Acknowledged::default();
             if let Some(vote) = log_store.saved_vote() {
@@ -263,26 +243,6 @@ impl Consensus {
         // An error means that Raft has stopped. The responder is dropped, and the request ends when
         // the server stops.
         let _ = write.await;
-    }
-
-    /// Returns the index that must be applied before a linearizable read. After this call began, a
-    /// majority has confirmed that this member leads.
-    pub fn read_index(&self) -> BoxFuture<'_, Result<ReadIndex, ReadIndexError>> {
-        Box::pin(async move {
-            if self.leaders.is_stopped() {
-                return Err(ReadIndexError::Stopped);
-            }
-            match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
-                Ok(linearizer) => {
-                    // Its term is that of the confirmed leader.
-                    let log_id = linearizer.read_log_id().log_id();
-                    let (term, index) = (convert::term_of(log_id), convert::entry_index(log_id));
-                    Ok(ReadIndex { term, index })
-                }
-                Err(RaftError::APIError(_)) => Err(ReadIndexError::NotLeader),
-                Err(RaftError::Fatal(_)) => Err(ReadIndexError::Stopped),
-            }
-        })
     }
 
     /// Starts writing a checkpoint in the background. The log is trimmed afterwards.

@@ -28,7 +28,7 @@ use super::{
 };
 
 /// First byte of a membership entry's payload.
-const MEMBERSHIP_TAG: u8 = 0xff;
+pub(super) const MEMBERSHIP_TAG: u8 = 0xff;
 
 /// A malformed message or log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

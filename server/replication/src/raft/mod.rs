@@ -7,10 +7,11 @@
 //! * `types`: openraft's type parameters.
 //! * `runtime`: the async runtime of openraft, in production and in the simulator.
 //! * `log_store`, `applier`: openraft's storage traits, implemented with [`quorate_storage`] and the
-//!   replica.
+//!   replica. `decoded`: prepares entries for the applier.
 //! * `snapshot`: checkpoints as Raft snapshots, and their transfer.
 //! * `leadership`: the current leader. `contact`: the time of the last contact with it.
 //!   `transfer`: makes another member the leader.
+//! * `read_index`: what must be applied before a linearizable read.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
 //! * `heartbeat`: sends heartbeats. `config`: openraft's configuration.
@@ -23,6 +24,7 @@ mod config;
 mod consensus;
 mod contact;
 mod convert;
+mod decoded;
 mod founding;
 mod heartbeat;
 mod leadership;
@@ -30,6 +32,7 @@ mod log_store;
 mod members;
 mod network;
 mod progress;
+mod read_index;
 mod runtime;
 mod service;
 mod snapshot;
@@ -40,10 +43,11 @@ mod types;
 mod unapplied;
 
 pub use config::ConsensusOptions;
-pub use consensus::{Consensus, NotAccepted, ReadIndex, ReadIndexError};
+pub use consensus::{Consensus, NotAccepted};
 pub use founding::{found_with, restore};
 pub use leadership::Leadership;
 pub use members::{LastChange, NotChanged};
+pub use read_index::{ReadIndex, ReadIndexError};
 pub use state::RaftState;
 pub use traffic::{Message, Tap, TracedService, Traffic};
 

@@ -1,13 +1,15 @@
 //! The async runtime of openraft: tokio in production, madsim in the simulator.
 
 #[cfg(not(madsim))]
-pub(super) use openraft_rt_tokio::TokioRuntime as Runtime;
+pub(super) use real::RealRuntime as Runtime;
 #[cfg(madsim)]
 pub(super) use sim::SimRuntime as Runtime;
 
 /// Monotonic time of this member's clock, as used by openraft.
 pub(super) type Instant = <Runtime as openraft_rt::AsyncRuntime>::Instant;
 
+#[cfg(not(madsim))]
+mod real;
 #[cfg(madsim)]
 mod watch_channel;
 

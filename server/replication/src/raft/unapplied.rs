@@ -1,19 +1,17 @@
 //! Reads the entries of the log that are not applied yet. Some of them may not be committed.
 
-use std::io;
+use std::{io, ops::Range};
 
-use quorate_core::{
-    Command, Entry as CoreEntry, StateMachine, codec::decode_command, command::Proposal,
-    members::Members,
-};
+use quorate_core::{Command, Entry as CoreEntry, StateMachine, members::Members};
 use quorate_runtime::BoxFuture;
 use quorate_storage::Storage;
 
 use super::{
     consensus::Consensus,
     convert,
+    decoded::DecodedEntry,
     log_store::{LogStore, READ_BYTES_MAX},
-    types::{EncodedProposal, Entry},
+    types::Entry,
 };
 
 impl Consensus {
@@ -29,7 +27,7 @@ impl Consensus {
                 let is_found = decoded.is_some_and(|it| matches!(it.command, Command::Auth(_)));
                 Ok(is_found.then_some(()))
             };
-            let found = find(&self.log_store, applied_index, changes_auth).await?;
+            let found = find(&self.log_store, applied_index..u64::MAX, changes_auth).await?;
             Ok(found.is_some())
         })
     }
@@ -52,7 +50,7 @@ impl Consensus {
                 }
                 Ok(None::<()>)
             };
-            find(&log, next, apply).await?;
+            find(&log, next..u64::MAX, apply).await?;
             Ok(state)
         })
     }
@@ -79,25 +77,26 @@ impl Consensus {
                 }
                 Ok(None::<()>)
             };
-            find(&log, next, follow).await?;
+            let end = storage.recovered.tag_ends.get(&convert::MEMBERSHIP_TAG);
+            find(&log, next..end.copied().unwrap_or(0), follow).await?;
             Ok(members)
         })
     }
 }
 
-/// Returns the first value that `look` finds in the entries from log index `next` on. Indexes start at
+/// Returns the first value that `look` finds in the entries with these indexes. Indexes start at
 /// 0, so the first entry that is not applied has the applied index.
 async fn find<T>(
     log: &LogStore,
-    mut next: u64,
+    mut indexes: Range<u64>,
     mut look: impl FnMut(Entry) -> io::Result<Option<T>>,
 ) -> io::Result<Option<T>> {
     loop {
-        let entries = log.read(next, u64::MAX, READ_BYTES_MAX).await?;
+        let entries = log.read(indexes.start, indexes.end, READ_BYTES_MAX).await?;
         if entries.is_empty() {
             return Ok(None);
         }
-        next += entries.len() as u64;
+        indexes.start += entries.len() as u64;
         for entry in entries {
             if let Some(found) = look(entry)? {
                 return Ok(Some(found));
@@ -108,16 +107,5 @@ async fn find<T>(
 
 /// Returns `None` for an entry without a command.
 fn decode(entry: Entry) -> io::Result<Option<CoreEntry>> {
-    let Some(EncodedProposal(proposal)) = entry.payload.proposal else {
-        return Ok(None);
-    };
-    let proposal = Proposal::decode(proposal).map_err(io::Error::other)?;
-    let (author, command) = decode_command(&proposal.command).map_err(io::Error::other)?;
-    Ok(Some(CoreEntry {
-        index: convert::entry_index(&entry.log_id),
-        term: convert::term_of(&entry.log_id),
-        time_ms: proposal.time_ms,
-        author,
-        command,
-    }))
+    Ok(DecodedEntry::new(entry)?.proposal.map(|it| it.entry))
 }

@@ -1,5 +1,6 @@
 //! This member's copy of the replicated state, and everything that reacts to applied entries.
 //!
+//! * `decoded`: what is applied.
 //! * `proposals`: requests that wait for the outcome of their proposals.
 //! * `applied_index`: readers that wait until an entry is applied.
 //! * `watches`: delivers changes to watchers. `event_size`: the size of these changes.
@@ -9,6 +10,7 @@
 
 mod apart;
 mod applied_index;
+mod decoded;
 mod event_size;
 mod leases;
 mod log_growth;
@@ -17,27 +19,22 @@ mod proposals;
 mod restore;
 mod watches;
 
-use std::{
-    io,
-    sync::{
-        Arc, RwLock,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
+use std::sync::{
+    Arc, RwLock,
+    atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use bytes::Bytes;
 use quorate_auth::{Auth, TokenEffect};
 use quorate_core::{
-    Applied, Entry, StateMachine, View, codec::decode_command, command::Proposal,
-    limits::WatchLimits, probe, probe::ProposalStep,
+    Applied, Entry, StateMachine, View, limits::WatchLimits, probe, probe::ProposalStep,
 };
 use quorate_runtime::{clock, task};
 
-pub(crate) use self::restore::restore;
 use self::{
     applied_index::AppliedIndex, leases::LeaderLeases, log_growth::LogGrowth, proposals::Proposals,
     watches::Watches,
 };
+pub(crate) use self::{decoded::DecodedProposal, restore::restore};
 pub use self::{
     leases::LeaseAnswer,
     metrics::{ApplyMetrics, KeyMetrics},
@@ -131,24 +128,12 @@ impl Replica {
         self.size_bytes.load(Ordering::Relaxed)
     }
 
-    /// Applies an encoded proposal. Expensive commands are applied on another thread, but the next
-    /// entry must wait for them.
-    ///
-    /// # Errors
-    /// The proposal cannot be decoded, because this version has not written it. The member must
-    /// stop, because otherwise its state would differ from that of the other members.
-    pub async fn apply(&self, index: u64, term: u64, payload: Bytes) -> io::Result<()> {
-        let bytes = payload.len() as u64;
-        let proposal = Proposal::decode(payload).map_err(io::Error::other)?;
-        let (author, command) = decode_command(&proposal.command).map_err(io::Error::other)?;
-        let token_effect = TokenEffect::of(&command);
-        let entry = Entry {
-            index,
-            term,
-            time_ms: proposal.time_ms,
-            author,
-            command,
-        };
+    /// Applies a proposal. Expensive commands are applied on another thread, but the next entry must
+    /// wait for them.
+    pub(crate) async fn apply(&self, proposal: DecodedProposal) {
+        let entry = proposal.entry;
+        let (index, term) = (entry.index, entry.term);
+        let token_effect = TokenEffect::of(&entry.command);
         let operation = metrics::operation(&entry.command);
         let begun = clock::now();
         let (applied, was_heavy) = match self.apply_promptly(entry) {
@@ -157,7 +142,7 @@ impl Replica {
         };
         self.metrics.applied(operation, &applied, begun.elapsed());
         probe::proposal(proposal.request_id, ProposalStep::Applied);
-        self.log_growth.add(bytes);
+        self.log_growth.add(proposal.bytes);
         self.leases.applied(term, &applied);
         if let Some(effect) = token_effect.and_then(|effect| effect.after(&applied.result)) {
             self.auth.applied(index, effect);
@@ -181,7 +166,6 @@ impl Replica {
         if was_heavy {
             apart::drop_rest(unheard, applied.events);
         }
-        Ok(())
     }
 
     /// Applies an entry on this thread, or returns it if that would take too long.

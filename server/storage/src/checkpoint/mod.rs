@@ -95,7 +95,8 @@ impl Checkpoints {
             operations.await;
         };
         spawn("checkpoint", Box::pin(operations))?;
-        let kept = Mutex::new(find(&disk).await?);
+        let found = disk.run(|disk| async move { find(&*disk).await }).await;
+        let kept = Mutex::new(found.context("list", &disk.path(""))??);
         let attempts = AtomicU64::new(0);
         Ok(Self {
             shared: Arc::new(Shared {

@@ -46,7 +46,7 @@ pub(super) struct BatchPlace {
 }
 
 /// A range of entries, which are in the batches from `offset` on.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct EntryRange {
     pub(super) segment: SegmentId,
     pub(super) offset: u64,

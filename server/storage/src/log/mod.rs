@@ -8,7 +8,7 @@
 //!
 //! `FORMAT.md` describes the file formats.
 
-use std::{io, ops::Range, sync::Arc};
+use std::{collections::BTreeMap, io, ops::Range, sync::Arc};
 
 use bytes::Bytes;
 use quorate_runtime::disk::{Disk, Offloaded};
@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::{
     background::{Background, on_thread},
     ballast::Ballast,
-    error::{Context as _, StorageError},
+    error::{Context as _, StorageError, THE_LOG},
     metrics::SyncMetrics,
     space::Space,
 };
@@ -104,6 +104,9 @@ pub struct Recovered {
     pub last: Option<LogPosition>,
     /// An incomplete batch that was removed from the end of the log.
     pub cut: Option<TruncatedTail>,
+    /// For each first byte of a payload, an index above those of all entries that begin with it. This
+    /// shortens the search for rare kinds of entries.
+    pub tag_ends: BTreeMap<u8, u64>,
 }
 
 /// An incomplete write at the end of the log. Nothing in it had been acknowledged.
@@ -161,10 +164,13 @@ impl Log {
     ) -> Result<(Self, Recovered), StorageError> {
         let (offloaded, reads) = Offloaded::new(disk.clone());
         spawn("log-read", Box::pin(reads))?;
-        let ballast = Ballast {
-            disk: &offloaded,
-            space: &space,
-        };
+        let recovery = offloaded.run(|disk| {
+            let space = space.clone();
+            async move {
+                let (disk, space) = (&*disk, &space);
+                recover(Ballast { disk, space }).await
+            }
+        });
         let Recovery {
             tail,
             last,
@@ -172,8 +178,9 @@ impl Log {
             index,
             free,
             cut,
-        } = recover(ballast, &options).await?;
-        let recovered = recovered(&tail.state, last, cut);
+            tag_ends,
+        } = recovery.await.context("read", THE_LOG)??;
+        let recovered = recovered(&tail.state, last, cut, tag_ends);
 
         let (requests, preparer_requests) = mpsc::unbounded_channel();
         let (ended, preparer_ended) = oneshot::channel();
@@ -266,12 +273,18 @@ impl Log {
             return Ok(plan.from_memory);
         }
         let mut entries = Vec::new();
-        for range in &plan.from_disk {
-            match reader::read_entry_range(&self.disk, range, bytes_max, &mut entries).await {
+        for range in plan.from_disk {
+            let read = self.disk.run(|disk| async move {
+                let read = reader::read_entry_range(&*disk, &range, bytes_max, &mut entries).await;
+                (read, entries)
+            });
+            let is_complete;
+            (is_complete, entries) = read.await?;
+            match is_complete {
                 Ok(true) => {}
                 Ok(false) => return Ok(entries),
                 // The segment was purged and recycled during the read.
-                Err(_) if self.queue.is_freed(range) => entries.clear(),
+                Err(_) if self.queue.is_freed(&range) => entries.clear(),
                 Err(error) => {
                     self.queue.fail(&error);
                     return Err(io::Error::new(io::ErrorKind::InvalidData, error));
@@ -337,13 +350,19 @@ pub(super) async fn check_not_lost(disk: &dyn Disk) -> Result<(), StorageError> 
     })
 }
 
-fn recovered(state: &LogState, last: Option<LogPosition>, cut: Option<TruncatedTail>) -> Recovered {
+fn recovered(
+    state: &LogState,
+    last: Option<LogPosition>,
+    cut: Option<TruncatedTail>,
+    tag_ends: BTreeMap<u8, u64>,
+) -> Recovered {
     Recovered {
         vote: state.vote.clone(),
         committed: clamp(state.committed, state.purged, last),
         purged: state.purged,
         last,
         cut,
+        tag_ends,
     }
 }
 

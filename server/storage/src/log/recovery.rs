@@ -1,5 +1,7 @@
 //! Reads and verifies the whole log at start.
 
+use std::{collections::BTreeMap, mem};
+
 use bytes::{Bytes, BytesMut};
 use quorate_core::probe;
 use quorate_runtime::disk::Disk;
@@ -13,7 +15,6 @@ use super::{
     batch::{END_BYTES, Link, decode_records},
     cache::EntryCache,
     index::{BatchPlace, LogIndex},
-    options::LogOptions,
     preparer::NEW_SUFFIX,
     reader::read_entry_range,
     record::Record,
@@ -36,16 +37,15 @@ pub(super) struct Recovery {
     pub(super) free: Vec<u64>,
     /// An incomplete batch that was removed from the end.
     pub(super) cut: Option<TruncatedTail>,
+    /// See [`Recovered::tag_ends`](super::Recovered::tag_ends).
+    pub(super) tag_ends: BTreeMap<u8, u64>,
 }
 
 /// Recovers the log. All returned state is durable.
-pub(super) async fn recover(
-    ballast: Ballast<'_>,
-    options: &LogOptions,
-) -> Result<Recovery, StorageError> {
+pub(super) async fn recover(ballast: Ballast<'_>) -> Result<Recovery, StorageError> {
     let disk = ballast.disk;
     let (mut free, run) = find_segments(disk).await?;
-    let mut replay = Replay::new(options, run.first().copied());
+    let mut replay = Replay::new(run.first().copied());
     for sequence in &run {
         replay
             .segment(SegmentReader::open(disk, &segment_name(*sequence)).await?)
@@ -62,6 +62,7 @@ pub(super) async fn recover(
             .unwrap_or_default(),
     );
     let last = replay.last_position(disk).await?;
+    let tag_ends = mem::take(&mut replay.tag_ends);
     let (tail, cache, index) = replay.into_parts();
     Ok(Recovery {
         tail,
@@ -70,6 +71,7 @@ pub(super) async fn recover(
         index,
         free,
         cut,
+        tag_ends,
     })
 }
 
@@ -99,11 +101,11 @@ async fn find_segments(disk: &dyn Disk) -> Result<(Vec<u64>, Vec<u64>), StorageE
     Ok((sequences, run))
 }
 
-struct Replay<'a> {
-    options: &'a LogOptions,
+struct Replay {
     state: LogState,
     index: LogIndex,
     cache: EntryCache,
+    tag_ends: BTreeMap<u8, u64>,
     /// Expected link of the next batch. `None` before the first batch if earlier segments are
     /// purged.
     link: Option<Link>,
@@ -130,14 +132,14 @@ impl Stop {
     }
 }
 
-impl<'a> Replay<'a> {
-    fn new(options: &'a LogOptions, first_sequence: Option<u64>) -> Self {
+impl Replay {
+    fn new(first_sequence: Option<u64>) -> Self {
         let is_whole = first_sequence.is_none_or(|sequence| sequence == 1);
         Self {
-            options,
             state: LogState::default(),
             index: LogIndex::default(),
             cache: EntryCache::default(),
+            tag_ends: BTreeMap::new(),
             link: is_whole.then_some(Link {
                 number: 1,
                 previous_crc: 0,
@@ -229,7 +231,12 @@ impl<'a> Replay<'a> {
         }
         for record in &records {
             apply(&mut self.state, record).map_err(malformed)?;
-            self.update_cache(record);
+            if let Record::Entry(entry) = record
+                && let Some(tag) = entry.payload.first()
+            {
+                // Entries with higher indexes have been truncated.
+                self.tag_ends.insert(*tag, entry.index + 1);
+            }
         }
         let place = BatchPlace {
             segment: reader.id,
@@ -237,12 +244,16 @@ impl<'a> Replay<'a> {
             end: found.end,
         };
         self.index.note(place, &records);
+        records
+            .into_iter()
+            .for_each(|record| self.update_cache(record));
         self.last_batch = Some(place);
         self.link = Some(Link {
             number: found.link.number + 1,
             previous_crc: found.crc,
         });
-        self.cache.evict(self.options.cache_bytes_max, 0);
+        // Keeping only the last entry lets the next read reuse memory that is in the CPU's cache.
+        self.cache.evict(0, 0);
         Ok(())
     }
 
@@ -259,14 +270,10 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    fn update_cache(&mut self, record: &Record) {
+    fn update_cache(&mut self, record: Record) {
         match record {
-            Record::Entry(entry) => {
-                // Copy the payload: a slice would keep the whole batch in memory.
-                let payload = Bytes::copy_from_slice(&entry.payload);
-                self.cache.push(LogEntry { payload, ..*entry }, 0);
-            }
-            Record::Truncate { from } => self.cache.truncate(*from),
+            Record::Entry(entry) => self.cache.push(entry, 0),
+            Record::Truncate { from } => self.cache.truncate(from),
             Record::Purge(last) => self.cache.purge(last.index),
             Record::State(_) | Record::Vote(_) | Record::Committed(_) => {}
         }

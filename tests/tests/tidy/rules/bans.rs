@@ -32,14 +32,7 @@ const IMPURE: Bans = &[
 ];
 
 /// The dependencies that the core may have.
-const CORE_DEPENDENCIES: &[&str] = &[
-    "bytes",
-    "crc32c",
-    "equivalent",
-    "imbl",
-    "thiserror",
-    "triomphe",
-];
+const CORE_DEPENDENCIES: &[&str] = &["bytes", "crc32c", "imbl", "thiserror", "triomphe"];
 
 const OPENRAFT: Bans = &[
     ("openraft", "use it in server/replication/src/raft/ only"),

@@ -92,6 +92,13 @@ impl Process {
         let Recovered {
             vote, purged, last, ..
         } = self.recovered.clone();
+        for entry in &entries {
+            let end = entry
+                .payload
+                .first()
+                .map(|tag| self.recovered.tag_ends[tag]);
+            assert!(end.is_none_or(|end| entry.index < end));
+        }
         let model = Model::new(vote, purged, entries);
         assert_eq!(
             model.last(),

@@ -1,0 +1,248 @@
+//! Streams of append requests to a follower.
+
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use futures_util::{Stream, StreamExt as _, stream};
+use openraft::{
+    OptionalSend,
+    base::{BoxFuture, BoxStream},
+    errors::{RPCError, Unreachable},
+    network::{NetStreamAppend, RPCOption},
+    raft::{AppendEntriesRequest, StreamAppendResult},
+};
+use quorate_proto::peer;
+use quorate_runtime::clock::{self, Instant};
+use quorate_storage::Progress;
+use tokio::sync::mpsc;
+use tonic::Status;
+
+use super::{Link, RETRY_INTERVAL, RpcError, malformed, timed_out, unreachable, within};
+use crate::{
+    peers::PeerMetrics,
+    raft::{convert, progress::Acknowledged, types::TypeConfig},
+};
+
+type Append = AppendEntriesRequest<TypeConfig>;
+
+/// Keeps a stream open between heartbeats. openraft asks for a new one each time, which would cost
+/// more than the heartbeat itself, and each round of linearizable reads needs one.
+#[derive(Default)]
+pub(super) struct Heartbeats(Mutex<Option<IdleStream>>);
+
+/// A stream whose requests have all been answered.
+type IdleStream = (
+    mpsc::UnboundedSender<Append>,
+    BoxStream<'static, AppendAnswer>,
+);
+
+impl Heartbeats {
+    fn idle(&self) -> MutexGuard<'_, Option<IdleStream>> {
+        self.0.lock().expect("no holder of this lock panics")
+    }
+
+    /// If this is cancelled, the stream is dropped. Otherwise, a late answer would count for the next
+    /// heartbeat, and confirm reads that began after it was sent.
+    async fn send(&self, link: &Link, heartbeat: Append) -> AppendAnswer {
+        let idle = self.idle().take();
+        let (requests, mut answers) = match idle.filter(|(requests, _)| !requests.is_closed()) {
+            Some((requests, answers)) => {
+                // If the stream has ended, so do its answers.
+                let _ = requests.send(heartbeat);
+                (requests, answers)
+            }
+            None => {
+                let (requests, mut later) = mpsc::unbounded_channel();
+                let later = stream::poll_fn(move |cx| later.poll_recv(cx));
+                let all = stream::iter([heartbeat]).chain(later);
+                (requests, link.open(all).await?)
+            }
+        };
+        let ended = || RPCError::Unreachable(Unreachable::from_string("the stream has ended"));
+        let answer = answers.next().await.ok_or_else(ended)??;
+        if answer.is_ok() {
+            *self.idle() = Some((requests, answers));
+        }
+        Ok(answer)
+    }
+}
+
+/// A request that the peer has not answered.
+#[derive(Clone, Copy)]
+struct Request {
+    sent_at: Instant,
+    term: u64,
+    is_heartbeat: bool,
+}
+
+/// The unanswered requests of a stream, oldest first. openraft does not limit the time to wait for an
+/// answer: a peer that does not respond would block replication forever.
+#[derive(Clone, Default)]
+struct Unanswered(Arc<Mutex<VecDeque<Request>>>);
+
+impl Unanswered {
+    fn lock(&self) -> MutexGuard<'_, VecDeque<Request>> {
+        self.0.lock().expect("no holder of this lock panics")
+    }
+
+    fn sent(&self, request: &Append) {
+        self.lock().push_back(Request {
+            sent_at: clock::now(),
+            term: request.vote.leader_id.term,
+            is_heartbeat: request.entries.is_empty(),
+        });
+    }
+
+    /// Removes the oldest request and returns it.
+    fn answered(&self) -> Option<Request> {
+        self.lock().pop_front()
+    }
+
+    /// Age of the oldest request.
+    fn oldest(&self) -> Option<Duration> {
+        self.lock().front().map(|request| request.sent_at.elapsed())
+    }
+}
+
+impl NetStreamAppend<TypeConfig> for Link {
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, AppendAnswer>, RpcError>>
+    where
+        S: Stream<Item = Append> + OptionalSend + Unpin + 'static,
+    {
+        let link = &*self;
+        Box::pin(async move {
+            let answers: BoxStream<'s, _> = match &link.heartbeats {
+                None => link.open(input).await?,
+                Some(heartbeats) => Box::pin(input.then(|request| heartbeats.send(link, request))),
+            };
+            Ok(answers)
+        })
+    }
+}
+
+impl Link {
+    /// Starts to send requests. Returns their answers, in order.
+    fn open(
+        &self,
+        input: impl Stream<Item = Append> + Send + 'static,
+    ) -> BoxFuture<'_, Result<BoxStream<'static, AppendAnswer>, RpcError>> {
+        let patience = self.append_patience;
+        let unanswered = Unanswered::default();
+        let sent = unanswered.clone();
+        let gap = Arc::new(AtomicBool::new(false));
+        let found = gap.clone();
+        let whole = input.take_while(move |request| {
+            let has_gap = convert::has_gap(request);
+            found.fetch_or(has_gap, Ordering::Relaxed);
+            std::future::ready(!has_gap)
+        });
+        let (log_store, metrics) = (self.log_store.clone(), self.metrics.clone());
+        let requests = whole.map(move |request| {
+            let term = request.vote.leader_id.term;
+            sent.sent(&request);
+            let mut request = convert::append_to_wire(request);
+            request.leader_durable = log_store.durable_in(term).map(convert::log_id_to_wire);
+            metrics.sent(&request);
+            request
+        });
+        Box::pin(async move {
+            let answers = within(patience, "append", self.peer.append(requests)).await;
+            let answers = match self.counted(answers) {
+                Ok(answers) => answers,
+                Err(error) => {
+                    // openraft backs off only while it polls the stream of requests. A call that
+                    // fails earlier would be retried without any pause while the peer is down.
+                    clock::sleep(RETRY_INTERVAL).await;
+                    return Err(error);
+                }
+            };
+            let answers = AppendAnswers {
+                peer_id: self.peer_id,
+                metrics: self.metrics.clone(),
+                acknowledged: self.acknowledged.clone(),
+                answers,
+                unanswered,
+                patience,
+                gap,
+            };
+            let stream = stream::unfold(
+                Some(answers),
+                |answers| async move { answers?.next().await },
+            );
+            Ok(Box::pin(stream) as BoxStream<'static, _>)
+        })
+    }
+}
+
+struct AppendAnswers<A> {
+    peer_id: u64,
+    metrics: Arc<PeerMetrics>,
+    acknowledged: Acknowledged,
+    answers: A,
+    unanswered: Unanswered,
+    patience: Duration,
+    /// Whether the requests ended because the next entries are purged.
+    gap: Arc<AtomicBool>,
+}
+
+type AppendAnswer = Result<StreamAppendResult<TypeConfig>, RpcError>;
+
+impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswers<A> {
+    /// Returns the next answer and the rest of the stream. An error or a refusal ends the stream.
+    async fn next(mut self) -> Option<(AppendAnswer, Option<Self>)> {
+        loop {
+            match clock::timeout(self.patience, self.answers.next()).await {
+                Ok(Some(Ok(answer))) => {
+                    self.metrics.received(&answer);
+                    let request = self.unanswered.answered();
+                    if let Some(heartbeat) = request.filter(|request| request.is_heartbeat) {
+                        let round_trip = heartbeat.sent_at.elapsed();
+                        self.metrics.round_trips.observe_time(round_trip);
+                    }
+                    return Some(match convert::appended_from_wire(answer) {
+                        Ok(Ok(matched)) => {
+                            if let Some(Request { term, .. }) = request {
+                                let last = matched.as_ref().map(convert::log_position);
+                                let progress = Progress { term, last };
+                                self.acknowledged.note(self.peer_id, progress);
+                            }
+                            (Ok(Ok(matched)), Some(self))
+                        }
+                        Ok(Err(refused)) => (Ok(Err(refused)), None),
+                        Err(error) => (Err(malformed(error)), None),
+                    });
+                }
+                // After an error, openraft checks the log again, and sends a snapshot.
+                Ok(None) if self.gap.load(Ordering::Relaxed) => {
+                    let error = Unreachable::from_string("the next entries are purged");
+                    return Some((Err(RPCError::Unreachable(error)), None));
+                }
+                Ok(None) => return None,
+                Ok(Some(Err(status))) => {
+                    self.metrics.sent_failures.increment();
+                    return Some((Err(unreachable(&status)), None));
+                }
+                Err(_) => {
+                    if self
+                        .unanswered
+                        .oldest()
+                        .is_some_and(|age| age >= self.patience)
+                    {
+                        self.metrics.sent_failures.increment();
+                        return Some((Err(timed_out("append")), None));
+                    }
+                }
+            }
+        }
+    }
+}

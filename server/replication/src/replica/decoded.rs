@@ -1,0 +1,38 @@
+//! A proposal from the log, ready to be applied.
+
+use std::io;
+
+use bytes::Bytes;
+use quorate_core::{Entry, codec::decode_command, command::Proposal};
+
+/// A decoded proposal with its position in the log.
+#[derive(Clone, Debug)]
+pub(crate) struct DecodedProposal {
+    pub(crate) entry: Entry,
+    pub(super) request_id: u64,
+    /// Size of the encoded proposal.
+    pub(super) bytes: u64,
+}
+
+impl DecodedProposal {
+    /// # Errors
+    /// The proposal cannot be decoded, because this version has not written it. The member must
+    /// stop, because otherwise its state would differ from that of the other members.
+    pub(crate) fn new(index: u64, term: u64, encoded: Bytes) -> io::Result<Self> {
+        let bytes = encoded.len() as u64;
+        let proposal = Proposal::decode(encoded).map_err(io::Error::other)?;
+        let (author, command) = decode_command(&proposal.command).map_err(io::Error::other)?;
+        let entry = Entry {
+            index,
+            term,
+            time_ms: proposal.time_ms,
+            author,
+            command,
+        };
+        Ok(Self {
+            entry,
+            request_id: proposal.request_id,
+            bytes,
+        })
+    }
+}
