@@ -128,7 +128,7 @@ async fn start_member(
         peers.follow(&initial.members);
     }
     let admission = Admission::new(directory, may_found, &attributes, peers.clone());
-    let peer_port = serve_peers(listeners.peers, owner.cluster_id, &admission);
+    let peer_port = serve_peers(listeners.peers, &workers, owner.cluster_id, &admission);
     let storage = open_storage(&admission, &tuning, &hooks).await?;
     let state = recovery::restore(&storage).await?;
     peers.check_removal(state.members());

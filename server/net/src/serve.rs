@@ -1,14 +1,17 @@
 //! The server side: accepts connections, distributes them over the workers, and closes them
 //! gracefully.
 
-use std::{convert::Infallible, io, pin::pin, sync::Arc, time::Duration};
+use std::{convert::Infallible, io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use futures_util::FutureExt as _;
 use http::Request;
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{rt::TokioIo, server::conn::auto};
 use quorate_runtime::{BoxFuture, Signal, clock, task::Workers, turns::Turns};
-use tokio::{io::AsyncRead, sync::mpsc};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    sync::mpsc,
+};
 use tracing::{debug, field::display, warn};
 
 use super::{
@@ -18,7 +21,7 @@ use super::{
     net::{Accepted, Listener},
     peeked::Peeked,
     ping_limiter::PingLimiter,
-    security::Security,
+    security::{CommonName, Security},
     services::{Origin, Services},
     transport::Transport,
     upgrade::Upgrade,
@@ -57,6 +60,8 @@ const HEADERS_BYTES_MAX: u32 = 16 << 20;
 pub struct ServeOptions {
     /// Whether connections use TLS.
     pub security: Security,
+    /// Threads for TLS handshakes, if they must not delay the threads that serve the connections.
+    pub handshakes: Option<Workers>,
     /// Idle time after which the server pings the client.
     pub keep_alive_interval: Duration,
     /// How long the client may take to answer the ping.
@@ -77,6 +82,7 @@ impl Default for ServeOptions {
     fn default() -> Self {
         Self {
             security: Security::default(),
+            handshakes: None,
             keep_alive_interval: Duration::from_secs(2 * 3600),
             keep_alive_timeout: Duration::from_secs(20),
             keep_alive_min_time: None,
@@ -186,7 +192,7 @@ impl Connection {
         let accepted = tokio::select! {
             biased;
             // Boxed, so that the memory of the handshake is freed before the connection is served.
-            accepted = Box::pin(self.options.security.accept(stream, remote)) => accepted,
+            accepted = Box::pin(self.secure(stream, remote)) => accepted,
             () = too_late => None,
             () = self.cut.raised() => None,
         };
@@ -233,6 +239,20 @@ impl Connection {
             biased;
             ended = connection => ended,
             () = self.cut.raised() => Ok(()),
+        }
+    }
+
+    /// See [`Security::accept`].
+    async fn secure<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+        &self,
+        stream: S,
+        remote: Option<SocketAddr>,
+    ) -> Option<(Transport<S>, Option<CommonName>)> {
+        let security = self.options.security.clone();
+        let handshake = Box::pin(async move { security.accept(stream, remote).await });
+        match &self.options.handshakes {
+            Some(workers) => workers.run_on_next(handshake).await?,
+            None => handshake.await,
         }
     }
 

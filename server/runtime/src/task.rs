@@ -2,7 +2,7 @@
 //! blocking work has separate threads. In the simulator, everything is a task of a single
 //! deterministic scheduler.
 
-use std::{future::Future, io, num::NonZeroUsize, time::Duration};
+use std::{fmt, future::Future, io, num::NonZeroUsize, time::Duration};
 
 pub use tokio::task::JoinHandle;
 
@@ -111,6 +111,12 @@ impl<T> ThreadHandle<T> {
 #[derive(Clone)]
 pub struct Workers(source::Workers);
 
+impl fmt::Debug for Workers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Workers").finish_non_exhaustive()
+    }
+}
+
 impl Workers {
     /// Starts a pool with `count` threads.
     ///
@@ -136,6 +142,23 @@ impl Workers {
     /// Runs `future` on the next thread, in round-robin order.
     pub fn spawn_on_next(&self, future: impl Future<Output = ()> + Send + 'static) {
         self.0.spawn_on_next(future);
+    }
+
+    /// Runs `future` on the next thread, and returns its output, or `None` if it has panicked. It is
+    /// cancelled if the caller is dropped.
+    pub async fn run_on_next<T: Send + 'static>(
+        &self,
+        future: impl Future<Output = T> + Send + 'static,
+    ) -> Option<T> {
+        let (mut done, output) = tokio::sync::oneshot::channel();
+        self.spawn_on_next(async move {
+            tokio::select! {
+                biased;
+                () = done.closed() => {}
+                output = future => drop(done.send(output)),
+            }
+        });
+        output.await.ok()
     }
 
     /// Runs a future on each thread.

@@ -35,8 +35,7 @@ impl Compaction {
         }
     }
 
-    /// Runs physical compaction in steps, so that no entry has to wait for more than one step
-    /// before it is applied.
+    /// Runs physical compaction in steps, between which entries are appended and applied.
     pub(super) async fn run(self: Arc<Self>) {
         loop {
             clock::sleep(COMPACT_TICK).await;

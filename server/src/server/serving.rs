@@ -25,7 +25,7 @@ const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
 /// See [`Tuning::release_memory`].
 const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Starts the threads that serve connections.
+/// Starts the threads that serve clients.
 pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {
     let workers = Workers::start_per_core()?;
     if let Some(release) = tuning.release_memory {
@@ -100,12 +100,11 @@ fn serve_at_once(
     listeners: Vec<(Listener, Security)>,
     services: Services,
     workers: &Workers,
-    connections: ConnectionLimit,
+    options: ServeOptions,
 ) -> Port {
     let options = ServeOptions {
         grace: Duration::ZERO,
-        connections,
-        ..ServeOptions::default()
+        ..options
     };
     let port = Port::serve(listeners, services, workers, options);
     port.phases.ready.raise();
@@ -141,20 +140,28 @@ pub(super) fn serve_monitoring(
     metrics: Arc<Metrics>,
 ) -> Port {
     let services = Services::new(Arc::default(), http::monitoring_pages(metrics));
-    let connections = ConnectionLimit::new(MONITORING_CONNECTIONS_MAX);
-    serve_at_once(listeners, services, workers, connections)
+    let options = ServeOptions {
+        connections: ConnectionLimit::new(MONITORING_CONNECTIONS_MAX),
+        ..ServeOptions::default()
+    };
+    serve_at_once(listeners, services, workers, options)
 }
 
 /// Serves other members on the caller's thread, which also runs Raft. So their messages need not pass
-/// between threads, and do not wait behind requests of clients.
+/// between threads, and do not wait behind requests of clients. `workers` do the TLS handshakes, which
+/// anybody can request.
 pub(super) fn serve_peers(
     listeners: Vec<(Listener, Security)>,
+    workers: &Workers,
     cluster_id: u64,
     admission: &Arc<Admission>,
 ) -> Port {
     let service = peer_service::service(cluster_id, admission.clone());
     let services = Arc::new(GrpcServices::default().with(service));
     let services = Services::new(services, http::peer_pages(admission.clone()));
-    let here = Workers::current();
-    serve_at_once(listeners, services, &here, ConnectionLimit::default())
+    let options = ServeOptions {
+        handshakes: Some(workers.clone()),
+        ..ServeOptions::default()
+    };
+    serve_at_once(listeners, services, &Workers::current(), options)
 }

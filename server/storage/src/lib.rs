@@ -9,7 +9,6 @@
 
 use std::sync::Arc;
 
-use futures_util::future::join;
 use quorate_runtime::{
     BoxFuture,
     disk::{Disk, Offloaded},
@@ -195,12 +194,9 @@ impl Directory {
                 log::check_not_lost(&offloaded(&self.disk)?).await?;
             }
             let space = Space::default();
-            let (checkpoints, log) = join(
-                Checkpoints::open(self.disk.clone(), space.clone()),
-                Log::open(self.disk.clone(), options, space.clone(), on_fatal),
-            )
-            .await;
-            let (checkpoints, (log, mut recovered)) = (checkpoints?, log?);
+            let checkpoints = Checkpoints::open(self.disk.clone(), space.clone()).await?;
+            let (log, mut recovered) =
+                Log::open(self.disk.clone(), options, space.clone(), on_fatal).await?;
             agreement::reconcile(&log, &mut recovered, checkpoints.latest()).await?;
             if !self.identity.is_member {
                 // Write this only after the log exists: a directory with this mark and without a log

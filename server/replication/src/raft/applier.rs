@@ -33,9 +33,36 @@ const ENCODE_REST_FACTOR: u32 = 2;
 /// length.
 const ENCODE_REST_MAX: Duration = Duration::from_millis(50);
 
+/// Limits of how long entries are applied without a break. Responses, events and messages of other
+/// members wait for the next break. The queue of a watcher must have room for this many revisions.
+const APPLY_BURST: Duration = Duration::from_millis(1);
+const APPLY_BURST_ENTRIES: usize = 64;
+
 type Snapshot = SnapshotOf<TypeConfig, StoredSnapshot>;
 
 pub(super) type Raft = openraft::Raft<TypeConfig, Applier>;
+
+/// The entries that were applied since the last break.
+struct Burst {
+    begun: clock::Instant,
+    entries: usize,
+}
+
+impl Burst {
+    fn begin() -> Self {
+        let begun = clock::now();
+        Self { begun, entries: 0 }
+    }
+
+    /// Counts an entry, and lets other tasks run if a limit is reached.
+    async fn applied(&mut self) {
+        self.entries += 1;
+        if self.entries == APPLY_BURST_ENTRIES || self.begun.elapsed() >= APPLY_BURST {
+            tokio::task::yield_now().await;
+            *self = Self::begin();
+        }
+    }
+}
 
 /// Applies committed entries to the replica, writes checkpoints of it, and installs snapshots.
 pub(super) struct Applier {
@@ -77,7 +104,7 @@ impl Applier {
     }
 
     /// Applies the committed entries after the checkpoint. openraft would do this when it starts, but
-    /// it reads only 64 entries at a time, and applies none in the meantime.
+    /// it reads only 64 entries at a time, and does not read while it applies them.
     pub(super) async fn replay(&mut self, mut log: LogStore) -> io::Result<()> {
         let committed = log.read_committed().await?;
         if committed <= self.last_applied {
@@ -85,12 +112,12 @@ impl Applier {
         }
         let indexes = self.last_applied.next_index()..committed.next_index();
         let mut batches = decoded::read_ahead(log, indexes)?;
+        let mut burst = Burst::begin();
         while let Some(entries) = batches.recv().await {
             for entry in entries? {
                 self.apply_one(entry).await;
+                burst.applied().await;
             }
-            // This thread also serves the peer port.
-            tokio::task::yield_now().await;
         }
         Ok(())
     }
@@ -125,11 +152,13 @@ impl RaftStateMachine<TypeConfig> for Applier {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
+        let mut burst = Burst::begin();
         while let Some((entry, responder)) = entries.try_next().await? {
             self.apply_one(DecodedEntry::new(entry)?).await;
             if let Some(responder) = responder {
                 responder.send(());
             }
+            burst.applied().await;
         }
         Ok(())
     }

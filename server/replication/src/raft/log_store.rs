@@ -162,7 +162,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     /// Used for replication. openraft sometimes resumes a stream at entries that have been purged
     /// since, and does not check whether it gets what it requested. In this case, this returns the
-    /// first remaining entry, and `network.rs` ends the stream to the follower because of the gap.
+    /// first remaining entry, and `network` ends the stream to the follower because of the gap.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let entries = self.read(start, end, READ_BYTES_MAX).await?;
         let first = self
@@ -174,7 +174,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(entries)
     }
 
-    /// Used for replay. Reads the log in parts, because a large log may not fit into memory.
+    /// Used to apply entries. Reads the log in parts, because a large log may not fit into memory.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,

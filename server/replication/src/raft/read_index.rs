@@ -9,7 +9,11 @@
 use openraft::{ReadPolicy, errors::RaftError};
 use quorate_runtime::BoxFuture;
 
-use super::{consensus::Consensus, convert, types::Membership};
+use super::{
+    consensus::Consensus,
+    convert,
+    types::{LogId, Membership},
+};
 
 /// Log position that must be applied before a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,36 +70,66 @@ impl Consensus {
                 return None;
             }
             let index = self.raft.with_raft_state(move |state| {
-                let leads =
-                    state.server_state.is_leader() && state.vote_ref().leader_id.term == term;
-                // A new leader may not know yet what its predecessors have committed.
-                let committed = state.local_committed();
-                let committed = committed.filter(|it| convert::term_of(it) == term)?;
-                let members = state.membership_state.effective().membership();
-                (leads && is_majority(members, both)).then(|| convert::entry_index(committed))
+                let leads = state.server_state.is_leader();
+                let leader = Leader {
+                    term: leads.then_some(state.vote_ref().leader_id.term)?,
+                    committed: *state.local_committed()?,
+                    members: state.membership_state.effective().membership(),
+                };
+                leader.read_index(both, term)
             });
             index.await.ok()?
         })
     }
 }
 
-fn is_majority(membership: &Membership, both: [u64; 2]) -> bool {
-    membership.get_joint_config().iter().all(|voters| {
-        let votes = voters.iter().filter(|id| both.contains(id)).count();
-        votes > voters.len() / 2
-    })
+/// The state of a leader at one moment.
+struct Leader<'a> {
+    term: u64,
+    committed: LogId,
+    members: &'a Membership,
+}
+
+impl Leader<'_> {
+    /// Returns the read index if `both`, the leader and a follower, are enough to confirm it.
+    fn read_index(&self, both: [u64; 2], follower_term: u64) -> Option<u64> {
+        // A new leader may not know yet what its predecessors have committed.
+        let is_current = convert::term_of(&self.committed) == self.term;
+        let is_majority = self.members.get_joint_config().iter().all(|voters| {
+            let votes = voters.iter().filter(|id| both.contains(id)).count();
+            votes > voters.len() / 2
+        });
+        let is_confirmed = is_current && is_majority && follower_term == self.term;
+        is_confirmed.then(|| convert::entry_index(&self.committed))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// Whether member 1, the leader of term 5, can answer a follower at once.
+    fn confirms(voters: u64, committed_term: u64, follower: u64, follower_term: u64) -> bool {
+        let leader = Leader {
+            term: 5,
+            committed: convert::log_id(committed_term, 7),
+            members: &Membership::new_with_defaults(vec![(1..=voters).collect()], 1..=9),
+        };
+        leader.read_index([1, follower], follower_term).is_some()
+    }
+
     #[test]
     fn two_voters_are_a_majority_of_up_to_three() {
-        let of = |voters| Membership::new_with_defaults(vec![(1..=voters).collect()], 1..=9);
-        let found = [1, 2, 3, 4, 5].map(|voters| is_majority(&of(voters), [1, 2]));
+        let found = [1, 2, 3, 4, 5].map(|voters| confirms(voters, 5, 2, 5));
         assert_eq!(found, [true, true, true, false, false]);
-        assert!(!is_majority(&of(3), [1, 9]), "a learner has no vote");
-        assert!(!is_majority(&of(3), [1, 1]), "a member has one vote");
+        assert!(!confirms(3, 5, 9, 5), "a learner has no vote");
+        assert!(!confirms(3, 5, 1, 5), "a member has one vote");
+    }
+
+    #[test]
+    fn the_follower_and_the_last_commit_must_be_of_the_leaders_term() {
+        assert!(!confirms(3, 5, 2, 6), "it may have elected a new leader");
+        assert!(!confirms(3, 5, 0, 0), "an older release sends no term");
+        assert!(!confirms(3, 4, 2, 5), "more may have been committed");
     }
 }

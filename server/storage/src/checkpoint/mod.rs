@@ -90,13 +90,14 @@ impl Checkpoints {
         mut spawn: impl FnMut(&str, Background) -> Result<(), StorageError> + Send,
     ) -> Result<Self, StorageError> {
         let (disk, operations) = Offloaded::new(disk);
-        let operations = async move {
-            task::lower_priority();
-            operations.await;
-        };
         spawn("checkpoint", Box::pin(operations))?;
-        let found = disk.run(|disk| async move { find(&*disk).await }).await;
-        let kept = Mutex::new(found.context("list", &disk.path(""))??);
+        let found = disk.run(|disk| async move {
+            let found = find(&*disk).await;
+            // Only now, because the start waits for the checks.
+            task::lower_priority();
+            found
+        });
+        let kept = Mutex::new(found.await.context("list", &disk.path(""))??);
         let attempts = AtomicU64::new(0);
         Ok(Self {
             shared: Arc::new(Shared {

@@ -31,43 +31,60 @@ use crate::{
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// Keeps a stream open between heartbeats. openraft asks for a new one each time, which would cost
-/// more than the heartbeat itself, and each round of linearizable reads needs one.
-#[derive(Default)]
-pub(super) struct Heartbeats(Mutex<Option<IdleStream>>);
+/// How long a stream is used for heartbeats. Only a new one goes to a changed URL, and is refused if
+/// this member was removed.
+const HEARTBEAT_STREAM_LIFETIME: Duration = Duration::from_secs(1);
 
-/// A stream whose requests have all been answered.
-type IdleStream = (
-    mpsc::UnboundedSender<Append>,
-    BoxStream<'static, AppendAnswer>,
-);
+/// Keeps a stream open between heartbeats. openraft asks for a new one each time, which would cost
+/// more than the heartbeat itself, and linearizable reads cause thousands per second.
+#[derive(Default)]
+pub(super) struct Heartbeats(Mutex<Option<HeartbeatStream>>);
+
+struct HeartbeatStream {
+    requests: mpsc::UnboundedSender<Append>,
+    answers: BoxStream<'static, AppendAnswer>,
+    opened: Instant,
+}
+
+impl HeartbeatStream {
+    async fn open(link: &Link, first: Append) -> Result<Self, RpcError> {
+        let (requests, mut later) = mpsc::unbounded_channel();
+        let later = stream::poll_fn(move |cx| later.poll_recv(cx));
+        let answers = link.open(stream::iter([first]).chain(later)).await?;
+        Ok(Self {
+            requests,
+            answers,
+            opened: clock::now(),
+        })
+    }
+
+    fn is_usable(&self) -> bool {
+        !self.requests.is_closed() && self.opened.elapsed() < HEARTBEAT_STREAM_LIFETIME
+    }
+}
 
 impl Heartbeats {
-    fn idle(&self) -> MutexGuard<'_, Option<IdleStream>> {
+    /// The stream, if all its requests have been answered.
+    fn idle(&self) -> MutexGuard<'_, Option<HeartbeatStream>> {
         self.0.lock().expect("no holder of this lock panics")
     }
 
     /// If this is cancelled, the stream is dropped. Otherwise, a late answer would count for the next
     /// heartbeat, and confirm reads that began after it was sent.
     async fn send(&self, link: &Link, heartbeat: Append) -> AppendAnswer {
-        let idle = self.idle().take();
-        let (requests, mut answers) = match idle.filter(|(requests, _)| !requests.is_closed()) {
-            Some((requests, answers)) => {
+        let idle = self.idle().take().filter(HeartbeatStream::is_usable);
+        let mut stream = match idle {
+            Some(stream) => {
                 // If the stream has ended, so do its answers.
-                let _ = requests.send(heartbeat);
-                (requests, answers)
+                let _ = stream.requests.send(heartbeat);
+                stream
             }
-            None => {
-                let (requests, mut later) = mpsc::unbounded_channel();
-                let later = stream::poll_fn(move |cx| later.poll_recv(cx));
-                let all = stream::iter([heartbeat]).chain(later);
-                (requests, link.open(all).await?)
-            }
+            None => HeartbeatStream::open(link, heartbeat).await?,
         };
         let ended = || RPCError::Unreachable(Unreachable::from_string("the stream has ended"));
-        let answer = answers.next().await.ok_or_else(ended)??;
+        let answer = stream.answers.next().await.ok_or_else(ended)??;
         if answer.is_ok() {
-            *self.idle() = Some((requests, answers));
+            *self.idle() = Some(stream);
         }
         Ok(answer)
     }
