@@ -23,9 +23,9 @@ use super::{
 const WRITE_BYTES_MIN: usize = 128 << 10;
 const WRITE_BYTES_MAX: usize = 1 << 20;
 
-/// Size of a write for each microsecond that the fastest one has taken. On a disk with slow syncs,
-/// small writes would hardly shorten the wait of the log, but make the checkpoint take very long.
-const WRITE_BYTES_PER_US: u128 = 400;
+/// Size of a write for each microsecond that the last one has taken. On a slow or busy disk, small
+/// writes would hardly shorten the wait of the log, but make the checkpoint take very long.
+const WRITE_BYTES_PER_US: u128 = 200;
 
 /// Writes a checkpoint. The checkpoint exists only after [`CheckpointWriter::commit`]. If the
 /// writer is dropped instead, the next start removes the temporary file.
@@ -40,7 +40,7 @@ pub struct CheckpointWriter {
     synced_bytes: u64,
     /// Whether each write is synced.
     is_synced: bool,
-    fastest_sync: Option<Duration>,
+    last_sync: Duration,
     content: Extent,
 }
 
@@ -74,7 +74,7 @@ impl CheckpointWriter {
             written_bytes: 0,
             synced_bytes: 0,
             is_synced: true,
-            fastest_sync: None,
+            last_sync: Duration::ZERO,
             content: Extent {
                 checksum,
                 ..Extent::default()
@@ -162,7 +162,7 @@ impl CheckpointWriter {
         if !self.is_synced {
             return WRITE_BYTES_MAX;
         }
-        let bytes = self.fastest_sync.unwrap_or_default().as_micros() * WRITE_BYTES_PER_US;
+        let bytes = self.last_sync.as_micros() * WRITE_BYTES_PER_US;
         usize::try_from(bytes)
             .unwrap_or(usize::MAX)
             .clamp(WRITE_BYTES_MIN, WRITE_BYTES_MAX)
@@ -181,11 +181,10 @@ impl CheckpointWriter {
         }
         self.written_bytes = end;
         if sync {
-            let time = began.elapsed();
-            self.fastest_sync = Some(self.fastest_sync.map_or(time, |fastest| fastest.min(time)));
+            self.last_sync = began.elapsed();
             self.checkpoints
                 .syncs()
-                .synced(end - self.synced_bytes, time);
+                .synced(end - self.synced_bytes, self.last_sync);
             self.synced_bytes = end;
         }
         Ok(())
