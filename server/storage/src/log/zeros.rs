@@ -5,9 +5,8 @@ use quorate_runtime::disk::DiskFile;
 
 use super::super::error::{Context, StorageError};
 
-/// Maximum size of a single write. Linux caches the file in folios of this size, and ext4 visits all
-/// blocks of a folio whenever one of them is written or synced.
-const PIECE_BYTES: u64 = 64 << 10;
+/// Maximum size of a single write.
+const PIECE_BYTES: u64 = 1 << 20;
 
 /// Writes zeros from offset `start` to `end`. With `sync`, they are durable on return.
 pub(super) async fn fill(
