@@ -136,7 +136,7 @@ impl Default for WatchLimits {
     }
 }
 
-/// Maximum number of keys that one step of physical compaction examines: less than 0.1 ms of work.
+/// Maximum number of keys that one step of physical compaction examines.
 /// A write may have to wait for several steps.
 pub const COMPACT_STEP_KEYS: usize = 32;
 

@@ -36,7 +36,7 @@ pub(crate) fn release_unused() {
     unsafe { mi_collect(false) }
 }
 
-/// Returns free memory to the system regularly. After a compaction, this takes many milliseconds, so
+/// Returns free memory to the system regularly. After a compaction, this may take long, so
 /// it needs a thread that serves no requests.
 pub(crate) async fn purge() {
     task::lower_priority();

@@ -9,8 +9,8 @@ use tonic::{
 };
 use tonic_prost::ProstDecoder;
 
-/// Initial size of the two buffers of each call. With tonic's default of 8 KiB, the calls in progress
-/// do not fit into the CPU's cache.
+/// Initial size of the two buffers of each call. With tonic's default of 8 KiB, a thousand waiting
+/// requests would hold 8 MB.
 const BUFFER_BYTES: usize = 512;
 
 /// Messages of a stream are sent together up to this size, as by default.

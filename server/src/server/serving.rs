@@ -147,9 +147,9 @@ pub(super) fn serve_monitoring(
     serve_at_once(listeners, services, workers, options)
 }
 
-/// Serves other members on the caller's thread, which also runs Raft. So their messages need not pass
-/// between threads, and do not wait behind requests of clients. `workers` do the TLS handshakes, which
-/// anybody can request.
+/// Serves other members on the caller's thread, which also runs Raft. Their messages therefore stay
+/// on one thread and do not wait behind client requests. TLS handshakes run on `workers`, so that
+/// unauthenticated callers cannot delay Raft with them.
 pub(super) fn serve_peers(
     listeners: Vec<(Listener, Security)>,
     workers: &Workers,
