@@ -30,6 +30,9 @@ const LIMIT: Duration = Duration::from_secs(40);
 /// Pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// What etcd 3.5 logs if it drops a change because it closely follows the previous one (etcd #15528).
+const DROPPED: &str = "ignoring conf change";
+
 /// An ID that no member has.
 const NOBODY: u64 = 7;
 
@@ -80,11 +83,26 @@ impl Run {
             let (command, expected) = step.split_once(" => ").unwrap_or((step, ""));
             let answer = match command.strip_prefix("eventually ") {
                 Some(command) => self.repeat(command, expected).await,
-                None => self.step(command).await,
+                None => self.once(command).await,
             };
             answers.push(answer);
         }
         (self.name, answers)
+    }
+
+    /// Runs a command, and again only if etcd has dropped it.
+    async fn once(&mut self, command: &str) -> String {
+        let dropped = self.dropped_changes();
+        let answer = self.step(command).await;
+        match self.dropped_changes() > dropped {
+            true => self.step(command).await,
+            false => answer,
+        }
+    }
+
+    fn dropped_changes(&self) -> usize {
+        let logs = self.cluster.members.iter().map(Member::log);
+        logs.map(|log| log.matches(DROPPED).count()).sum()
     }
 
     async fn repeat(&mut self, command: &str, expected: &str) -> String {
