@@ -234,9 +234,9 @@ impl KvService {
     /// Returns the command for a transaction. If it compares too many keys, refuses it here, because
     /// otherwise all members would have to evaluate it.
     async fn bounded(&self, caller: &Caller, request: Valid<CoreTxn>) -> Result<Command, ApiError> {
-        let author = self.0.author(caller).await?;
+        let may = |state: &View, author: &Author| Ok(state.authorize_txn(author, &request)?);
+        self.0.permit(caller, may).await?;
         let view = self.0.node.view();
-        view.authorize_txn(&author, &request)?;
         let is_known = view.cluster_version() >= Some(Version::BOUNDED_TXN);
         let keys_max = self.0.node.limits().max_txn_keys;
         let check = move || {
