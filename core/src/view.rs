@@ -130,6 +130,12 @@ impl View {
         self.store.is_compacting()
     }
 
+    /// Number of puts and deletions of keys that physical compaction has not removed. Differs between
+    /// members.
+    pub fn stored_changes(&self) -> usize {
+        self.store.stored_changes()
+    }
+
     /// Whether a range has more than `keys_max` keys, including deleted keys that are not compacted
     /// yet. Visits at most `keys_max + 1` keys.
     pub fn is_wide(&self, range: &KeyRange, keys_max: usize) -> bool {

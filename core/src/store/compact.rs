@@ -40,6 +40,11 @@ impl Store {
         self.sweep.is_some()
     }
 
+    /// Number of changes that physical compaction has not removed.
+    pub(crate) fn stored_changes(&self) -> usize {
+        self.log.len()
+    }
+
     /// Removes compacted versions. At most `versions_max` versions are removed or keys examined.
     /// Returns whether there is more to remove.
     pub(crate) fn compact_step(&mut self, versions_max: usize) -> bool {

@@ -41,6 +41,11 @@ impl EventLog {
         self.end
     }
 
+    /// Number of changes.
+    pub(crate) fn len(&self) -> usize {
+        self.changes.len()
+    }
+
     /// Returns the change at a position; the oldest change has position 0.
     pub(crate) fn get(&self, position: usize) -> Option<&Record> {
         self.changes.get(position)

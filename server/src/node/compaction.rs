@@ -15,6 +15,13 @@ const COMPACT_TICK: Duration = Duration::from_millis(200);
 const COMPACT_BURST: Duration = Duration::from_micros(500);
 const COMPACT_REST: Duration = Duration::from_millis(1);
 
+/// How many more keys are examined for each change that was written since the last turn. Removing a
+/// change takes up to two, so compaction is at least twice as fast as the writers.
+const KEYS_PER_CHANGE: usize = 4;
+
+/// Maximum number of steps before other tasks may run.
+const TURN_STEPS_MAX: usize = 256;
+
 /// Interval between checks whether a compaction is complete.
 const COMPACT_POLL: Duration = Duration::from_millis(10);
 
@@ -40,16 +47,23 @@ impl Compaction {
         loop {
             clock::sleep(COMPACT_TICK).await;
             self.hash().await;
-            let mut begun = clock::now();
-            while self.replica.compact_step(self.step_keys) {
+            let (mut begun, mut steps) = (clock::now(), 1);
+            while (0..steps).all(|_| self.replica.compact_step(self.step_keys)) {
+                let before = self.stored_changes();
                 if begun.elapsed() < COMPACT_BURST {
                     tokio::task::yield_now().await;
                 } else {
                     clock::sleep(COMPACT_REST).await;
                     begun = clock::now();
                 }
+                let written = self.stored_changes().saturating_sub(before);
+                steps = turn_steps(written, self.step_keys);
             }
         }
+    }
+
+    fn stored_changes(&self) -> usize {
+        self.replica.with_state(|state| state.stored_changes())
     }
 
     /// Computes the hashes of the last compactions before old versions are removed. The hashes need
@@ -74,5 +88,28 @@ impl Compaction {
         while self.replica.with_state(|state| state.is_compacting()) && !self.stopping.is_raised() {
             clock::sleep(COMPACT_POLL).await;
         }
+    }
+}
+
+/// Returns the number of steps after `written` changes. With a fixed number, fast writers would add
+/// history faster than it is removed.
+fn turn_steps(written: usize, step_keys: usize) -> usize {
+    (1 + written * KEYS_PER_CHANGE / step_keys.max(1)).min(TURN_STEPS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_core::limits::COMPACT_STEP_KEYS;
+
+    use super::*;
+
+    #[test]
+    fn turns_grow_with_the_writes_up_to_a_limit() {
+        let steps = |written| turn_steps(written, COMPACT_STEP_KEYS);
+        assert_eq!([steps(0), steps(1)], [1, 1]);
+        for written in [20, 100, 2_000] {
+            assert!(steps(written) * COMPACT_STEP_KEYS > 2 * written);
+        }
+        assert_eq!(steps(1_000_000), TURN_STEPS_MAX);
     }
 }
