@@ -86,6 +86,7 @@ impl Plan {
             self.add_disk_faults();
             self.add_suspensions();
             self.add_successions();
+            self.add_minorities();
         }
         if !is_deposed {
             restarts.add_to(self);

@@ -13,6 +13,9 @@ const TTL_S: Span = Span(1, 2);
 /// member has purged entries that this one needs.
 const DEPOSED_MS: u64 = 8_000;
 
+/// Time for a transfer of leadership, in milliseconds.
+const HAND_OVER_MS: u64 = 100;
+
 /// Where a member loses its power while it catches up: around each step by which a snapshot
 /// replaces a log.
 const CRASH_POINTS: [Point; 9] = [
@@ -109,7 +112,7 @@ fn deposed(stream: &mut Stream, target: Target, at_ms: u64) -> Vec<TimedFault> {
         for_ms: DEPOSED_MS,
     };
     let hand_over = Fault::TransferLeader { to: target };
-    let mut faults = vec![hand_over.at(at_ms), outage.at(at_ms + 100)];
+    let mut faults = vec![hand_over.at(at_ms), outage.at(at_ms + HAND_OVER_MS)];
     if stream.chance(90) {
         let crash = CrashAt {
             target,
@@ -242,6 +245,31 @@ impl Plan {
             // An election takes 150 to 200 percent of the election timeout.
             let for_ms = election_ms * stream.between(170, 300) / 100;
             vec![isolated(Target::Leader, for_ms).at(at_ms)]
+        });
+    }
+
+    /// In some plans with five members, a leader is suspended until it has a successor. Afterwards it
+    /// still has one follower, and neither of them knows that they are a minority.
+    pub(super) fn add_minorities(&mut self) {
+        let (stream, members) = (&mut self.stream("minorities"), self.cluster.members);
+        if members < 5 || !stream.chance(40) {
+            return;
+        }
+        let election_ms = self.cluster.election_ms;
+        let first_ms = WARM_UP_MS + stream.between(0, 2_000);
+        self.repeat(stream, first_ms, Span(500, 4_000), |stream, at_ms| {
+            let leader = stream.between(1, members - 1);
+            let target = Target::Member(leader);
+            let for_ms = election_ms * stream.between(170, 300) / 100;
+            let split = Fault::Split {
+                group: vec![leader, leader + 1],
+                for_ms: for_ms + election_ms,
+            };
+            vec![
+                Fault::TransferLeader { to: target }.at(at_ms),
+                split.at(at_ms + HAND_OVER_MS),
+                Fault::Suspend { target, for_ms }.at(at_ms + HAND_OVER_MS),
+            ]
         });
     }
 
