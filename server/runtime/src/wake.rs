@@ -10,6 +10,7 @@
 //!
 //! Both boxes are emptied by [`run`], after the tasks that were ready before. There is no timer, so a
 //! single request is not delayed. A thread with an outbox must not block until a task has run.
+//! Threads without one, such as that of the log, wake tasks directly.
 
 use std::{
     cell::RefCell,

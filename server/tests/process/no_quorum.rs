@@ -115,3 +115,17 @@ fn member_without_peers_answers_probes_before_it_is_ready() {
         member.client().local("k").await.expect("serializable read");
     });
 }
+
+#[test]
+fn members_of_different_clusters_log_the_mismatch() {
+    run(async |directory| {
+        let mut cluster = Cluster::stopped(&directory, 2, &[]);
+        cluster.members[1].add_flags(&["--initial-cluster-token=different"]);
+        for member in &mut cluster.members {
+            member.start();
+        }
+        for member in &cluster.members {
+            member.wait_for_log("request cluster ID mismatch").await;
+        }
+    });
+}
