@@ -15,11 +15,11 @@ const COMPACT_TICK: Duration = Duration::from_millis(200);
 const COMPACT_BURST: Duration = Duration::from_micros(500);
 const COMPACT_REST: Duration = Duration::from_millis(1);
 
-/// How many more keys are examined for each change that was written since the last turn. Removing a
-/// change takes up to two, so compaction is at least twice as fast as the writers.
+/// Additional keys to examine for each new put or deletion. Removing an old version counts as up to
+/// two keys, so this must be more than two for compaction to catch up.
 const KEYS_PER_CHANGE: usize = 4;
 
-/// Maximum number of steps before other tasks may run.
+/// Maximum number of steps in a turn, during which compaction does not yield to other tasks.
 const TURN_STEPS_MAX: usize = 256;
 
 /// Interval between checks whether a compaction is complete.

@@ -90,7 +90,7 @@ impl Run {
         (self.name, answers)
     }
 
-    /// Runs a command, and again only if etcd has dropped it.
+    /// Runs a command. Retries it once if etcd logs that it has dropped the change.
     async fn once(&mut self, command: &str) -> String {
         let dropped = self.dropped_changes();
         let answer = self.step(command).await;
