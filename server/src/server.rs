@@ -33,7 +33,7 @@ pub use crate::{
     metrics::Metrics,
 };
 pub use error::StartError;
-pub use inspection::{Survivor, compare, inspect};
+pub use inspection::{Survivor, compare, inspect, stored_state};
 pub use options::{Hooks, Tuning};
 pub use restore::{RestoreError, RestoredMember};
 

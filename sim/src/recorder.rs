@@ -10,14 +10,17 @@ use quorate_core::auth::AuthRequest;
 
 use crate::{
     alerts::Scrape,
-    history::{History, LeaseChange, What},
+    history::{Beginning, FIRST_LINEAGE, History, Incident, LeaseChange, ProcessEvent, What},
     run::Recording,
 };
 
-/// Writes the history of a run, and answers questions about it during the run. Clones share the
-/// same history.
-#[derive(Clone, Default)]
-pub struct Recorder(Arc<Mutex<Inner>>);
+/// Writes the records of one lineage, and answers questions about it during the run. All recorders
+/// of a run share the same history.
+#[derive(Clone)]
+pub struct Recorder {
+    inner: Arc<Mutex<Inner>>,
+    lineage: u64,
+}
 
 #[derive(Default)]
 struct Inner {
@@ -25,6 +28,28 @@ struct Inner {
     ops: u64,
     watches: u64,
     quiet: bool,
+    lineages: BTreeMap<u64, Known>,
+    /// The lineage of the last record, if there are several.
+    last_lineage: Option<u64>,
+    /// The lineage of each member that has left the first one.
+    moved: BTreeMap<u64, u64>,
+    recording: Recording,
+    scrapes: Vec<Scrape>,
+    calls: Vec<Call>,
+    messages: u64,
+    /// Numbers of the messages that have not arrived yet.
+    on_their_way: BTreeMap<CallMessage, u64>,
+}
+
+/// What has happened in one lineage.
+#[derive(Default)]
+struct Known {
+    /// The revision with which it began; 0 for the first lineage.
+    inherited_revision: i64,
+    /// Whether its clients are to stop, because it has no members any more.
+    is_closed: bool,
+    /// The members that have belonged to it.
+    members: BTreeSet<u64>,
     /// What each entry did, by log index. Contains the entries that some member has applied.
     committed: BTreeMap<u64, What>,
     /// Changes of users and roles, by log index.
@@ -43,13 +68,15 @@ struct Inner {
     open_watches: BTreeMap<u64, (u64, i64)>,
     /// Greatest length so far of each queue of each member.
     fills: BTreeMap<(u64, &'static str), u64>,
-    recording: Recording,
-    scrapes: Vec<Scrape>,
-    /// Caller and callee of each call between members.
-    calls: Vec<(u64, u64)>,
-    messages: u64,
-    /// Numbers of the messages that have not arrived yet.
-    on_their_way: BTreeMap<CallMessage, u64>,
+}
+
+/// A call between members.
+#[derive(Clone, Copy)]
+struct Call {
+    caller: u64,
+    callee: u64,
+    /// The lineage of the caller.
+    lineage: u64,
 }
 
 /// Identifies a message of a call between members: the number of the call, whether the message is a
@@ -57,11 +84,76 @@ struct Inner {
 pub type CallMessage = (u64, bool, u64);
 
 impl Recorder {
-    /// Creates a recorder that also records what `recording` asks for.
+    /// Creates the recorder of the first lineage. It also records what `recording` asks for.
     pub fn new(recording: Recording) -> Self {
-        let recorder = Self::default();
-        recorder.inner().recording = recording;
-        recorder
+        let inner = Inner {
+            recording,
+            lineages: BTreeMap::from([(FIRST_LINEAGE, Known::default())]),
+            ..Inner::default()
+        };
+        Self {
+            inner: Arc::new(Mutex::new(inner)),
+            lineage: FIRST_LINEAGE,
+        }
+    }
+
+    /// Returns the recorder of a further lineage.
+    pub fn new_lineage(&self) -> Self {
+        let lineages = &mut self.inner().lineages;
+        let lineage = FIRST_LINEAGE + lineages.len() as u64;
+        lineages.insert(lineage, Known::default());
+        let inner = self.inner.clone();
+        Self { inner, lineage }
+    }
+
+    /// Returns the recorder of the lineage to which a member belongs now.
+    pub fn of_member(&self, member: u64) -> Self {
+        let lineage = self.inner().moved.get(&member).copied();
+        Self {
+            inner: self.inner.clone(),
+            lineage: lineage.unwrap_or(FIRST_LINEAGE),
+        }
+    }
+
+    /// The number of this lineage.
+    pub fn lineage(&self) -> u64 {
+        self.lineage
+    }
+
+    /// Notes that a member belongs to this lineage from now on.
+    pub fn adopt(&self, member: u64) {
+        self.inner().moved.insert(member, self.lineage);
+        self.known(|known| known.members.insert(member));
+    }
+
+    /// Whether a member belongs to this lineage, or did earlier.
+    pub fn has_had(&self, member: u64) -> bool {
+        self.known(|known| known.members.contains(&member))
+    }
+
+    /// Records the first state of this lineage, which has these leases.
+    pub fn begins(&self, beginning: Beginning, leases: impl IntoIterator<Item = i64>) {
+        self.known(|known| {
+            known.inherited_revision = beginning.revision;
+            known.revision = beginning.revision;
+            known.leases.extend(leases);
+        });
+        self.push(What::Begins(beginning));
+    }
+
+    /// The revision with which this lineage began, or 0. The oracles know no earlier ones.
+    pub fn inherited_revision(&self) -> i64 {
+        self.known(|known| known.inherited_revision)
+    }
+
+    /// Lets the clients of this lineage stop.
+    pub fn close(&self) {
+        self.known(|known| known.is_closed = true);
+    }
+
+    /// Whether the clients of this lineage are to stop, including watchers.
+    pub fn is_closed(&self) -> bool {
+        self.known(|known| known.is_closed)
     }
 
     /// Whether messages between members are recorded.
@@ -87,7 +179,11 @@ impl Recorder {
     /// Registers a call from one member to another and returns its number.
     pub fn call(&self, from: u64, to: u64) -> u64 {
         let mut inner = self.inner();
-        inner.calls.push((from, to));
+        inner.calls.push(Call {
+            caller: from,
+            callee: to,
+            lineage: self.lineage,
+        });
         inner.calls.len() as u64 - 1
     }
 
@@ -95,9 +191,8 @@ impl Recorder {
     pub fn sent(&self, message: CallMessage, text: String) {
         let mut inner = self.inner();
         let (call, is_answer, _) = message;
-        let Some((caller, callee)) = usize::try_from(call)
-            .ok()
-            .and_then(|call| inner.calls.get(call).copied())
+        let Some(Call { caller, callee, .. }) =
+            inner.call(call).filter(|_| inner.recording.messages)
         else {
             return;
         };
@@ -109,105 +204,96 @@ impl Recorder {
         inner.messages += 1;
         let number = inner.messages;
         inner.on_their_way.insert(message, number);
-        inner.push(What::Sent {
-            message: number,
-            from,
-            to,
-            text,
-        });
+        inner.push(
+            self.lineage,
+            What::Sent {
+                message: number,
+                from,
+                to,
+                text,
+            },
+        );
     }
 
-    /// Records that a message has arrived.
-    pub fn arrived(&self, message: CallMessage) {
+    /// Records that a message has arrived at `member`, which belongs to this lineage.
+    pub fn arrived(&self, member: u64, message: CallMessage) {
         let mut inner = self.inner();
+        if let Some(call) = inner
+            .call(message.0)
+            .filter(|call| call.lineage != self.lineage)
+        {
+            let (from, lineage) = (call.caller, call.lineage);
+            inner.push(
+                self.lineage,
+                What::Crossed {
+                    member,
+                    from,
+                    lineage,
+                },
+            );
+        }
         if let Some(message) = inner.on_their_way.remove(&message) {
-            inner.push(What::Arrived { message });
+            inner.push(self.lineage, What::Arrived { message });
         }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0
+        self.inner
             .lock()
             .expect("no thread panics while it holds this lock")
     }
 
+    fn known<T>(&self, with: impl FnOnce(&mut Known) -> T) -> T {
+        with(self.inner().lineages.entry(self.lineage).or_default())
+    }
+
     /// Adds a record with the current time.
     pub fn push(&self, what: What) {
-        self.inner().push(what);
+        self.inner().push(self.lineage, what);
     }
 
     /// Records what an entry did. Skips reports that equal the first one: every member reports
     /// every entry.
     pub fn committed(&self, index: u64, entry: What) {
-        let mut inner = self.inner();
-        if inner.committed.get(&index) == Some(&entry) {
-            return;
+        if self.known(|known| known.commit(index, &entry)) {
+            self.push(entry);
         }
-        if let What::Committed {
-            revision, leases, ..
-        } = &entry
-        {
-            inner.revision = inner.revision.max(*revision);
-            for change in leases {
-                match change {
-                    LeaseChange::Granted { lease, .. } => inner.leases.insert(*lease),
-                    LeaseChange::Renewed { .. } | LeaseChange::Settled | LeaseChange::Unsettled => {
-                        false
-                    }
-                    LeaseChange::Ended { lease } => inner.leases.remove(lease),
-                };
-            }
-        }
-        inner
-            .committed
-            .entry(index)
-            .or_insert_with(|| entry.clone());
-        inner.push(entry);
     }
 
     /// Records what an entry did to users and roles. Skips reports that equal the first one.
     pub fn auth_changed(&self, index: u64, change: AuthRequest) {
-        let mut inner = self.inner();
-        if inner.auth_changes.get(&index) == Some(&change) {
-            return;
+        if self.known(|known| is_news(&mut known.auth_changes, index, &change)) {
+            self.push(What::AuthChanged { index, change });
         }
-        inner
-            .auth_changes
-            .entry(index)
-            .or_insert_with(|| change.clone());
-        inner.push(What::AuthChanged { index, change });
     }
 
     /// Records the members after an entry that changed them. Skips reports that equal the first one.
     pub fn members_changed(&self, index: u64, voters: Vec<u64>, others: Vec<u64>) {
-        let mut inner = self.inner();
-        let change = (voters.clone(), others.clone());
-        if inner.member_changes.get(&index) == Some(&change) {
-            return;
+        let change = (voters, others);
+        if self.known(|known| is_news(&mut known.member_changes, index, &change)) {
+            let (voters, others) = change;
+            self.push(What::Members {
+                index,
+                voters,
+                others,
+            });
         }
-        inner.member_changes.entry(index).or_insert(change);
-        inner.push(What::Members {
-            index,
-            voters,
-            others,
-        });
     }
 
     /// Notes the last entry that a member has applied.
     pub fn applied(&self, member: u64, index: u64) {
-        self.inner().applied.insert(member, index);
+        self.known(|known| known.applied.insert(member, index));
     }
 
     /// Notes that a member has replaced its state with a snapshot up to `index`.
     pub fn installed(&self, member: u64, index: u64) {
-        self.inner().installed.insert(member, index);
+        self.known(|known| known.installed.insert(member, index));
     }
 
     /// Notes that a member starts from a checkpoint up to `index`. This may be a snapshot that it
     /// had received but not yet installed.
     pub fn starts_from(&self, member: u64, index: u64) {
-        let applied = self.inner().applied.get(&member).copied().unwrap_or(0);
-        if index > applied {
+        if index > self.known(|known| known.applied.get(&member).copied().unwrap_or(0)) {
             self.installed(member, index);
         }
     }
@@ -215,23 +301,35 @@ impl Recorder {
     /// Whether a member has applied the entry at `index` since it last installed a snapshot. If so,
     /// its log contains the entries before it.
     pub fn has_got_to(&self, member: u64, index: u64) -> bool {
-        let inner = self.inner();
-        let applied = inner.applied.get(&member).copied().unwrap_or(0);
-        let installed = inner.installed.get(&member).copied().unwrap_or(0);
-        installed < index && index <= applied
+        self.known(|known| {
+            let applied = known.applied.get(&member).copied().unwrap_or(0);
+            let installed = known.installed.get(&member).copied().unwrap_or(0);
+            installed < index && index <= applied
+        })
     }
 
     /// Notes the current length of a member's queue, and returns its greatest length so far.
     pub fn fill(&self, member: u64, queue: &'static str, now: u64) -> u64 {
-        let mut inner = self.inner();
-        let most = inner.fills.entry((member, queue)).or_default();
-        *most = now.max(*most);
-        *most
+        self.known(|known| {
+            let most = known.fills.entry((member, queue)).or_default();
+            *most = now.max(*most);
+            *most
+        })
     }
 
     /// Records the start or the end of a fault.
-    pub fn fault(&self, text: impl Into<String>) {
-        self.push(What::Fault { text: text.into() });
+    pub fn fault(&self, incident: Incident) {
+        self.push(What::Fault(incident));
+    }
+
+    /// Records what happens to the process of a member.
+    pub fn process(&self, member: u64, event: ProcessEvent) {
+        self.fault(Incident::Process { member, event });
+    }
+
+    /// Records an [`Incident::Note`].
+    pub fn note(&self, text: impl Into<String>) {
+        self.fault(Incident::Note(text.into()));
     }
 
     /// Records that all faults are over, except those of members outside of `core`.
@@ -241,12 +339,12 @@ impl Recorder {
         let members = inner.history.members().to_vec();
         let lost = members.into_iter().filter(|member| !core.contains(member));
         let lost = lost.collect();
-        inner.push(What::Quiet { bound_ms, lost });
+        inner.push(self.lineage, What::Quiet { bound_ms, lost });
     }
 
-    /// Whether all faults are over.
+    /// Whether all faults are over, or this lineage is.
     pub fn is_quiet(&self) -> bool {
-        self.inner().quiet
+        self.is_closed() || self.inner().quiet
     }
 
     /// Returns a new operation number.
@@ -265,54 +363,96 @@ impl Recorder {
 
     /// Notes that an open watch expects revision `next` next.
     pub fn watch_at(&self, watch: u64, member: u64, next: i64) {
-        self.inner().open_watches.insert(watch, (member, next));
+        self.known(|known| known.open_watches.insert(watch, (member, next)));
     }
 
     /// Notes that a watch has ended.
     pub fn watch_over(&self, watch: u64) {
-        self.inner().open_watches.remove(&watch);
+        self.known(|known| known.open_watches.remove(&watch));
     }
 
     /// Returns the newest revision that any member has applied.
     pub fn revision(&self) -> i64 {
-        self.inner().revision
+        self.known(|known| known.revision)
     }
 
     /// Whether the run has settled: `members` have applied the same entries, all leases have ended,
     /// and all watches on these members have delivered everything.
     pub fn is_settled(&self, members: &[u64]) -> bool {
-        let inner = self.inner();
-        let newest = inner.committed.keys().next_back().copied();
-        let in_step = members
-            .iter()
-            .all(|member| inner.applied.get(member).copied() == newest);
-        let delivered = inner
-            .open_watches
-            .values()
-            .all(|(member, next)| *next > inner.revision || !members.contains(member));
-        in_step && delivered && inner.leases.is_empty()
+        self.known(|known| {
+            let newest = known.committed.keys().next_back().copied();
+            let in_step = members
+                .iter()
+                .all(|member| known.applied.get(member).copied() == newest);
+            let delivered = known
+                .open_watches
+                .values()
+                .all(|(member, next)| *next > known.revision || !members.contains(member));
+            in_step && delivered && known.leases.is_empty()
+        })
     }
 
     /// Records the panic that ended the run.
     pub fn panicked(&self, text: &str) {
         let text = text.to_owned();
-        let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         let at_ns = inner.history.end_ns();
         inner.history.push(at_ns, What::Panic { text });
     }
 
     /// Takes the history out. Later records are lost.
     pub fn finish(&self) -> History {
-        let mut inner = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         std::mem::take(&mut inner.history)
     }
 }
 
 impl Inner {
-    fn push(&mut self, what: What) {
+    fn call(&self, number: u64) -> Option<Call> {
+        self.calls.get(usize::try_from(number).ok()?).copied()
+    }
+
+    fn push(&mut self, lineage: u64, what: What) {
         let elapsed_ns = TimeHandle::current().elapsed().as_nanos();
         let at_ns = u64::try_from(elapsed_ns)
             .expect("the duration of a run in nanoseconds fits in 64 bits");
+        if !what.is_shared()
+            && self.last_lineage.replace(lineage).unwrap_or(FIRST_LINEAGE) != lineage
+        {
+            self.history.push(at_ns, What::Lineage { number: lineage });
+        }
         self.history.push(at_ns, what);
     }
+}
+
+impl Known {
+    /// Notes the effects of an entry. Returns whether the report is to be recorded.
+    fn commit(&mut self, index: u64, entry: &What) -> bool {
+        if !is_news(&mut self.committed, index, entry) {
+            return false;
+        }
+        if let What::Committed {
+            revision, leases, ..
+        } = entry
+        {
+            self.revision = self.revision.max(*revision);
+            for change in leases {
+                match change {
+                    LeaseChange::Granted { lease, .. } => _ = self.leases.insert(*lease),
+                    LeaseChange::Ended { lease } => _ = self.leases.remove(lease),
+                    LeaseChange::Renewed { .. } | LeaseChange::Settled | LeaseChange::Unsettled => {
+                    }
+                }
+            }
+        }
+        true
+    }
+}
+
+/// Keeps the first report of each log index. Returns whether this one is the first, or differs from
+/// it.
+fn is_news<T: Clone + PartialEq>(first: &mut BTreeMap<u64, T>, index: u64, report: &T) -> bool {
+    let is_news = first.get(&index) != Some(report);
+    first.entry(index).or_insert_with(|| report.clone());
+    is_news
 }

@@ -86,10 +86,9 @@ mod simulated {
         Config,
         net::NetSim,
         runtime::{Handle, Runtime},
-        task::spawn,
+        task::{JoinHandle, NodeId, spawn},
         time::{TimeHandle, sleep},
     };
-    use tokio::sync::Mutex;
 
     use super::{CLIENTS_IP, Recording, message};
     use crate::{
@@ -99,12 +98,8 @@ mod simulated {
         history::History,
         plan::Plan,
         recorder::Recorder,
-        workload::{self, Users},
+        workload,
     };
-
-    /// Client numbers that the run itself uses. Those of the plan's clients are smaller.
-    const OPERATOR: u64 = 900;
-    const FIRST_PROBE: u64 = 901;
 
     /// How often to check whether the run has settled.
     const SETTLED_POLL: Duration = Duration::from_millis(50);
@@ -149,65 +144,54 @@ mod simulated {
             .ip(CLIENTS_IP.into())
             .build();
         let points = cluster.points().clone();
-        let injector = Injector::new(&plan, cluster.clone(), clients.id(), recorder.clone());
-        let work = work(plan.clone(), cluster.clone(), injector, recorder.clone());
+        let work = work(plan.clone(), cluster.clone(), clients.id());
         let work = clients.spawn(work);
         let core = work.await.expect("the clients' node is never killed");
         let last_ms = elapsed_ms() + PATIENCE_MS + PATIENCE_ELECTIONS * plan.cluster.election_ms;
         while !cluster.is_idle(&core) && elapsed_ms() < last_ms {
             sleep(SETTLED_POLL).await;
         }
-        cluster.record_queue_lengths(&core, &recorder);
+        cluster.record_queue_lengths(&core, &cluster.lineage().recorder);
         points.record(&recorder);
     }
 
     /// Runs the clients and the faults, on the clients' node. Returns the members that must recover.
-    async fn work(
-        plan: Plan,
-        cluster: Arc<Cluster>,
-        injector: Injector,
-        recorder: Recorder,
-    ) -> Vec<u64> {
-        let users = Users::of(&plan);
-        let clients = workload::start(&plan, &users, &recorder);
-        let operator = workload::operator(&plan, OPERATOR, &users, &recorder);
-        let operator = Arc::new(Mutex::new(operator));
-        injector.run(&plan, &operator).await;
+    async fn work(plan: Plan, cluster: Arc<Cluster>, node: NodeId) -> Vec<u64> {
+        let injector = Injector::start(&plan, cluster.clone(), node);
+        injector.run().await;
         injector.give_up(&plan);
         let core = injector.settle_members(&plan).await;
+        let (lineage, clients) = (cluster.lineage(), injector.clients());
+        let recorder = &lineage.recorder;
         recorder.quiet(plan.schedule.quiet_ms, &core);
         let quiet_ms = elapsed_ms();
         // Members that were removed must stop. Lost ones may go on.
         let has_settled = || {
             let removed_stopped = plan.cluster.spares == 0 || cluster.runs_only(&core);
-            removed_stopped && recorder.is_settled(&core)
+            removed_stopped && !injector.has_second_cluster() && recorder.is_settled(&core)
         };
-        let mut pending = clients;
+        let mut pending = Vec::new();
         if !plan.schedule.lost.is_empty() {
-            let plan = plan.clone();
+            let (plan, injector, operator) =
+                (plan.clone(), injector.clone(), clients.operator.clone());
             let disarm = async move { injector.disarm_the_lost(&plan, &operator).await };
             pending.push(spawn(disarm));
         }
         for &member in &core {
-            let client = FIRST_PROBE + member;
+            let (plan, users) = (plan.clone(), clients.users.clone());
             pending.push(spawn(workload::probe(
-                client,
                 member,
-                plan.clone(),
-                users.clone(),
+                plan,
+                users,
                 recorder.clone(),
             )));
         }
-        let done = spawn(async move {
-            for client in pending {
-                let _ = client.await;
-            }
-        });
+        let is_done = || clients.have_stopped() && pending.iter().all(JoinHandle::is_finished);
         let last_ms = quiet_ms + longest_ms(&plan);
-        while !(done.is_finished() && has_settled()) && elapsed_ms() < last_ms {
+        while !(is_done() && has_settled()) && elapsed_ms() < last_ms {
             sleep(SETTLED_POLL).await;
         }
-        cluster.backups().restore_everything().await;
+        lineage.backups.restore_everything().await;
         core
     }
 

@@ -3,6 +3,7 @@
 
 use std::{fmt::Write as _, path::PathBuf, sync::Arc};
 
+use quorate_core::StateMachine;
 use quorate_replication::raft::Consensus;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, LogOptions, LogPosition, StorageError};
@@ -32,6 +33,17 @@ pub struct Survivor {
 /// # Errors
 /// The directory does not contain the data of a member, or is damaged.
 pub async fn inspect(directory: PathBuf, disk: Arc<dyn Disk>) -> Result<Survivor, StartError> {
+    Ok(stored_state(directory, disk).await?.0)
+}
+
+/// Like [`inspect`], and also returns the state after all entries of the log.
+///
+/// # Errors
+/// As for [`inspect`].
+pub async fn stored_state(
+    directory: PathBuf,
+    disk: Arc<dyn Disk>,
+) -> Result<(Survivor, StateMachine), StartError> {
     let Some(mut data) = Directory::open_joined(disk).await? else {
         return Err(StartError::NoData(directory));
     };
@@ -44,14 +56,15 @@ pub async fn inspect(directory: PathBuf, disk: Arc<dyn Disk>) -> Result<Survivor
     let closed = storage.log.close().await;
     closed.map_err(StartError::Restore)?;
     let owner = &data.identity().owner;
-    Ok(Survivor {
+    let survivor = Survivor {
         directory,
         name: owner.name.clone(),
         member_id: owner.member_id,
         cluster_id: owner.cluster_id,
         last: storage.recovered.last,
         revision: state.revision(),
-    })
+    };
+    Ok((survivor, state))
 }
 
 /// Returns a table of members, and which one has the newest data.

@@ -21,10 +21,10 @@ use quorate_core::{Import, Valid, kv::KeyRange, request::RangeRequest, response:
 use quorate_runtime::BoxFuture;
 use quorate_server::server::{self, Hooks, RestoredMember};
 
-use super::options;
+use super::{Flags, Start, options};
 use crate::{
     disk::SimDisk,
-    history::What,
+    history::{FIRST_LINEAGE, What},
     plan::{Plan, Stream},
     recorder::Recorder,
 };
@@ -33,7 +33,7 @@ use crate::{
 const FIRST_RESTORED: u64 = 100;
 
 /// More revisions than any run has.
-const BUMP_REVISION: i64 = 1_000_000;
+pub const BUMP_REVISION: i64 = 1_000_000;
 
 /// Maximum delay of an upload that arrives after it has failed, in milliseconds.
 const LATE_MS_MAX: u64 = 3_000;
@@ -80,7 +80,7 @@ impl BackupStore {
         if self.recorder.is_quiet() || self.draw(99) >= backups.failures_percent {
             return Ok(());
         }
-        self.recorder.fault("the store of backups fails once");
+        self.recorder.note("the store of backups fails once");
         Err(io::ErrorKind::TimedOut.into())
     }
 
@@ -112,6 +112,14 @@ impl BackupStore {
             let text = error.to_string();
             self.recorder.push(What::NotRestored { text });
         }
+    }
+
+    /// Reads the newest backup, if there is one.
+    pub async fn newest(&self) -> Option<Import> {
+        let catalog = Catalog::read(&*self.files).await.ok()?;
+        let backups = catalog.select(&Selection::default()).ok()?;
+        let data = load(&*self.files, backups, None).await;
+        Some(data.expect("a verified backup can be read"))
     }
 
     async fn try_restore(&self, back: u64) -> Result<(), Failure> {
@@ -159,7 +167,7 @@ async fn newest(files: &MemoryStore) -> Option<i64> {
 
 /// Restores a member, which loses its power before its first start. Returns all of its keys.
 async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeResponse, Failure> {
-    let config = options::config(&plan, number, &[number], false);
+    let config = Flags::new(Start::New(vec![number])).config(&plan, number, FIRST_LINEAGE);
     let disk = SimDisk::new(plan.seed, number, plan.cluster.fsync_us);
     disk.power_on();
     RestoredMember::new(&config, data)?

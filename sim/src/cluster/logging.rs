@@ -88,7 +88,7 @@ impl<S: Subscriber> Layer<S> for Lines {
             Level::ERROR => Severity::Error,
             _ => Severity::Warning,
         };
-        recorder.push(What::Told {
+        recorder.of_member(member).push(What::Told {
             member,
             told: Told::Logs {
                 severity,

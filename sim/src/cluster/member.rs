@@ -13,25 +13,27 @@ use madsim::{
 use quorate_replication::raft::Traffic;
 use quorate_runtime::Signal;
 use quorate_server::{
-    config::Config,
     node::Node,
-    server::{self, Hooks, Tuning},
+    server::{self, Hooks, StartError, Tuning},
 };
 
 use super::{
-    BackupStore, holdings, logging,
+    Flags, Lineage, Start, holdings, logging,
     observer::ApplyObserver,
-    options::{config, ip, tuning},
-    reference::{Outcomes, Reference},
+    options::{ip, tuning},
     scrapes,
     traffic::MemberTraffic,
 };
-use crate::{disk::SimDisk, history::What, plan::Plan, recorder::Recorder};
+use crate::{
+    disk::SimDisk,
+    history::{ProcessEvent, What},
+    plan::Plan,
+};
 
 mod clocks;
-mod joining;
+mod setup;
 
-use clocks::Rates;
+use self::{clocks::Rates, setup::Setup};
 
 /// How often to check whether a member has become leader.
 const LEADER_POLL: Duration = Duration::from_millis(5);
@@ -53,14 +55,9 @@ pub struct Member {
 struct Life {
     number: u64,
     plan: Plan,
-    /// `None` until the member is added to the cluster.
-    config: Mutex<Option<Config>>,
+    setup: Mutex<Setup>,
     tuning: Tuning,
     disk: SimDisk,
-    recorder: Recorder,
-    reference: Reference,
-    outcomes: Outcomes,
-    backups: Arc<BackupStore>,
     state: Mutex<State>,
 }
 
@@ -78,6 +75,12 @@ struct State {
     starts: u64,
     /// Why the member halted by itself. It then stays down, unless a fault has allowed it to halt.
     halted: Option<String>,
+    /// Whether it halted because it could not join its cluster.
+    was_not_joined: bool,
+    /// Whether its machine is switched off until the operator starts it again.
+    has_failed: bool,
+    /// Whether it waits for [`Member::restart`].
+    is_off: bool,
     /// Number of active faults that allow the member to halt.
     excuses: u64,
     /// Number of such faults since the start of the run.
@@ -89,26 +92,21 @@ struct State {
 impl Member {
     /// Starts member `number` of the plan's cluster with an empty disk. One that is not a founder
     /// waits until it joins.
-    pub(super) fn start(
-        plan: &Plan,
-        number: u64,
-        recorder: &Recorder,
-        reference: &Reference,
-        outcomes: &Outcomes,
-        backups: &Arc<BackupStore>,
-    ) -> Self {
+    pub(super) fn start(plan: &Plan, number: u64, lineage: &Arc<Lineage>) -> Self {
         let founders: Vec<u64> = (1..=plan.cluster.members).collect();
         let is_founder = founders.contains(&number);
+        if is_founder {
+            lineage.recorder.adopt(number);
+        }
         let life = Arc::new(Life {
             number,
-            config: Mutex::new(is_founder.then(|| config(plan, number, &founders, false))),
+            setup: Mutex::new(Setup {
+                lineage: lineage.clone(),
+                flags: is_founder.then(|| Flags::new(Start::New(founders))),
+            }),
             plan: plan.clone(),
             tuning: tuning(plan, number),
             disk: SimDisk::new(plan.seed, number, plan.cluster.fsync_us),
-            recorder: recorder.clone(),
-            reference: reference.clone(),
-            outcomes: outcomes.clone(),
-            backups: backups.clone(),
             state: Mutex::default(),
         });
         let born = life.clone();
@@ -166,21 +164,30 @@ impl Member {
         }
         state.server = None;
         state.starts += 1;
+        state.is_off = true;
         drop(state);
         Handle::current().kill(self.node);
         self.life.disk.crash();
         true
     }
 
-    /// Like [`Self::crash`], but the member never starts again.
+    /// Like [`Self::crash`], but only the operator starts the member again.
     pub fn fail(&self) {
         self.crash();
-        self.life.state().halted = Some("its machine has failed".to_owned());
+        let mut state = self.life.state();
+        state.halted = Some("its machine has failed".to_owned());
+        (state.has_failed, state.was_not_joined) = (true, false);
     }
 
-    /// Restarts the member after a crash. A member that halted by itself stays down.
+    /// Whether [`Self::fail`] was called since its last start.
+    pub fn has_failed(&self) -> bool {
+        self.life.state().has_failed
+    }
+
+    /// Restarts the member after a crash. A member that halted by itself stays down, and one that the
+    /// operator has started meanwhile continues.
     pub fn restart(&self) {
-        if !self.is_down() {
+        if !self.is_down() && std::mem::take(&mut self.life.state().is_off) {
             self.start_clock();
             Handle::current().restart(self.node);
         }
@@ -299,8 +306,8 @@ impl Member {
 }
 
 impl Life {
-    fn config(&self) -> std::sync::MutexGuard<'_, Option<Config>> {
-        self.config.lock().expect("lock is not poisoned")
+    fn setup(&self) -> std::sync::MutexGuard<'_, Setup> {
+        self.setup.lock().expect("lock is not poisoned")
     }
 
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
@@ -309,25 +316,31 @@ impl Life {
 
     /// Runs one process until it stops or is killed.
     async fn run(self: Arc<Self>) {
-        let Some(config) = self.config().clone() else {
+        let Setup { lineage, flags } = self.setup().clone();
+        let Some(flags) = flags else {
             return;
         };
+        let config = flags.config(&self.plan, self.number, lineage.number());
+        let recorder = &lineage.recorder;
         let start = self.state().starts;
         self.disk.power_on();
-        self.recorder.push(What::Started {
+        recorder.push(What::Started {
             member: self.number,
         });
         if let Some(index) = self.disk.newest_checkpoint() {
-            self.recorder.starts_from(self.number, index);
+            recorder.starts_from(self.number, index);
         }
         let disk = Arc::new(self.disk.clone());
-        let started = server::start(&config, disk, self.tuning.clone(), self.hooks(start)).await;
-        let server = match started {
+        let hooks = self.hooks(start, &lineage);
+        let server = match server::start(&config, disk, self.tuning.clone(), hooks).await {
             Ok(server) => server,
-            Err(error) => return self.halt(start, &format!("failed to start: {error}")),
+            Err(error) => {
+                self.state().was_not_joined = matches!(error, StartError::Join(_));
+                return self.halt(start, &format!("failed to start: {error}"));
+            }
         };
         if let Some(backup) = &config.backup {
-            let scheduled = server.schedule_backups(backup, self.backups.clone());
+            let scheduled = server.schedule_backups(backup, lineage.backups.clone());
             scheduled.expect("simulated threads always start");
         }
         let node = server.node().clone();
@@ -339,9 +352,9 @@ impl Life {
             state.stop = stop.clone();
             state.has_stopped = false;
         }
-        let told = holdings::tell(self.number, start + 1, node.clone(), self.recorder.clone());
+        let told = holdings::tell(self.number, start + 1, node.clone(), recorder.clone());
         madsim::task::spawn(told);
-        let scraping = scrapes::read(self.number, server.metrics(), self.recorder.clone());
+        let scraping = scrapes::read(self.number, server.metrics(), recorder.clone());
         madsim::task::spawn(scraping);
         let mut last = None;
         let mut removed = Box::pin(server.removed());
@@ -349,7 +362,7 @@ impl Life {
         while !stop.is_raised() && reason.is_none() {
             let term = (node.leader() == Some(node.member_id())).then(|| node.term());
             if let Some(term) = term.filter(|_| term != last) {
-                self.recorder.push(What::Leader {
+                recorder.push(What::Leader {
                     member: self.number,
                     term,
                 });
@@ -365,24 +378,21 @@ impl Life {
         }
     }
 
-    fn hooks(self: &Arc<Self>, start: u64) -> Hooks {
+    fn hooks(self: &Arc<Self>, start: u64, lineage: &Arc<Lineage>) -> Hooks {
         let observer = ApplyObserver {
             member: self.number,
-            recorder: self.recorder.clone(),
-            reference: self.reference.clone(),
-            outcomes: self.outcomes.clone(),
+            lineage: lineage.clone(),
         };
         let traffic = MemberTraffic {
             member: self.number,
-            recorder: self.recorder.clone(),
+            recorder: lineage.recorder.clone(),
         };
+        // With several lineages, the messages show whether they keep apart.
+        let is_traced = lineage.recorder.records_messages() || self.plan.has_procedures();
         let life = self.clone();
         Hooks {
             observer: Some(Arc::new(observer)),
-            traffic: self
-                .recorder
-                .records_messages()
-                .then(|| Arc::new(traffic) as Arc<dyn Traffic>),
+            traffic: is_traced.then(|| Arc::new(traffic) as Arc<dyn Traffic>),
             on_fatal: Arc::new(move |reason| life.halt(start, &reason)),
         }
     }
@@ -395,7 +405,7 @@ impl Life {
         }
         state.server = None;
         state.starts += 1;
-        state.has_stopped = true;
+        (state.has_stopped, state.is_off) = (true, true);
         drop(state);
         Handle::current().kill(format!("n{}", self.number));
     }
@@ -413,8 +423,8 @@ impl Life {
         state.server = None;
         state.starts += 1;
         drop(state);
-        self.recorder
-            .fault(format!("n{} halts: {reason}", self.number));
+        let recorder = self.setup().lineage.recorder.clone();
+        recorder.process(self.number, ProcessEvent::Halts(reason));
         let handle = Handle::current();
         handle.kill(format!("n{}", self.number));
     }

@@ -2,6 +2,7 @@
 
 mod backups;
 mod holdings;
+mod lineage;
 pub mod logging;
 mod member;
 mod observer;
@@ -12,20 +13,24 @@ mod reference;
 mod scrapes;
 mod traffic;
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
-pub use self::{backups::BackupStore, points::Points};
+pub use self::{
+    backups::{BUMP_REVISION, BackupStore},
+    lineage::Lineage,
+    points::Points,
+};
 pub use member::Member;
-pub use options::{client_addr, ip as member_ip, peer_url};
+pub use options::{Flags, Start, client_addr, ip as member_ip, number as member_number, peer_url};
 
-use self::reference::{Outcomes, Reference};
 use crate::{history::What, plan::Plan, recorder::Recorder};
 
 /// All members of a run.
 pub struct Cluster {
     members: Vec<Member>,
     points: Points,
-    backups: Arc<BackupStore>,
+    /// The newest cluster, which the operator looks after.
+    lineage: Mutex<Arc<Lineage>>,
 }
 
 impl Cluster {
@@ -35,15 +40,12 @@ impl Cluster {
         recorder.push(What::Cluster {
             members: numbers.clone().collect(),
         });
-        let (reference, outcomes) = (Reference::new(), Outcomes::default());
-        let backups = Arc::new(BackupStore::new(plan, recorder));
-        let members = numbers
-            .map(|number| Member::start(plan, number, recorder, &reference, &outcomes, &backups))
-            .collect();
+        let lineage = Lineage::new(plan, recorder.clone(), 0);
+        let members = numbers.map(|number| Member::start(plan, number, &lineage));
         Self {
-            members,
+            members: members.collect(),
             points: Points::watch(recorder),
-            backups,
+            lineage: Mutex::new(lineage),
         }
     }
 
@@ -52,9 +54,30 @@ impl Cluster {
         &self.points
     }
 
-    /// The store to which all members write their backups.
-    pub fn backups(&self) -> &BackupStore {
-        &self.backups
+    /// The lineage of the newest cluster.
+    pub fn lineage(&self) -> Arc<Lineage> {
+        self.newest().clone()
+    }
+
+    /// Makes another lineage the newest cluster. Returns the previous one.
+    pub fn replace_lineage(&self, lineage: Arc<Lineage>) -> Arc<Lineage> {
+        std::mem::replace(&mut self.newest(), lineage)
+    }
+
+    fn newest(&self) -> MutexGuard<'_, Arc<Lineage>> {
+        self.lineage.lock().expect("lock is not poisoned")
+    }
+
+    /// Whether a member was started for the newest cluster.
+    pub fn is_current(&self, number: u64) -> bool {
+        let member = self.member(number);
+        member.was_invited() && Arc::ptr_eq(&member.lineage(), &self.newest())
+    }
+
+    /// These members with their numbers.
+    pub fn current_members(&self) -> impl Iterator<Item = (u64, &Member)> {
+        self.members()
+            .filter(|(number, _)| self.is_current(*number))
     }
 
     /// Number of members.
@@ -77,10 +100,10 @@ impl Cluster {
         (1..).zip(&self.members)
     }
 
-    /// Whether all other members have stopped.
+    /// Whether all other members of the newest cluster have stopped.
     pub fn runs_only(&self, members: &[u64]) -> bool {
         let mut running = self
-            .members()
+            .current_members()
             .filter(|(_, member)| member.server().is_some());
         running.all(|(number, _)| members.contains(&number))
     }
@@ -102,10 +125,10 @@ impl Cluster {
         }
     }
 
-    /// The leader of the highest term, according to the members themselves.
+    /// The leader of the newest cluster in the highest term, according to the members themselves.
     pub fn leader(&self) -> Option<u64> {
         let terms = self
-            .members()
+            .current_members()
             .filter_map(|(number, member)| Some((member.leading_term()?, number)));
         terms.max().map(|(_, number)| number)
     }

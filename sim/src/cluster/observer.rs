@@ -1,19 +1,15 @@
 //! Records the entries that a member applies.
 
+use std::sync::Arc;
+
 use quorate_core::{
     Applied, Command, Entry, LeaseChange, StateMachine,
     members::{Member, Role},
 };
 use quorate_replication::replica::{Observer, Replica};
 
-use super::{
-    options,
-    reference::{Outcomes, Reference},
-};
-use crate::{
-    history::{self, Told, What, without_password, without_prev},
-    recorder::Recorder,
-};
+use super::{Lineage, options};
+use crate::history::{self, Told, What, without_password, without_prev};
 
 /// Computing the state hash reads all revisions of all keys. With up to this many revisions, it is
 /// computed after each entry, and less often the more revisions there are.
@@ -22,17 +18,20 @@ const REVISIONS_HASHED_EACH: u64 = 64;
 /// Records the entries that one member applies.
 pub(super) struct ApplyObserver {
     pub(super) member: u64,
-    pub(super) recorder: Recorder,
-    pub(super) reference: Reference,
-    pub(super) outcomes: Outcomes,
+    pub(super) lineage: Arc<Lineage>,
 }
 
 impl Observer for ApplyObserver {
     fn applied(&self, entry: &Entry, applied: &Applied, state: &StateMachine) {
-        self.recorder
+        if entry.index <= self.lineage.first_index {
+            return;
+        }
+        self.lineage
+            .recorder
             .committed(entry.index, committed(entry, applied));
         if let (Command::Auth(request), Ok(_)) = (&entry.command, &applied.result) {
-            self.recorder
+            self.lineage
+                .recorder
                 .auth_changed(entry.index, without_password(request));
         }
         if let (Command::Members(_), Ok(_)) = (&entry.command, &applied.result) {
@@ -43,17 +42,20 @@ impl Observer for ApplyObserver {
                 .partition(|member| member.role == Role::Voter);
             let voters = voters.into_iter().filter_map(number).collect();
             let others = others.into_iter().filter_map(number).collect();
-            self.recorder.members_changed(entry.index, voters, others);
+            self.lineage
+                .recorder
+                .members_changed(entry.index, voters, others);
         }
-        if let Some(text) = self.reference.judge(entry, applied) {
-            self.recorder.push(What::Disputed {
+        let reference = self.lineage.reference.as_ref();
+        if let Some(text) = reference.and_then(|reference| reference.judge(entry, applied)) {
+            self.lineage.recorder.push(What::Disputed {
                 index: entry.index,
                 text,
             });
         }
-        if let Some(text) = self.outcomes.compare(entry.index, applied) {
+        if let Some(text) = self.lineage.outcomes.compare(entry.index, applied) {
             let index = entry.index;
-            self.recorder.push(What::Told {
+            self.lineage.recorder.push(What::Told {
                 member: self.member,
                 told: Told::Differs { index, text },
             });
@@ -62,7 +64,9 @@ impl Observer for ApplyObserver {
     }
 
     fn restored(&self, state: &StateMachine) {
-        self.recorder.installed(self.member, state.applied_index());
+        self.lineage
+            .recorder
+            .installed(self.member, state.applied_index());
         self.record_state(state);
     }
 
@@ -76,13 +80,13 @@ impl Observer for ApplyObserver {
 impl ApplyObserver {
     fn record_state(&self, state: &StateMachine) {
         let index = state.applied_index();
-        self.recorder.applied(self.member, index);
+        self.lineage.recorder.applied(self.member, index);
         // Once faults have stopped, every entry is recorded, to show that the members agree at the
         // end.
-        if !is_sampled(state) && !self.recorder.is_quiet() {
+        if !is_sampled(state) && !self.lineage.recorder.is_quiet() {
             return;
         }
-        self.recorder.push(What::Applied {
+        self.lineage.recorder.push(What::Applied {
             member: self.member,
             index,
             term: state.applied_term(),

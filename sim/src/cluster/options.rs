@@ -7,12 +7,15 @@ use quorate_net::ConnectionLimit;
 use quorate_server::{config::Config, server::Tuning};
 use quorate_storage::LogOptions;
 
-use crate::plan::Plan;
+use crate::{history::FIRST_LINEAGE, plan::Plan};
 
 /// etcd's default port for clients.
 const CLIENT_PORT: u16 = 2379;
 /// etcd's default port for members.
 const PEER_PORT: u16 = 2380;
+
+/// Distance between the client ports of two lineages.
+const LINEAGE_PORTS: u16 = 10;
 
 /// Maximum number of members in a plan.
 const MEMBERS_MAX: u64 = 7;
@@ -30,9 +33,11 @@ pub fn ip(number: u64) -> IpAddr {
     Ipv4Addr::new(10, 0, 0, host).into()
 }
 
-/// The address that a member serves clients on.
-pub fn client_addr(number: u64) -> SocketAddr {
-    SocketAddr::new(ip(number), CLIENT_PORT)
+/// The address that a member serves clients on. Each lineage has its own port, so that clients reach
+/// only the members of their own.
+pub fn client_addr(number: u64, lineage: u64) -> SocketAddr {
+    let later = u16::try_from(lineage - FIRST_LINEAGE).expect("plans have few lineages");
+    SocketAddr::new(ip(number), CLIENT_PORT + later * LINEAGE_PORTS)
 }
 
 /// The URL of a member for other members.
@@ -41,28 +46,87 @@ pub fn peer_url(number: u64) -> String {
 }
 
 /// Returns the number of the member with these peer URLs.
-pub(super) fn number(peer_urls: &[String]) -> Option<u64> {
+pub fn number(peer_urls: &[String]) -> Option<u64> {
     (1..=MEMBERS_MAX).find(|number| peer_urls.contains(&peer_url(*number)))
 }
 
-/// The configuration, parsed from command-line flags. `initial` are the numbers of the members that
-/// form the cluster, or of those in the cluster that the member joins.
-pub(super) fn config(plan: &Plan, number: u64, initial: &[u64], joins: bool) -> Config {
+/// The flags of a member that the operator chooses. The others follow from the plan.
+#[derive(Clone, Debug)]
+pub struct Flags {
+    /// How the member finds its cluster.
+    pub start: Start,
+    /// `--force-new-cluster`.
+    pub is_forced: bool,
+    /// Whether it listens on another peer port than it advertises, so that no member reaches it.
+    pub is_closed: bool,
+}
+
+/// How a member with an empty directory finds its cluster.
+#[derive(Clone, Debug)]
+pub enum Start {
+    /// These members form a new one.
+    New(Vec<u64>),
+    /// It has these members, to which this one was added.
+    Existing(Vec<u64>),
+    /// `--join`.
+    Join {
+        /// The members to ask.
+        via: Vec<u64>,
+        /// The ID of the member to replace.
+        replaced: Option<u64>,
+    },
+}
+
+impl Flags {
+    /// The flags without a special case.
+    pub fn new(start: Start) -> Self {
+        Self {
+            start,
+            is_forced: false,
+            is_closed: false,
+        }
+    }
+
+    /// Whether the member forms a cluster by itself if its directory is empty.
+    pub fn founds_alone(&self) -> bool {
+        matches!(&self.start, Start::New(founders) if founders.len() == 1)
+    }
+
+    /// The configuration of a member of this lineage, parsed from command-line flags.
+    pub fn config(&self, plan: &Plan, number: u64, lineage: u64) -> Config {
+        let mut flags = common_flags(plan, number, lineage);
+        let port = PEER_PORT + u16::from(self.is_closed);
+        flags.push(format!("--listen-peer-urls=http://{}:{port}", ip(number)));
+        flags.push(format!("--force-new-cluster={}", self.is_forced));
+        let initial = |members: &[u64]| {
+            let named = members.iter().map(|it| format!("n{it}={}", peer_url(*it)));
+            format!("--initial-cluster={}", named.collect::<Vec<_>>().join(","))
+        };
+        match &self.start {
+            Start::New(members) => flags.push(initial(members)),
+            Start::Existing(members) => {
+                flags.extend([initial(members), "--initial-cluster-state=existing".into()]);
+            }
+            Start::Join { via, replaced } => {
+                let urls: Vec<String> = via.iter().copied().map(peer_url).collect();
+                flags.push(format!("--join={}", urls.join(",")));
+                flags.extend(replaced.map(|id| format!("--replace={id:x}")));
+            }
+        }
+        let flags = flags.iter().map(String::as_str);
+        Config::from_flags(flags).expect("valid plans produce valid flags")
+    }
+}
+
+fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {
     let cluster = &plan.cluster;
-    let initial = initial.iter();
-    let initial = initial.map(|member| format!("n{member}={}", peer_url(*member)));
-    let initial: Vec<String> = initial.collect();
-    let state = if joins { "existing" } else { "new" };
-    let client_url = format!("http://{}", client_addr(number));
+    let client_url = format!("http://{}", client_addr(number, lineage));
     let mut flags = vec![
         format!("--name=n{number}"),
         format!("--data-dir=/n{number}"),
         format!("--listen-client-urls={client_url}"),
         format!("--advertise-client-urls={client_url}"),
-        format!("--listen-peer-urls={}", peer_url(number)),
         format!("--initial-advertise-peer-urls={}", peer_url(number)),
-        format!("--initial-cluster={}", initial.join(",")),
-        format!("--initial-cluster-state={state}"),
         format!("--heartbeat-interval={}", cluster.heartbeat_ms),
         format!("--election-timeout={}", cluster.election_ms),
         format!("--snapshot-count={}", plan.knobs.snapshot_entries),
@@ -94,7 +158,7 @@ pub(super) fn config(plan: &Plan, number: u64, initial: &[u64], joins: bool) -> 
         ]);
     }
     flags.extend(auth_flags(plan));
-    Config::from_flags(flags.iter().map(String::as_str)).expect("valid plans produce valid flags")
+    flags
 }
 
 fn auth_flags(plan: &Plan) -> Vec<String> {

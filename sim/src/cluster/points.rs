@@ -118,7 +118,9 @@ impl Watcher for Seen {
         if let (Some(told), Some(member)) =
             (proposals.note(request_id, step), logging::running_member())
         {
-            self.recorder.push(What::Told { member, told });
+            self.recorder
+                .of_member(member)
+                .push(What::Told { member, told });
         }
     }
 }

@@ -25,6 +25,6 @@ impl Traffic for MemberTraffic {
 
     fn arrived(&self, message: Message) {
         let key = (message.call, message.is_answer, message.position);
-        self.recorder.arrived(key);
+        self.recorder.arrived(self.member, key);
     }
 }

@@ -9,7 +9,11 @@ use quorate_runtime::disk::memory::Files;
 use quorate_storage::Progress;
 
 use super::Injector;
-use crate::{cluster::Member, plan::Target};
+use crate::{
+    cluster::Member,
+    history::{DiskFault, ProcessEvent},
+    plan::Target,
+};
 
 /// How often to check whether a member has started or exited.
 const POLL: Duration = Duration::from_millis(5);
@@ -34,10 +38,10 @@ impl Injector {
         }
         member.excuse();
         let excuses = member.halting_faults();
-        self.recorder.fault(format!("n{number} loses its power"));
+        self.recorder.process(number, ProcessEvent::LosesPower);
         sleep(down).await;
         let files = member.disk().take_files();
-        self.disk_breaks(number, "its directory is gone");
+        self.disk_breaks(number, DiskFault::IsWiped);
         self.refuses(number, excuses, REPLACED, time).await;
         self.restore_files(number, files);
     }
@@ -60,19 +64,19 @@ impl Injector {
         let (copy, copied) = (member.disk().copy(), server.consensus().progress());
         drop(server);
         self.recorder
-            .fault(format!("the directory of n{number} is copied"));
+            .note(format!("the directory of n{number} is copied"));
         sleep(age).await;
         if member.may_halt() || !self.is_remembered(number, copied) || !member.crash() {
             return;
         }
         member.excuse();
         let excuses = member.halting_faults();
-        self.recorder.fault(format!("n{number} loses its power"));
+        self.recorder.process(number, ProcessEvent::LosesPower);
         sleep(down).await;
         let files = member.disk().take_files();
         if self.is_remembered(number, copied) {
             member.disk().restore_files(copy);
-            self.disk_breaks(number, "it has an older copy of its directory");
+            self.disk_breaks(number, DiskFault::HasOldCopy);
             self.refuses(number, excuses, OUT_OF_DATE, time).await;
         }
         self.restore_files(number, files);
@@ -81,7 +85,7 @@ impl Injector {
     /// Starts the member again and again during `time`, and checks that it refuses each time.
     async fn refuses(&self, number: u64, excuses: u64, why: &str, time: Duration) {
         let member = self.cluster.member(number);
-        self.recorder.fault(format!("n{number} starts again"));
+        self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
         let over = TimeHandle::current().elapsed() + time;
         while TimeHandle::current().elapsed() < over {

@@ -11,6 +11,7 @@ use super::Injector;
 use crate::{
     cluster::Member,
     disk::{Failure, Rot},
+    history::{DiskFault, Incident, ProcessEvent},
     plan::{Span, Target},
 };
 
@@ -32,17 +33,17 @@ impl Injector {
         let number = self.resolve(target);
         let member = self.cluster.member(number);
         member.excuse();
-        let name = match what {
+        let fault = match what {
             Operation::Sync => {
                 member.disk().fail_next_sync();
-                "sync"
+                DiskFault::SyncFails
             }
             Operation::Write => {
                 member.disk().fail_next_write();
-                "write"
+                DiskFault::WriteFails
             }
         };
-        self.disk_breaks(number, &format!("the next {name} fails"));
+        self.disk_breaks(number, fault);
         sleep(time).await;
         let failure = member.disk().end_failure();
         assert!(
@@ -59,7 +60,7 @@ impl Injector {
 
     pub(super) async fn stall_fsync(&self, target: Target, time: Duration) {
         let number = self.resolve(target);
-        self.disk_breaks(number, &format!("no sync ends for {} ms", time.as_millis()));
+        self.disk_breaks(number, DiskFault::Stalls(time.as_millis() as u64));
         let disk = self.cluster.member(number).disk();
         disk.stall_until(TimeHandle::current().elapsed() + time);
         sleep(time).await;
@@ -76,7 +77,7 @@ impl Injector {
         let number = self.resolve(target);
         let member = self.cluster.member(number);
         member.excuse();
-        self.disk_breaks(number, &format!("{room_bytes} bytes are left"));
+        self.disk_breaks(number, DiskFault::IsFull(room_bytes));
         member.disk().set_room_bytes(Some(room_bytes), copies);
         sleep(time).await;
         member.disk().set_room_bytes(None, false);
@@ -95,16 +96,17 @@ impl Injector {
         if !member.crash() {
             return;
         }
-        self.recorder.fault(format!("n{number} loses its power"));
+        self.recorder.process(number, ProcessEvent::LosesPower);
         sleep(down).await;
         let rot = member.disk().rot();
         if let Some(Rot { name, offset, .. }) = &rot {
-            self.disk_breaks(number, &format!("a bit of {name} flips at {offset}"));
+            let (file, offset) = (name.clone(), *offset as u64);
+            self.disk_breaks(number, DiskFault::Rots { file, offset });
         }
         let busy = member.may_halt();
         member.excuse();
         let excuses = member.halting_faults();
-        self.recorder.fault(format!("n{number} starts again"));
+        self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
         while member.server().is_none() && !member.is_down() {
             sleep(START_POLL).await;
@@ -139,27 +141,30 @@ impl Injector {
         time: Duration,
     ) {
         let number = self.resolve(target);
-        self.recorder
-            .fault(format!("fsync of n{number} takes {fsync_us} us"));
+        self.recorder.fault(Incident::SyncsSlow {
+            member: number,
+            min_us: fsync_us.min(),
+            max_us: fsync_us.max(),
+        });
         let disk = self.cluster.member(number).disk();
         disk.begin_slow(fault, fsync_us);
         sleep(time).await;
         disk.end_slow(fault);
-        self.recorder.fault(format!("fsync of n{number} is mended"));
+        self.recorder
+            .fault(Incident::SyncsMended { member: number });
     }
 
     pub(super) fn start_again(&self, member: &Member, number: u64, power: bool) {
         if member.pardon(power) {
-            self.recorder.fault(format!("n{number} starts again"));
+            self.recorder.process(number, ProcessEvent::StartsAgain);
         }
     }
 
-    pub(super) fn disk_breaks(&self, number: u64, how: &str) {
-        self.recorder
-            .fault(format!("disk of n{number} breaks: {how}"));
+    pub(super) fn disk_breaks(&self, member: u64, fault: DiskFault) {
+        self.recorder.fault(Incident::DiskBreaks { member, fault });
     }
 
-    pub(super) fn disk_is_well(&self, number: u64) {
-        self.recorder.fault(format!("disk of n{number} is well"));
+    pub(super) fn disk_is_well(&self, member: u64) {
+        self.recorder.fault(Incident::DiskMended { member });
     }
 }

@@ -7,6 +7,7 @@ use tokio::sync::Mutex;
 
 use super::{Injector, network::both_ways, operations::LATE_ALARM};
 use crate::{
+    history::{DiskFault, Incident, ProcessEvent},
     plan::{AlarmName, Loss, LossKind, Plan},
     workload::Session,
 };
@@ -21,22 +22,18 @@ impl Injector {
             match how {
                 LossKind::Down => {
                     self.cluster.member(member).crash();
-                    self.recorder
-                        .fault(format!("n{member} loses its power, for good"));
+                    self.recorder.process(member, ProcessEvent::Fails);
                 }
                 LossKind::CutOff => {
                     let mut others = self.others(&[member]);
-                    others.push(self.clients);
+                    others.push(self.clients_node);
                     self.links.cut(&both_ways(&[self.node(member)], &others));
-                    self.recorder.fault(format!(
-                        "n{member} cut off from members and clients, for good"
-                    ));
+                    self.recorder.fault(Incident::CutForGood { member });
                 }
                 LossKind::StalledDisk => {
                     let disk = self.cluster.member(member).disk();
                     disk.stall_until(TimeHandle::current().elapsed() + FOR_EVER);
-                    self.recorder
-                        .fault(format!("disk of n{member} breaks: no sync ends any more"));
+                    self.disk_breaks(member, DiskFault::StallsForGood);
                 }
             }
         }

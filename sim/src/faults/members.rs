@@ -5,7 +5,7 @@ use std::time::Duration;
 use madsim::time::sleep;
 
 use super::Injector;
-use crate::plan::Target;
+use crate::{history::ProcessEvent, plan::Target};
 
 impl Injector {
     pub(super) async fn power_failure(&self, down: Duration) {
@@ -18,13 +18,13 @@ impl Injector {
         let mut victims = Vec::new();
         for &number in members {
             if self.cluster.member(number).crash() {
-                self.recorder.fault(format!("n{number} loses its power"));
+                self.recorder.process(number, ProcessEvent::LosesPower);
                 victims.push(number);
             }
         }
         sleep(down).await;
         for number in victims {
-            self.recorder.fault(format!("n{number} starts again"));
+            self.recorder.process(number, ProcessEvent::StartsAgain);
             self.cluster.member(number).restart();
         }
     }
@@ -37,11 +37,11 @@ impl Injector {
         let Some(process) = member.begin_stop() else {
             return;
         };
-        self.recorder.fault(format!("n{number} is told to stop"));
+        self.recorder.process(number, ProcessEvent::IsToldToStop);
         if member.stopped(process).await {
-            self.recorder.fault(format!("n{number} has stopped"));
+            self.recorder.process(number, ProcessEvent::HasStopped);
             sleep(down).await;
-            self.recorder.fault(format!("n{number} starts again"));
+            self.recorder.process(number, ProcessEvent::StartsAgain);
             member.restart();
         }
     }
@@ -50,24 +50,24 @@ impl Injector {
     pub(super) async fn pause(&self, target: Target, time: Duration) {
         let number = self.resolve(target);
         let member = self.cluster.member(number);
-        self.recorder.fault(format!("n{number} stands still"));
+        self.recorder.process(number, ProcessEvent::IsPaused);
         member.pause();
         sleep(time).await;
         member.resume();
-        self.recorder.fault(format!("n{number} goes on"));
+        self.recorder.process(number, ProcessEvent::Resumes);
     }
 
     /// Like [`Self::pause`], but also stops the member's clocks.
     pub(super) async fn suspend(&self, target: Target, time: Duration) {
         let number = self.resolve(target);
         let member = self.cluster.member(number);
-        self.recorder.fault(format!("n{number} is suspended"));
+        self.recorder.process(number, ProcessEvent::IsSuspended);
         member.pause();
         member.stop_clock();
         sleep(time).await;
         member.start_clock();
         member.resume();
-        self.recorder.fault(format!("n{number} goes on"));
+        self.recorder.process(number, ProcessEvent::Resumes);
     }
 
     pub(super) fn change_clock_rate(&self, target: Target, ppm: i64) {
@@ -78,14 +78,14 @@ impl Injector {
     pub(super) fn jump_wall_clock(&self, target: Target, wall_ms: i64) {
         let number = self.resolve(target);
         self.recorder
-            .fault(format!("wall clock of n{number} jumps by {wall_ms} ms"));
+            .note(format!("wall clock of n{number} jumps by {wall_ms} ms"));
         self.cluster.member(number).jump_wall_clock(wall_ms);
     }
 
     pub(super) fn skip_clock(&self, target: Target, by_ms: u64) {
         let number = self.resolve(target);
         self.recorder
-            .fault(format!("clock of n{number} skips {by_ms} ms"));
+            .note(format!("clock of n{number} skips {by_ms} ms"));
         self.cluster.member(number).skip_clock(by_ms);
     }
 }

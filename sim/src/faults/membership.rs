@@ -14,7 +14,10 @@ use quorate_core::{
 use quorate_server::node::Node;
 
 use super::Injector;
-use crate::plan::{MemberStep, Plan, Target};
+use crate::{
+    history::ProcessEvent,
+    plan::{MemberStep, Plan, Target},
+};
 
 /// The checks that protect the quorum are disabled, so that changes also happen during faults.
 const RULES: Rules = Rules {
@@ -61,8 +64,7 @@ impl Injector {
         if self.cluster.member(by).was_invited() || failed.is_down() {
             return;
         }
-        self.recorder
-            .fault(format!("n{number} loses its power, for good"));
+        self.recorder.process(number, ProcessEvent::Fails);
         failed.fail();
         let peer_urls = vec![crate::cluster::peer_url(by)];
         let change = MemberChange::Replace {
@@ -78,7 +80,7 @@ impl Injector {
             sleep(POLL).await;
         }
         self.recorder
-            .fault(format!("n{number} halts: it was replaced by n{by}"));
+            .note(format!("n{number} was replaced by n{by}"));
         self.join_member(by, &peer_urls).await;
     }
 
@@ -94,7 +96,7 @@ impl Injector {
             peer_urls: peer_urls.clone(),
             is_learner,
         };
-        self.recorder.fault(format!("n{number} is added"));
+        self.recorder.note(format!("n{number} is added"));
         self.change_members(change).await;
         self.join_member(number, &peer_urls).await;
     }
@@ -117,7 +119,7 @@ impl Injector {
     /// Makes a learner a voter.
     async fn promote_member(&self, number: u64) {
         if let Some(id) = self.cluster.member(number).member_id() {
-            self.recorder.fault(format!("n{number} is promoted"));
+            self.recorder.note(format!("n{number} is promoted"));
             self.change_members(MemberChange::Promote { id }).await;
         }
     }
@@ -125,7 +127,7 @@ impl Injector {
     /// Removes a member, which must stop then.
     async fn remove_member(&self, number: u64) {
         if let Some(id) = self.cluster.member(number).member_id() {
-            self.recorder.fault(format!("n{number} is removed"));
+            self.recorder.note(format!("n{number} is removed"));
             self.change_members(MemberChange::Remove { id }).await;
         }
     }
@@ -153,30 +155,41 @@ impl Injector {
     /// depend on clocks, which differ between the members and this node.
     ///
     /// [`Cluster::leader`]: crate::cluster::Cluster::leader
-    fn leading(&self) -> Option<u64> {
-        let terms = self.cluster.members().filter_map(|(number, member)| {
-            let term = member.server()?.consensus().leading_term()?;
-            Some((term, number))
-        });
+    pub(super) fn leading(&self) -> Option<u64> {
+        let terms = self
+            .cluster
+            .current_members()
+            .filter_map(|(number, member)| {
+                let term = member.server()?.consensus().leading_term()?;
+                Some((term, number))
+            });
         terms.max().map(|(_, number)| number)
     }
 
-    /// Returns the members according to the running member that has applied most.
-    fn newest_members(&self) -> Members {
-        let servers = self.cluster.members();
+    /// Returns the running member of the newest cluster that has applied most.
+    pub(super) fn newest_server(&self) -> Option<Arc<Node>> {
+        let servers = self.cluster.current_members();
         let servers = servers.filter_map(|(_, member)| member.server());
-        let newest = servers.max_by_key(|server| server.with_state(|state| state.applied_index()));
+        servers.max_by_key(|server| server.with_state(|state| state.applied_index()))
+    }
+
+    /// Returns the members according to that one.
+    pub(super) fn newest_members(&self) -> Members {
+        let newest = self.newest_server();
         newest.map(|server| server.members()).unwrap_or_default()
     }
 
     /// Waits until no change of the members is in progress, promotes learners, and returns the
     /// members that must recover. All faults must be over.
     pub async fn settle_members(&self, plan: &Plan) -> Vec<u64> {
+        let time = Duration::from_millis(plan.schedule.quiet_ms);
+        if plan.has_procedures() {
+            return self.settle_lineage(time).await;
+        }
         if plan.cluster.spares == 0 {
             return plan.core();
         }
-        let deadline =
-            TimeHandle::current().elapsed() + Duration::from_millis(plan.schedule.quiet_ms);
+        let deadline = TimeHandle::current().elapsed() + time;
         loop {
             let members = self.written_members().await;
             let running = self.cluster.members().filter_map(|(number, member)| {
@@ -202,7 +215,7 @@ impl Injector {
 
     /// Writes an entry, and returns the members after it. Changes that were proposed earlier are
     /// then applied or lost.
-    async fn written_members(&self) -> Option<Members> {
+    pub(super) async fn written_members(&self) -> Option<Members> {
         let leader = self.cluster.member(self.leading()?);
         let server: Arc<Node> = leader.server()?;
         let node = Handle::current().get_node(leader.node())?;

@@ -2,6 +2,7 @@
 
 mod directories;
 mod disks;
+mod lifecycle;
 mod links;
 mod losses;
 mod members;
@@ -26,31 +27,39 @@ use crate::{
     cluster::Cluster,
     plan::{Fault, Plan, Target},
     recorder::Recorder,
-    workload::Session,
+    workload::{Clients, Session, Users},
 };
 
 /// Injects faults into a cluster. Clones share the same state.
 #[derive(Clone)]
 pub struct Injector {
+    plan: Arc<Plan>,
     cluster: Arc<Cluster>,
     links: Links,
-    clients: NodeId,
+    clients_node: NodeId,
+    /// The clients of the newest cluster.
+    clients: Arc<std::sync::Mutex<Arc<Clients>>>,
+    /// For records that concern all lineages.
     recorder: Recorder,
     election: Duration,
     /// Time of the run until which requests that end a fault are repeated.
     patience: Duration,
-    /// Held while members change, and exclusively while one is replaced.
+    /// Held while members change, and exclusively while one is replaced and during a procedure.
     member_changes: Arc<RwLock<()>>,
 }
 
 impl Injector {
-    /// Creates an injector for the cluster of `plan`. `clients` is the node that runs the clients.
-    pub fn new(plan: &Plan, cluster: Arc<Cluster>, clients: NodeId, recorder: Recorder) -> Self {
-        let schedule = &plan.schedule;
+    /// Starts the clients of the plan, and creates an injector for its cluster. Must be called on
+    /// `clients_node`.
+    pub fn start(plan: &Plan, cluster: Arc<Cluster>, clients_node: NodeId) -> Self {
+        let (schedule, recorder) = (&plan.schedule, cluster.lineage().recorder.clone());
+        let clients = Clients::start(plan, Users::of(plan), &recorder);
         Self {
+            plan: Arc::new(plan.clone()),
             cluster,
             links: Links::default(),
-            clients,
+            clients_node,
+            clients: Arc::new(clients.into()),
             recorder,
             election: Duration::from_millis(plan.cluster.election_ms),
             patience: Duration::from_millis(schedule.run_ms + schedule.quiet_ms),
@@ -58,14 +67,23 @@ impl Injector {
         }
     }
 
-    /// Runs the whole schedule. `operator` is the client that requests compactions and the like.
-    /// Returns when all faults are over and the time of the schedule has passed.
-    pub async fn run(&self, plan: &Plan, operator: &Arc<Mutex<Session>>) {
-        let mut faults = Vec::new();
+    /// The clients of the newest cluster.
+    pub fn clients(&self) -> Arc<Clients> {
+        self.clients.lock().expect("lock is not poisoned").clone()
+    }
+
+    fn replace_clients(&self, clients: Arc<Clients>) {
+        *self.clients.lock().expect("lock is not poisoned") = clients;
+    }
+
+    /// Runs the whole schedule. Returns when all faults are over and the time of the schedule has
+    /// passed.
+    pub async fn run(&self) {
+        let (plan, mut faults) = (&self.plan, Vec::new());
         for (number, timed) in (1..).zip(&plan.schedule.faults) {
             sleep_until_ms(timed.at_ms).await;
             let (injector, fault) = (self.clone(), timed.fault.clone());
-            let operator = operator.clone();
+            let operator = self.clients().operator.clone();
             faults.push(madsim::task::spawn(async move {
                 injector.inject(number, fault, &operator).await;
             }));
@@ -140,7 +158,8 @@ impl Injector {
             Fault::Alarm { target, alarm, .. } => self.alarm(target, alarm, time, operator).await,
             Fault::TransferLeader { to } => self.transfer_leader(to).await,
             Fault::Compact { keep } => self.compact(keep, operator).await,
-            Fault::Restore { back } => self.cluster.backups().restore(back).await,
+            Fault::Restore { back } => self.cluster.lineage().backups.restore(back).await,
+            Fault::Operate { step } => self.operate(step).await,
             Fault::ChangeMember { target, change } => self.change_member(target, change).await,
             Fault::ReplaceMember { target, by } => self.replace_member(target, by).await,
         }

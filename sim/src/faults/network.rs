@@ -12,6 +12,7 @@ use quorate_replication::raft::RaftState;
 use super::Injector;
 use crate::{
     cluster::member_ip,
+    history::{Incident, Partition, SlowLinks},
     plan::{Target, ring_gaps},
     run::CLIENTS_IP,
 };
@@ -29,17 +30,17 @@ impl Injector {
     ) {
         let victim = self.resolve(target);
         let mut others = self.others(&[victim]);
-        let mut text = format!("n{victim} cut off from members");
+        let mut partition = Partition::Member(victim);
         if clients {
-            others.push(self.clients);
-            text += " and clients";
+            others.push(self.clients_node);
+            partition = Partition::MemberAndClients(victim);
         }
         let links = both_ways(&[self.node(victim)], &others);
         if until_behind {
             let behind = timeout(time, self.falls_behind(victim));
-            self.cut_links_until(&links, &text, behind).await;
+            self.cut_links_until(&links, partition, behind).await;
         } else {
-            self.cut_links(&links, &text, time).await;
+            self.cut_links(&links, partition, time).await;
         }
     }
 
@@ -67,8 +68,8 @@ impl Injector {
     pub(super) async fn split(&self, group: &[u64], time: Duration) {
         let nodes: Vec<NodeId> = group.iter().map(|member| self.node(*member)).collect();
         let links = both_ways(&nodes, &self.others(group));
-        let text = format!("{} cut off from the rest", names(group));
-        self.cut_links(&links, &text, time).await;
+        let partition = Partition::Group(group.to_vec());
+        self.cut_links(&links, partition, time).await;
     }
 
     pub(super) async fn ring(&self, order: &[u64], time: Duration) {
@@ -76,42 +77,41 @@ impl Injector {
         let links: Vec<_> = gaps
             .flat_map(|(a, b)| both_ways(&[self.node(a)], &[self.node(b)]))
             .collect();
-        let text = format!("{} cut off from all but their neighbours", names(order));
-        self.cut_links(&links, &text, time).await;
+        let partition = Partition::Ring(order.to_vec());
+        self.cut_links(&links, partition, time).await;
     }
 
     pub(super) async fn one_way(&self, from: Target, to: Target, time: Duration) {
         let (from, to) = (self.resolve(from), self.resolve(to));
         let links = [(self.node(from), self.node(to))];
-        let text = format!("nothing arrives from n{from} at n{to}");
-        self.cut_links(&links, &text, time).await;
+        let partition = Partition::OneWay { from, to };
+        self.cut_links(&links, partition, time).await;
     }
 
-    async fn cut_links(&self, links: &[(NodeId, NodeId)], text: &str, time: Duration) {
-        self.cut_links_until(links, text, sleep(time)).await;
+    async fn cut_links(&self, links: &[(NodeId, NodeId)], partition: Partition, time: Duration) {
+        self.cut_links_until(links, partition, sleep(time)).await;
     }
 
     async fn cut_links_until<T>(
         &self,
         links: &[(NodeId, NodeId)],
-        text: &str,
+        partition: Partition,
         end: impl Future<Output = T>,
     ) {
-        self.recorder.fault(text);
+        self.recorder.fault(Incident::Cut(partition.clone()));
         self.links.cut(links);
         end.await;
         self.links.mend(links);
-        self.recorder.fault(format!("{text}: mended"));
+        self.recorder.fault(Incident::Mended(partition));
     }
 
     pub(super) async fn hold(&self, from: Target, to: Target, time: Duration) {
         let (from, to) = (self.resolve(from), self.resolve(to));
         let link = (member_ip(from), member_ip(to));
-        let text = format!("what n{from} sends to n{to} hangs");
-        self.recorder.fault(text.clone());
+        self.recorder.fault(Incident::Held { from, to });
         self.links.hold(link);
         sleep(time).await;
-        self.recorder.fault(format!("{text} no more"));
+        self.recorder.fault(Incident::Released { from, to });
         self.links.release(link);
     }
 
@@ -123,9 +123,9 @@ impl Injector {
         time: Duration,
     ) {
         let (from, to) = (self.resolve(from), self.resolve(to));
-        let text = format!("delay from n{from} to n{to}");
+        let slow = SlowLinks::Between { from, to };
         let links = [(member_ip(from), member_ip(to))];
-        self.delay_links(fault, &links, &text, delay_ms, time).await;
+        self.delay_links(fault, &links, slow, delay_ms, time).await;
     }
 
     pub(super) async fn slow_link(
@@ -136,29 +136,32 @@ impl Injector {
         time: Duration,
     ) {
         let victim = self.resolve(target);
-        let (ip, text) = (member_ip(victim), format!("delay around n{victim}"));
+        let (ip, slow) = (member_ip(victim), SlowLinks::Around(victim));
         let links: Vec<_> = self
             .neighbours(victim, true)
             .into_iter()
             .flat_map(|other| [(ip, other), (other, ip)])
             .collect();
-        self.delay_links(fault, &links, &text, delay_ms, time).await;
+        self.delay_links(fault, &links, slow, delay_ms, time).await;
     }
 
     async fn delay_links(
         &self,
         fault: u64,
         links: &[(IpAddr, IpAddr)],
-        text: &str,
+        slow: SlowLinks,
         delay_ms: u64,
         time: Duration,
     ) {
-        self.recorder.fault(format!("{delay_ms} ms {text}"));
+        self.recorder.fault(Incident::Delayed {
+            delay_ms,
+            links: slow,
+        });
         let delay = Duration::from_millis(delay_ms);
         self.links.begin_delay(fault, links, delay);
         sleep(time).await;
         self.links.end_delay(fault, links);
-        self.recorder.fault(format!("no {text}"));
+        self.recorder.fault(Incident::DelayEnds(slow));
     }
 
     pub(super) fn cut(&self, target: Target, clients: bool) {
@@ -169,7 +172,7 @@ impl Injector {
             "members"
         };
         let text = format!("connections of n{victim} with {whose} break");
-        self.recorder.fault(text);
+        self.recorder.note(text);
         for other in self.neighbours(victim, clients) {
             reset_connections(member_ip(victim), other);
         }
@@ -194,11 +197,6 @@ impl Injector {
             .filter(|(number, _)| !group.contains(number));
         rest.map(|(_, member)| member.node()).collect()
     }
-}
-
-fn names(members: &[u64]) -> String {
-    let names: Vec<String> = members.iter().map(|member| format!("n{member}")).collect();
-    names.join(" ")
 }
 
 /// Returns all links between the two groups, in both directions.

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 
 use super::Injector;
 use crate::{
-    history::{Outcome, Request},
+    history::{Incident, Outcome, Request},
     plan::{AlarmName, AuthStep, Target},
     workload::Session,
 };
@@ -56,9 +56,8 @@ impl Injector {
         let Some(server) = self.cluster.member(number).server() else {
             return;
         };
-        let (member_id, name) = (server.member_id(), alarm.name());
-        self.recorder
-            .fault(format!("alarm {name} of n{number} is raised"));
+        let (member_id, member) = (server.member_id(), number);
+        self.recorder.fault(Incident::AlarmRaised { alarm, member });
         let raised = {
             let mut operator = operator.lock().await;
             operator.go_to(number);
@@ -71,7 +70,7 @@ impl Injector {
             self.disarm(alarm, member_id, operator).await;
         }
         self.recorder
-            .fault(format!("alarm {name} of n{number} is disarmed"));
+            .fault(Incident::AlarmDisarmed { alarm, member });
     }
 
     /// Asks one member after the other to disarm the alarm, until one succeeds or the run should be
@@ -117,7 +116,7 @@ impl Injector {
         let at = self.resolve(target);
         let (adds, name) = (fault.is_multiple_of(2), format!("role-{}", fault / 2));
         let what = if adds { "added" } else { "removed" };
-        self.recorder.fault(format!("{name} is {what} at n{at}"));
+        self.recorder.note(format!("{name} is {what} at n{at}"));
         let mut operator = operator.lock().await;
         operator.go_to(at);
         let change = match adds {
@@ -144,8 +143,9 @@ impl Injector {
     /// and after.
     pub(super) async fn compact(&self, keep: u64, operator: &Arc<Mutex<Session>>) {
         let keep = i64::try_from(keep).unwrap_or(i64::MAX);
-        let revision = self.recorder.revision().saturating_sub(keep);
-        if revision <= 0 {
+        let recorder = operator.lock().await.recorder().clone();
+        let revision = recorder.revision().saturating_sub(keep);
+        if revision <= recorder.inherited_revision() {
             return;
         }
         let leader = self.resolve(Target::Leader);
@@ -177,7 +177,7 @@ impl Injector {
         let Some(server) = member.server() else {
             return;
         };
-        self.recorder.fault(text);
+        self.recorder.note(text);
         // Look the node up again: a handle from before a restart cannot spawn on the restarted
         // node.
         let node = Handle::current().get_node(member.node());

@@ -5,7 +5,7 @@ use std::time::Duration;
 use madsim::time::{sleep, timeout};
 
 use super::Injector;
-use crate::plan::CrashAt;
+use crate::{history::ProcessEvent, plan::CrashAt};
 
 impl Injector {
     pub(super) async fn crash_at(&self, fault: u64, crash: &CrashAt) {
@@ -16,7 +16,7 @@ impl Injector {
             // nothing.
             let crashes = cluster.member(number).crash();
             if crashes {
-                recorder.fault(format!("n{number} loses its power: at {}", point.name()));
+                recorder.process(number, ProcessEvent::LosesPowerAt(point.name().to_owned()));
             }
             crashes
         };
@@ -27,7 +27,7 @@ impl Injector {
         points.disarm(fault);
         if matches!(sprung, Ok(Ok(true))) {
             sleep(Duration::from_millis(crash.down_ms)).await;
-            self.recorder.fault(format!("n{number} starts again"));
+            self.recorder.process(number, ProcessEvent::StartsAgain);
             self.cluster.member(number).restart();
         }
     }

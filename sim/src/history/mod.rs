@@ -6,6 +6,8 @@
 //! identical bytes.
 
 mod concerns;
+mod incident;
+mod lineages;
 mod op;
 mod operations;
 mod queue;
@@ -16,6 +18,8 @@ mod validate;
 
 pub mod text;
 
+pub use incident::{DiskFault, Incident, Partition, ProcessEvent, SlowLinks};
+pub use lineages::{Beginning, FIRST_LINEAGE, Lineage, Procedure};
 pub use op::{Body, Range, Request, Response, without_password, without_prev};
 pub use operations::Operation;
 pub use queue::{Observation, Place, QueueAnswer, QueueCall, Queueing, below};
@@ -88,6 +92,14 @@ impl History {
             .copied()
             .filter(|member| !lost.contains(member))
             .collect()
+    }
+
+    /// The beginnings and ends of all faults, with their times in nanoseconds.
+    pub fn incidents(&self) -> impl Iterator<Item = (u64, &Incident)> {
+        self.records.iter().filter_map(|record| match &record.what {
+            What::Fault(incident) => Some((record.at_ns, incident)),
+            _ => None,
+        })
     }
 
     /// The message of the panic that ended the run.

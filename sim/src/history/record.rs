@@ -5,7 +5,7 @@ use quorate_core::{
     kv::{Event, KeyRange, KeyValue},
 };
 
-use super::{Observation, Request, Response, Told};
+use super::{Beginning, Incident, Observation, Request, Response, Told};
 
 /// An observation with its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -212,9 +212,26 @@ pub enum What {
         by_ms: u64,
     },
     /// A fault began or ended.
-    Fault {
-        /// Description, on one line. Some oracles and reports parse it.
-        text: String,
+    Fault(Incident),
+    /// The following records belong to this [lineage](super::Lineage).
+    Lineage {
+        /// Its number.
+        number: u64,
+    },
+    /// The first state of a lineage other than the first.
+    Begins(Beginning),
+    /// A part of the users and roles with which a lineage begins, as the change that creates it.
+    Inherits(AuthRequest),
+    /// The operator has given up this lineage, so it need not recover. Its members may still run.
+    Abandoned,
+    /// A member has passed a message from a member of another lineage to Raft.
+    Crossed {
+        /// The receiver.
+        member: u64,
+        /// The sender.
+        from: u64,
+        /// The lineage of the sender.
+        lineage: u64,
     },
     /// Number of times that the run reached a probe point of the product. Recorded once for each
     /// point, at the end.
@@ -270,6 +287,8 @@ pub mod reason {
     pub const SESSION_EXPIRED: &str = "mutex: session is expired";
     /// Login while authentication is disabled.
     pub const NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
+    /// A request needs a newer cluster version.
+    pub const NOT_SUPPORTED: &str = "not supported before all members are upgraded";
     /// Unknown user or wrong password.
     pub const BAD_PASSWORD: &str = "etcdserver: authentication failed, invalid user ID or password";
 }

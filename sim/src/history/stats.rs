@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{History, Outcome, What};
+use super::{History, Incident, Outcome, What};
 
 /// Statistics of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,10 +46,9 @@ impl Stats {
                     ..
                 } => stats.failed += 1,
                 What::WatchEvents { events, .. } => stats.watch_events += events.len() as u64,
-                What::Fault { text } => {
+                What::Fault(incident) => {
                     stats.faults += 1;
-                    let breaks = text.starts_with("disk of ") && text.contains(" breaks: ");
-                    stats.disk_faults += u64::from(breaks);
+                    stats.disk_faults += u64::from(matches!(incident, Incident::DiskBreaks { .. }));
                 }
                 What::Leader { .. } => stats.elections += 1,
                 What::Applied { index, .. } => stats.applied = stats.applied.max(*index),

@@ -18,7 +18,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             _ => continue,
         };
         let ledger = Ledger::of(history)?;
-        let newest = ledger.newest_at(entry.at_ns).max(1);
+        let newest = ledger.newest_at(entry.at_ns);
         if promised > newest {
             return Finding::err(
                 format!("revision {promised} was restored before it was committed"),
@@ -31,11 +31,8 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             );
             return Finding::err(text, [record]);
         }
-        let expected: Vec<_> = ledger.states().at(promised).iter().cloned().collect();
-        let mut pairs =
-            (0..kvs.len().max(expected.len())).map(|at| (kvs.get(at), expected.get(at)));
-        if let Some((found, expected)) = pairs.find(|(found, expected)| found != expected) {
-            let (found, expected) = (found.cloned().text(), expected.cloned().text());
+        if let Some((found, expected)) = ledger.difference(promised, kvs) {
+            let (found, expected) = (found.text(), expected.text());
             let text =
                 format!("the restore of revision {promised} has {found} instead of {expected}");
             return Finding::err(text, [record]);

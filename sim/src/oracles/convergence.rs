@@ -1,18 +1,22 @@
 //! Checks that the cluster recovers within a bounded time after the last fault: each member answers
 //! a linearizable read, a write succeeds, all members apply the same entries, and open watches
-//! receive their events. Removed members stop. Members that have failed permanently, always a
-//! minority, are exempt. For violations, [`stall`](super::stall) describes the state of the cluster.
+//! receive their events. A removed member stops, unless all members that it knows are gone
+//! (docs/members.md). Members that have failed permanently, always a minority, are exempt, and so are
+//! abandoned lineages.
+//! For violations, [`stall`](super::stall) describes the state of the cluster.
 //!
 //! Applies to histories of whole runs only, which begin with a `cluster` record. These must reach
 //! the period without faults, unless a panic ended the run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, ledger::Ledger, seconds, stall};
-use crate::history::{History, Operation, Quiet, Request, WatchOpen, What};
+use crate::history::{
+    History, Incident, Operation, ProcessEvent, Quiet, RaftView, Request, Told, WatchOpen, What,
+};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
-    if history.members().is_empty() || history.panic().is_some() {
+    if history.members().is_empty() || history.is_abandoned() || history.panic().is_some() {
         return Ok(());
     }
     let Some(quiet) = history.quiet() else {
@@ -122,33 +126,71 @@ fn check_watches(history: &History, quiet: Quiet, ledger: &Ledger<'_>) -> Result
     Ok(())
 }
 
-/// Checks that members stop after they were removed from the cluster.
+/// Checks that members stop after they were removed from the cluster, if they can learn of it.
 fn check_removed(history: &History, quiet: Quiet) -> Result<(), Finding> {
     let mut removed = BTreeMap::new();
-    let mut known = Vec::new();
+    let mut running = BTreeSet::new();
+    // The members after each change, by log index.
+    let mut lists: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+    let mut views = BTreeMap::new();
     for (record, entry) in history.records().iter().enumerate() {
         match &entry.what {
-            What::Members { voters, others, .. } => {
+            What::Members {
+                index,
+                voters,
+                others,
+            } => {
                 let now: Vec<u64> = voters.iter().chain(others).copied().collect();
-                let gone = known.iter().filter(|member| !now.contains(member));
+                let before = lists.values().next_back().into_iter().flatten();
+                let gone = before.filter(|member| !now.contains(member));
                 removed.extend(gone.map(|member| (*member, (entry.at_ns, record))));
-                known = now;
+                lists.insert(*index, now);
             }
-            What::Fault { text } => {
-                removed.retain(|member, _| !text.starts_with(&format!("n{member} halts: ")));
-            }
+            What::Started { member } => _ = running.insert(*member),
+            What::Fault(Incident::Process {
+                member,
+                event: ProcessEvent::Halts(_) | ProcessEvent::Fails,
+            }) => _ = running.remove(member),
+            What::Told {
+                member,
+                told: Told::Raft(view),
+            } => _ = views.insert(*member, view),
             _ => {}
         }
     }
-    let late = |at_ns| due_ns(quiet, at_ns) <= history.end_ns();
-    let running = removed.iter().find(|(_, (at_ns, _))| late(*at_ns));
-    match running {
+    let core = history.core();
+    let must_stop = |member: &u64, at_ns| {
+        let mut known = known_lists(*member, views.get(member).copied(), &lists);
+        due_ns(quiet, at_ns) <= history.end_ns()
+            && running.contains(member)
+            && known.all(|list| list.iter().any(|other| core.contains(other)))
+    };
+    match removed
+        .iter()
+        .find(|(member, (at_ns, _))| must_stop(member, *at_ns))
+    {
         Some((member, (_, record))) => {
             let text = format!("n{member} still runs, although it was removed from the cluster");
             Finding::err(text, [*record])
         }
         None => Ok(()),
     }
+}
+
+/// The lists of members of which `member` uses one to find the others: the last one that it has
+/// applied, and later ones in its log. Before it has applied any, it has the list from its start.
+fn known_lists<'a>(
+    member: u64,
+    view: Option<&RaftView>,
+    lists: &'a BTreeMap<u64, Vec<u64>>,
+) -> impl Iterator<Item = &'a Vec<u64>> {
+    let (applied, last) = view.map_or((0, 0), |view| (view.applied, view.last()));
+    let first = lists.range(..=applied).next_back().map(|(index, _)| *index);
+    let is_known = move |(index, list): &(&u64, &Vec<u64>)| match first {
+        Some(first) => (first..=last).contains(*index),
+        None => list.contains(&member),
+    };
+    lists.iter().filter(is_known).map(|(_, list)| list)
 }
 
 /// The watches that are open at the end of the run: the request, the next revision (`None` if the

@@ -1,6 +1,10 @@
 //! Checks that leases end soon after their time to live. A lease may last longer, by a bounded
 //! time, if leaders change, or while no leader can commit entries.
 //!
+//! The server promises that its leader appends the expiry to the log in time. That entry then waits
+//! for the earlier ones, like any write, which takes as long as the disks and links need. So the
+//! lifetime of a lease counts until a leader reports the entry in its log, or else until it is applied.
+//!
 //! While leases exist, the log grows continuously, because leaders append time stamps. A gap in the
 //! log therefore shows that nothing could be committed. The lifetime of a lease is measured only
 //! between consecutive entries of the same term without such a gap, by the clock of that term's
@@ -13,7 +17,10 @@
 use std::collections::BTreeMap;
 
 use super::{Finding, clocks::Clocks, ledger::Ledger, seconds};
-use crate::history::{History, LeaseChange, Record, What};
+use crate::{
+    history::{DiskFault, History, Incident, LeaseChange, ProcessEvent, Record, Told, What},
+    plan::AlarmName,
+};
 
 /// Maximum time between two entries while a leader can commit, by its own clock. Time stamps are
 /// appended every second.
@@ -29,6 +36,10 @@ const CHANGE_NS: u64 = 500_000_000;
 /// How long after a CORRUPT alarm the leader may repeat its proposal: it does so every 3 seconds by
 /// its own clock.
 const RETRY_NS: u64 = 4_000_000_000;
+
+/// The log of a full disk still grows until its reserve is used up. After that, even a gap of the
+/// normal time between two time stamps may mean that the log could not grow.
+const FULL_DISK_SILENCE_NS: u64 = 1_000_000_000;
 
 /// The period from the last renewal of a lease to its end in the log.
 pub(super) struct Life {
@@ -48,6 +59,8 @@ pub(super) struct Lateness<'a> {
     /// The leader of each term, and when it was first seen.
     leaders: BTreeMap<u64, (u64, u64)>,
     hindered: Vec<Hindered>,
+    /// See [`appended`].
+    appended: Vec<(u64, u64, u64)>,
 }
 
 impl<'a> Lateness<'a> {
@@ -62,6 +75,7 @@ impl<'a> Lateness<'a> {
             clocks,
             leaders: records.rev().filter_map(leader).collect(),
             hindered: hindered(history),
+            appended: appended(history),
         }
     }
 
@@ -78,6 +92,7 @@ impl<'a> Lateness<'a> {
         let (mut lived_ns, mut allowed_ns) = (0, life.ttl_ns + LATE_NS);
         let mut slack_ns = 0;
         let mut settled = false;
+        let ended_ns = self.appended_ns(life).unwrap_or(life.ended_ns);
         for pair in log[first.saturating_sub(1)..].windows(2) {
             let [before, entry] = pair else { break };
             // A leader that resigns replicates the extra time that it granted as a renewal, and the
@@ -103,9 +118,10 @@ impl<'a> Lateness<'a> {
                 && let Some((leader, _)) = self.leaders.get(&entry.term)
             {
                 let counted_ns = self.clocks.counted_ns(*leader, before.at_ns, entry.at_ns);
-                lived_ns += Some(counted_ns)
-                    .filter(|ns| *ns <= SILENCE_MAX_NS)
-                    .unwrap_or(0);
+                if counted_ns <= SILENCE_MAX_NS {
+                    let until_ns = ended_ns.clamp(before.at_ns, entry.at_ns);
+                    lived_ns += self.clocks.counted_ns(*leader, before.at_ns, until_ns);
+                }
             }
             if entry.at_ns >= life.ended_ns {
                 break;
@@ -126,6 +142,20 @@ impl<'a> Lateness<'a> {
         Finding::err(text, [life.end])
     }
 
+    /// When a leader first reported that its log contains the entry that ends the lease.
+    fn appended_ns(&self, life: &Life) -> Option<u64> {
+        let end = self
+            .ledger
+            .log
+            .iter()
+            .find(|entry| entry.record == life.end)?;
+        let is_earlier = |report: &(u64, u64, u64)| (report.0, report.1) < (end.term, end.index);
+        let (term, _, at_ns) = self
+            .appended
+            .get(self.appended.partition_point(is_earlier))?;
+        (*term == end.term).then_some(life.ended_ns.min(*at_ns))
+    }
+
     /// Whether the leader of `term` has a successor. If that one commits the last entries of the term,
     /// the time before them was without a leader.
     fn is_replaced(&self, term: u64, at_ns: u64) -> bool {
@@ -141,51 +171,6 @@ impl<'a> Lateness<'a> {
     }
 }
 
-/// A kind of fault that keeps leaders from ending leases, as it appears in fault records.
-struct Hindrance {
-    /// Text before the member's name.
-    whose: &'static str,
-    begins: &'static str,
-    ends: &'static str,
-    /// How long the effect continues after the fault has ended.
-    echo_ns: u64,
-    /// Minimum length of the gaps in the log that this fault excuses.
-    silence_ns: u64,
-}
-
-const HINDRANCES: [Hindrance; 4] = [
-    Hindrance {
-        whose: "",
-        begins: "stands still",
-        ends: "goes on",
-        echo_ns: 0,
-        silence_ns: 0,
-    },
-    Hindrance {
-        whose: "disk of ",
-        begins: "no sync ends",
-        ends: "is well",
-        echo_ns: 0,
-        silence_ns: 0,
-    },
-    // The log still grows until its reserve is used up. After that, even a gap of the normal time
-    // between two time stamps may mean that the log could not grow.
-    Hindrance {
-        whose: "disk of ",
-        begins: "bytes are left",
-        ends: "is well",
-        echo_ns: 0,
-        silence_ns: 1_000_000_000,
-    },
-    Hindrance {
-        whose: "alarm CORRUPT of ",
-        begins: "is raised",
-        ends: "is disarmed",
-        echo_ns: RETRY_NS,
-        silence_ns: 0,
-    },
-];
-
 /// A period in which leaders may have been unable to end leases.
 struct Hindered {
     from_ns: u64,
@@ -193,39 +178,57 @@ struct Hindered {
     silence_ns: u64,
 }
 
+/// If this incident keeps leaders from ending leases, returns how long the effect continues after
+/// its end, and the minimum length of the gaps in the log that it excuses.
+fn hindrance(incident: &Incident) -> Option<(u64, u64)> {
+    match incident {
+        Incident::Process {
+            event: ProcessEvent::IsPaused,
+            ..
+        }
+        | Incident::DiskBreaks {
+            fault: DiskFault::Stalls(_) | DiskFault::StallsForGood,
+            ..
+        } => Some((0, 0)),
+        Incident::DiskBreaks {
+            fault: DiskFault::IsFull(_),
+            ..
+        } => Some((0, FULL_DISK_SILENCE_NS)),
+        Incident::AlarmRaised {
+            alarm: AlarmName::Corrupt,
+            ..
+        } => Some((RETRY_NS, 0)),
+        _ => None,
+    }
+}
+
 /// The periods in which a member or its disk was paused, a disk was full, or a CORRUPT alarm was
 /// raised, until the leader has repeated its proposal.
 fn hindered(history: &History) -> Vec<Hindered> {
-    let mut begun = BTreeMap::new();
-    let mut hindered = Vec::new();
-    let records = history.records().iter();
-    let faults = records.filter_map(|record| match &record.what {
-        What::Fault { text } => Some((record.at_ns, text)),
+    let incidents: Vec<_> = history.incidents().collect();
+    let period = |(at, &(from_ns, begin)): (usize, &(u64, &Incident))| {
+        let (echo_ns, silence_ns) = hindrance(begin)?;
+        let end = incidents[at..].iter().find(|(_, end)| end.ends(begin));
+        Some(Hindered {
+            from_ns,
+            to_ns: end.map_or(u64::MAX, |(at_ns, _)| at_ns + echo_ns),
+            silence_ns,
+        })
+    };
+    incidents.iter().enumerate().filter_map(period).collect()
+}
+
+/// The last index in the log of each term's leader over time: term, index, time. All three increase
+/// within a term.
+fn appended(history: &History) -> Vec<(u64, u64, u64)> {
+    let report = |record: &Record| match &record.what {
+        What::Told {
+            told: Told::Raft(view),
+            ..
+        } if view.leads => Some((view.term, view.last(), record.at_ns)),
         _ => None,
-    });
-    for (at_ns, text) in faults {
-        for (kind, hindrance) in HINDRANCES.iter().enumerate() {
-            let rest = text.strip_prefix(hindrance.whose);
-            let Some((member, what)) = rest.and_then(|rest| rest.split_once(' ')) else {
-                continue;
-            };
-            if what.contains(hindrance.begins) {
-                begun.entry((kind, member)).or_insert(at_ns);
-            } else if what == hindrance.ends
-                && let Some(from_ns) = begun.remove(&(kind, member))
-            {
-                hindered.push(Hindered {
-                    from_ns,
-                    to_ns: at_ns + hindrance.echo_ns,
-                    silence_ns: hindrance.silence_ns,
-                });
-            }
-        }
-    }
-    hindered.extend(begun.iter().map(|((kind, _), from_ns)| Hindered {
-        from_ns: *from_ns,
-        to_ns: u64::MAX,
-        silence_ns: HINDRANCES[*kind].silence_ns,
-    }));
-    hindered
+    };
+    let mut appended: Vec<_> = history.records().iter().filter_map(report).collect();
+    appended.sort_unstable();
+    appended
 }

@@ -297,7 +297,7 @@ fn check_keys(ledger: &Ledger<'_>) -> Result<(), Finding> {
     if ledger.log.iter().all(|entry| entry.leases.is_empty()) {
         return Ok(());
     }
-    let mut state = State::default();
+    let mut state = ledger.first_state();
     let mut alive: BTreeMap<i64, usize> = BTreeMap::new();
     for entry in &ledger.log {
         let ended = entry.leases.iter().filter_map(|change| match change {

@@ -2,15 +2,18 @@
 
 use std::{collections::BTreeMap, iter::Peekable, slice};
 
-use quorate_core::kv::{Event, KeyRange};
+use quorate_core::kv::{Event, KeyRange, KeyValue};
 
 use super::{Finding, model::State, seconds};
 use crate::history::{History, LeaseChange, What, without_prev};
 
-/// Every revision with its changes, from revision 2 (the first write) on, without gaps. Taken from
-/// the committed entries or, if the history has none, from watches of all keys.
+/// Every revision with its changes, from the first write on, without gaps. Taken from the committed
+/// entries or, if the history has none, from watches of all keys.
 pub(super) struct Ledger<'a> {
-    /// Starts with revision 2.
+    /// The revision before the first write, and its keys.
+    first: i64,
+    first_kvs: &'a [KeyValue],
+    /// Starts with the revision after `first`.
     revisions: Vec<Revision>,
     /// The committed entries in log order; empty if the history has none.
     pub(super) log: Vec<LogEntry<'a>>,
@@ -31,6 +34,7 @@ pub(super) struct Revision {
 
 /// A committed entry.
 pub(super) struct LogEntry<'a> {
+    pub(super) index: u64,
     pub(super) term: u64,
     pub(super) revision: i64,
     pub(super) events: &'a [Event],
@@ -44,7 +48,11 @@ const FIRST_REVISION: i64 = 1;
 
 impl<'a> Ledger<'a> {
     pub(super) fn of(history: &'a History) -> Result<Self, Finding> {
-        let log = committed(history)?;
+        let (first, first_kvs) = match history.beginning() {
+            Some((beginning, _)) => (beginning.revision, &beginning.kvs[..]),
+            None => (FIRST_REVISION, &[][..]),
+        };
+        let log = committed(history, first)?;
         let mut seen: BTreeMap<i64, Revision> = BTreeMap::new();
         if log.is_empty() {
             watched(history, &mut seen)?;
@@ -61,27 +69,46 @@ impl<'a> Ledger<'a> {
             note(&mut seen, revision)?;
         }
         let mut revisions: Vec<Revision> = seen.into_values().collect();
-        for (expected, revision) in (FIRST_REVISION + 1..).zip(&revisions) {
+        for (expected, revision) in (first + 1..).zip(&revisions) {
             if revision.number != expected {
                 let text = format!("the changes of revision {expected} are missing");
                 return Finding::err(text, [revision.record]);
             }
         }
-        fill_prev(&mut revisions);
-        Ok(Self { revisions, log })
+        fill_prev(State::at(first, first_kvs), &mut revisions);
+        Ok(Self {
+            first,
+            first_kvs,
+            revisions,
+            log,
+        })
+    }
+
+    /// The revision before the first write: 1, or that with which a restored cluster begins.
+    pub(super) fn first(&self) -> i64 {
+        self.first
+    }
+
+    /// The key space at this revision.
+    pub(super) fn first_state(&self) -> State {
+        State::at(self.first, self.first_kvs)
+    }
+
+    /// The keys at this revision.
+    pub(super) fn first_kvs(&self) -> &'a [KeyValue] {
+        self.first_kvs
     }
 
     /// The latest revision.
     pub(super) fn last(&self) -> i64 {
         self.revisions
             .last()
-            .map_or(FIRST_REVISION, |revision| revision.number)
+            .map_or(self.first, |revision| revision.number)
     }
 
-    /// The changes of `revision`. `None` for revision 1, the empty key space, and for unknown
-    /// revisions.
+    /// The changes of `revision`. `None` for the first revision, and for unknown ones.
     pub(super) fn get(&self, revision: i64) -> Option<&Revision> {
-        let at = revision.checked_sub(FIRST_REVISION + 1)?;
+        let at = revision.checked_sub(self.first + 1)?;
         self.revisions.get(usize::try_from(at).ok()?)
     }
 
@@ -104,15 +131,29 @@ impl<'a> Ledger<'a> {
     pub(super) fn newest_at(&self, at_ns: u64) -> i64 {
         let there = self.revisions.iter();
         let there = there.take_while(|revision| revision.seen_ns <= at_ns);
-        there.last().map_or(0, |revision| revision.number)
+        there.last().map_or(self.first, |revision| revision.number)
     }
 
     /// Iterates over the states of the key space by increasing revision.
     pub(super) fn states(&self) -> States<'_> {
         States {
-            state: State::default(),
+            state: self.first_state(),
             revisions: self.revisions.iter().peekable(),
         }
+    }
+
+    /// Compares `kvs` with the keys at `revision`. Returns the first pair that differs: what `kvs`
+    /// has, and what is expected.
+    pub(super) fn difference(
+        &self,
+        revision: i64,
+        kvs: &[KeyValue],
+    ) -> Option<(Option<KeyValue>, Option<KeyValue>)> {
+        let expected: Vec<_> = self.states().at(revision).iter().cloned().collect();
+        let mut pairs =
+            (0..kvs.len().max(expected.len())).map(|at| (kvs.get(at), expected.get(at)));
+        let (found, expected) = pairs.find(|(found, expected)| found != expected)?;
+        Some((found.cloned(), expected.cloned()))
     }
 
     /// Whether revisions have the time of their first application, so that they cannot have been
@@ -139,7 +180,7 @@ impl States<'_> {
 }
 
 /// The committed entries. Checks that their revisions are consecutive.
-fn committed(history: &History) -> Result<Vec<LogEntry<'_>>, Finding> {
+fn committed(history: &History, first: i64) -> Result<Vec<LogEntry<'_>>, Finding> {
     let mut by_index: BTreeMap<u64, LogEntry<'_>> = BTreeMap::new();
     for (record, entry) in history.records().iter().enumerate() {
         let What::Committed {
@@ -153,6 +194,7 @@ fn committed(history: &History) -> Result<Vec<LogEntry<'_>>, Finding> {
             continue;
         };
         let entry = LogEntry {
+            index: *index,
             term: *term,
             revision: *revision,
             events,
@@ -169,7 +211,7 @@ fn committed(history: &History) -> Result<Vec<LogEntry<'_>>, Finding> {
         }
         by_index.insert(*index, entry);
     }
-    let mut last = FIRST_REVISION;
+    let mut last = first;
     for (index, entry) in &by_index {
         let expected = last + i64::from(!entry.events.is_empty());
         let other = entry
@@ -261,8 +303,7 @@ fn ended(changes: &[LeaseChange]) -> Vec<i64> {
 }
 
 /// Sets the previous state of all events.
-fn fill_prev(revisions: &mut [Revision]) {
-    let mut state = State::default();
+fn fill_prev(mut state: State, revisions: &mut [Revision]) {
     for revision in revisions {
         for event in &mut revision.events {
             let before = state.get(event.key()).cloned();

@@ -99,8 +99,8 @@ impl<'a> Replay<'a> {
         let (mut writers, readers) = self.claims()?;
         let mut readers = readers.into_iter().peekable();
         let requests = self.operations.iter().map(|operation| operation.request);
-        let mut state = State::for_requests(requests);
-        self.check_reads(&state, i64::MIN, 1, &mut readers)?;
+        let mut state = self.ledger.first_state().with_leases_of(requests);
+        self.check_reads(&state, i64::MIN, self.ledger.first(), &mut readers)?;
         for revision in self.ledger.revisions() {
             match writers.get(&revision.number) {
                 Some(&at) => self.check_write(&state, revision, &self.operations[at])?,

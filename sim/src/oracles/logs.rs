@@ -6,15 +6,48 @@
 
 use std::collections::BTreeMap;
 
+use quorate_core::auth::AuthRequest;
+
+use self::Cause::{FailedSync, FailedWrite, FullDisk, PowerLoss, Rot, Stall};
 use super::{Finding, seconds};
-use crate::history::{History, Outcome, Record, Request, Severity, Told, What};
+use crate::history::{
+    DiskFault, History, Incident, Outcome, ProcessEvent, Record, Request, Severity, Told, What,
+};
 
 /// How long after the begin or end of a fault its consequences may be logged, such as failed
 /// connections and elections. The start of a run counts as a fault.
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 20] = [
+const EXPECTED: [Expected; 25] = [
+    // Members of different lineages refuse each other.
+    warning(
+        "quorate_server::peer_service",
+        "request cluster ID mismatch",
+        Reason::Lineages,
+    ),
+    warning(
+        "quorate_server::peer_service",
+        "request origin mismatch",
+        Reason::Lineages,
+    ),
+    // The flag takes effect, and stays in the configuration.
+    warning(
+        "quorate_server::server::members",
+        "--force-new-cluster",
+        Reason::Lineages,
+    ),
+    warning(
+        "quorate_server::admission::forced",
+        "--force-new-cluster",
+        Reason::Lineages,
+    ),
+    // The simulated members have no certificates.
+    warning(
+        "quorate_server::server::serving",
+        "authentication is enabled, but",
+        Reason::Users,
+    ),
     // The store has failed, or the leader has lost its majority.
     error(
         "quorate_server::server::backups",
@@ -54,13 +87,13 @@ const EXPECTED: [Expected; 20] = [
     error(
         "quorate_server::admission",
         "cannot record that this data directory was refused",
-        Reason::Own(&[WRITE, SYNC, FULL]),
+        Reason::Own(&[FailedWrite, FailedSync, FullDisk]),
     ),
     // Recovery truncates a batch that was being written when the power failed.
     warning(
         "quorate_storage::log::recovery",
         "log-",
-        Reason::Own(&["loses its power", WRITE]),
+        Reason::Own(&[PowerLoss, FailedWrite]),
     ),
     // A client used a wrong password, or one that was changed in the meantime.
     warning(
@@ -72,63 +105,90 @@ const EXPECTED: [Expected; 20] = [
     warning(
         "quorate_server::node::space",
         "NOSPACE alarm raised",
-        Reason::Any(&[FULL]),
+        Reason::Any(&[FullDisk]),
     ),
-    error("quorate_storage::space", "write ", Reason::Own(&[FULL])),
+    error("quorate_storage::space", "write ", Reason::Own(&[FullDisk])),
     error(
         "quorate_storage::space",
         "create ballast",
-        Reason::Own(&[FULL]),
+        Reason::Own(&[FullDisk]),
     ),
     // Corrupted files are reported by name.
     error(
         "quorate_storage::checkpoint",
         "checkpoint-",
-        Reason::Own(&[ROT]),
+        Reason::Own(&[Rot]),
     ),
     error(
         "quorate_replication::raft::snapshot::send",
         "cannot read the checkpoint",
-        Reason::Own(&[ROT]),
+        Reason::Own(&[Rot]),
     ),
     error(
         "quorate_replication::raft::snapshot::receive",
         "cannot store the snapshot",
-        Reason::Own(&[WRITE, SYNC, FULL]),
+        Reason::Own(&[FailedWrite, FailedSync, FullDisk]),
     ),
     // Shutdown does not wait for a blocked disk indefinitely.
     warning(
         "quorate_server::server",
         "raft does not stop",
-        Reason::Own(&[WRITE, SYNC, FULL, STALL]),
+        Reason::Own(&[FailedWrite, FailedSync, FullDisk, Stall]),
     ),
     warning(
         "quorate_server::server",
         "the log is not closed",
-        Reason::Own(&[FULL, STALL]),
+        Reason::Own(&[FullDisk, Stall]),
     ),
     error(
         "quorate_server::server",
         "cannot close the log",
-        Reason::Own(&[WRITE, SYNC]),
+        Reason::Own(&[FailedWrite, FailedSync]),
     ),
     warning(
         "quorate_storage::checkpoint",
         "cannot remove ",
-        Reason::Own(&[WRITE, SYNC]),
+        Reason::Own(&[FailedWrite, FailedSync]),
     ),
     warning(
         "quorate_storage::log::preparer",
         "cannot remove ",
-        Reason::Own(&[WRITE, SYNC]),
+        Reason::Own(&[FailedWrite, FailedSync]),
     ),
 ];
 
-const WRITE: &str = "the next write fails";
-const SYNC: &str = "the next sync fails";
-const STALL: &str = "no sync ends";
-const FULL: &str = "bytes are left";
-const ROT: &str = "flips at";
+/// A kind of fault that explains certain messages.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    PowerLoss,
+    FailedWrite,
+    FailedSync,
+    Stall,
+    FullDisk,
+    Rot,
+}
+
+impl Cause {
+    /// Returns the member and the kind of an incident, if it is one of these.
+    fn of(incident: &Incident) -> Option<(u64, Self)> {
+        Some(match incident {
+            Incident::Process {
+                member,
+                event:
+                    ProcessEvent::LosesPower | ProcessEvent::LosesPowerAt(_) | ProcessEvent::Fails,
+            } => (*member, PowerLoss),
+            Incident::DiskBreaks { member, fault } => match fault {
+                DiskFault::WriteFails => (*member, FailedWrite),
+                DiskFault::SyncFails => (*member, FailedSync),
+                DiskFault::Stalls(_) | DiskFault::StallsForGood => (*member, Stall),
+                DiskFault::IsFull(_) => (*member, FullDisk),
+                DiskFault::Rots { .. } => (*member, Rot),
+                DiskFault::IsWiped | DiskFault::HasOldCopy => return None,
+            },
+            _ => return None,
+        })
+    }
+}
 
 /// A row of the table.
 struct Expected {
@@ -143,10 +203,14 @@ struct Expected {
 enum Reason {
     /// Any recent fault.
     Trouble,
-    /// A fault of this member whose description contains any of these texts.
-    Own(&'static [&'static str]),
+    /// A fault of this member of one of these kinds.
+    Own(&'static [Cause]),
     /// Such a fault of any member.
-    Any(&'static [&'static str]),
+    Any(&'static [Cause]),
+    /// A procedure or a mistake of the operator, which has begun or abandoned a lineage.
+    Lineages,
+    /// Authentication is enabled at some time.
+    Users,
     /// A login at this member that is in progress or has an unknown outcome.
     Login,
 }
@@ -171,8 +235,16 @@ const fn error(target: &'static str, begins: &'static str, reason: Reason) -> Ex
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
     let mut past = Past {
-        lasts: history.core().len() < history.members().len(),
-        faults: vec![(0, "the run begins")],
+        lasts: history.core().len() < history.members().len() || history.is_abandoned(),
+        has_lineages: history.beginning().is_some()
+            || history.is_abandoned()
+            || history.incidents().any(|(_, incident)| is_wipe(incident)),
+        has_users: history
+            .records()
+            .iter()
+            .any(|entry| enables_auth(&entry.what)),
+        last_fault_ns: 0,
+        causes: Vec::new(),
         logins: BTreeMap::new(),
     };
     for (record, entry) in history.records().iter().enumerate() {
@@ -192,19 +264,28 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
 }
 
 /// Events that may explain a message.
-struct Past<'a> {
+struct Past {
     /// Whether members have failed permanently, so that others may log consequences at any time.
     lasts: bool,
-    /// Time and description of the faults so far.
-    faults: Vec<(u64, &'a str)>,
+    /// Whether the run has members of other lineages.
+    has_lineages: bool,
+    /// Whether authentication is enabled at some time.
+    has_users: bool,
+    /// Time of the last incident so far.
+    last_fault_ns: u64,
+    /// The faults so far, with their members.
+    causes: Vec<(u64, Cause)>,
     /// Logins without a known outcome, with their members.
     logins: BTreeMap<u64, u64>,
 }
 
-impl<'a> Past<'a> {
-    fn note(&mut self, entry: &'a Record) {
+impl Past {
+    fn note(&mut self, entry: &Record) {
         match &entry.what {
-            What::Fault { text } => self.faults.push((entry.at_ns, text)),
+            What::Fault(incident) => {
+                self.last_fault_ns = entry.at_ns;
+                self.causes.extend(Cause::of(incident));
+            }
             What::Invoke {
                 op,
                 member,
@@ -223,14 +304,14 @@ impl<'a> Past<'a> {
     fn explain(&self, member: u64, told: &Told, at_ns: u64) -> Result<(), &'static str> {
         let row = EXPECTED.iter().find(|row| row.is_about(told));
         let row = row.ok_or("is not in the table of expected messages")?;
-        let mut faults = self.faults.iter();
+        let mut causes = self.causes.iter();
         let is_there = match row.reason {
             Reason::Trouble if self.lasts => true,
-            Reason::Trouble => faults.last().is_some_and(|last| at_ns <= last.0 + ECHO_NS),
-            Reason::Own(words) => {
-                faults.any(|(_, text)| names(text, member) && has_any(text, words))
-            }
-            Reason::Any(words) => faults.any(|(_, text)| has_any(text, words)),
+            Reason::Trouble => at_ns <= self.last_fault_ns + ECHO_NS,
+            Reason::Own(kinds) => causes.any(|(at, kind)| *at == member && kinds.contains(kind)),
+            Reason::Any(kinds) => causes.any(|(_, kind)| kinds.contains(kind)),
+            Reason::Lineages => self.has_lineages,
+            Reason::Users => self.has_users,
             Reason::Login => self.logins.values().any(|at| *at == member),
         };
         if is_there {
@@ -248,13 +329,22 @@ impl Expected {
     }
 }
 
-fn has_any(text: &str, words: &[&str]) -> bool {
-    words.iter().any(|words| text.contains(words))
+fn is_wipe(incident: &Incident) -> bool {
+    matches!(
+        incident,
+        Incident::DiskBreaks {
+            fault: DiskFault::IsWiped,
+            ..
+        }
+    )
 }
 
-/// Whether the description of a fault contains the name of this member.
-fn names(text: &str, member: u64) -> bool {
-    let name = format!("n{member}");
-    text.split(' ')
-        .any(|word| word.trim_end_matches(':') == name)
+fn enables_auth(what: &What) -> bool {
+    matches!(
+        what,
+        What::AuthChanged {
+            change: AuthRequest::Enable,
+            ..
+        } | What::Inherits(AuthRequest::Enable)
+    )
 }

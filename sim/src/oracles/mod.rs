@@ -15,6 +15,7 @@ mod lateness;
 mod leadership;
 mod lease;
 mod ledger;
+mod lineages;
 mod linearizability;
 mod locks;
 mod logs;
@@ -34,7 +35,7 @@ mod watch;
 
 use std::fmt;
 
-use crate::history::History;
+use crate::history::{FIRST_LINEAGE, History, Lineage};
 
 /// An oracle: a property of histories with its check.
 pub struct Oracle {
@@ -42,119 +43,143 @@ pub struct Oracle {
     pub name: &'static str,
     /// The property, as a sentence.
     pub promise: &'static str,
-    check: fn(&History) -> Result<(), Finding>,
+    check: Check,
+}
+
+enum Check {
+    /// Judges each lineage by itself.
+    Each(fn(&History) -> Result<(), Finding>),
+    /// Compares the lineages. Its findings cite the records of the whole history.
+    All(fn(&[Lineage<'_>]) -> Result<(), Finding>),
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 19] = [
+pub const ORACLES: [Oracle; 20] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
-        check: panic::check,
+        check: Check::Each(panic::check),
+    },
+    Oracle {
+        name: "lineages",
+        promise: "Members of different histories refuse each other, and a restored cluster has the \
+                  data and the abilities of the original.",
+        check: Check::All(lineages::check),
     },
     Oracle {
         name: "model_equivalence",
         promise: "Every log entry has the effects that the reference model computes.",
-        check: model_equivalence::check,
+        check: Check::Each(model_equivalence::check),
     },
     Oracle {
         name: "replica_equality",
         promise: "All members have the same state at the same log index.",
-        check: replica_equality::check,
+        check: Check::Each(replica_equality::check),
     },
     Oracle {
         name: "leadership",
         promise: "A term has at most one leader.",
-        check: leadership::check,
+        check: Check::Each(leadership::check),
     },
     Oracle {
         name: "raft",
         promise: "Votes and logs satisfy Raft's invariants.",
-        check: raft::check,
+        check: Check::Each(raft::check),
     },
     Oracle {
         name: "proposals",
         promise: "A command is not proposed again while its first proposal may still be committed.",
-        check: proposals::check,
+        check: Check::Each(proposals::check),
     },
     Oracle {
         name: "durability",
         promise: "Acknowledged or observed writes are never lost.",
-        check: durability::check,
+        check: Check::Each(durability::check),
     },
     Oracle {
         name: "linearizability",
         promise: "Operations appear to take effect one at a time, each at some point between \
                   its request and its response.",
-        check: linearizability::check,
+        check: Check::Each(linearizability::check),
     },
     Oracle {
         name: "compaction",
         promise: "Reads of compacted revisions are refused, and no others.",
-        check: compaction::check,
+        check: Check::Each(compaction::check),
     },
     Oracle {
         name: "watch",
         promise: "A watch delivers every committed event of its keys exactly once, in order, and \
                   whole revisions at a time.",
-        check: watch::check,
+        check: Check::Each(watch::check),
     },
     Oracle {
         name: "lease",
         promise: "A lease lasts for its time to live by the fastest clock, ends soon after it by \
                   the slowest clock, and its keys are deleted in one revision.",
-        check: lease::check,
+        check: Check::Each(lease::check),
     },
     Oracle {
         name: "locks",
         promise: "The client whose key was created first holds the lock or is the leader, and \
                   clients get the right leader.",
-        check: locks::check,
+        check: Check::Each(locks::check),
     },
     Oracle {
         name: "observers",
         promise: "Observers of an election receive its leaders and all values they proclaim.",
-        check: observers::check,
+        check: Check::Each(observers::check),
     },
     Oracle {
         name: "auth",
         promise: "Requests succeed with the required permissions, and are denied without them.",
-        check: auth::check,
+        check: Check::Each(auth::check),
     },
     Oracle {
         name: "backups",
         promise: "A restored cluster has the keys of the promised revision, and every write reaches a \
                   backup.",
-        check: backups::check,
+        check: Check::Each(backups::check),
     },
     Oracle {
         name: "logs",
         promise: "Members log warnings and errors only if a fault explains them.",
-        check: logs::check,
+        check: Check::Each(logs::check),
     },
     Oracle {
         name: "queues",
         promise: "Queues do not exceed their limits, and are empty at the end of a run.",
-        check: queues::check,
+        check: Check::Each(queues::check),
     },
     Oracle {
         name: "service",
         promise: "Members that shut down gracefully finish their requests, and the others continue \
                   to serve.",
-        check: service::check,
+        check: Check::Each(service::check),
     },
     Oracle {
         name: "convergence",
         promise: "After the last fault, all members agree and serve within a bounded time.",
-        check: convergence::check,
+        check: Check::Each(convergence::check),
     },
 ];
 
 impl Oracle {
     /// Checks `history`.
     pub fn judge(&self, history: &History) -> Result<(), Violation> {
-        (self.check)(history).map_err(|finding| Violation {
+        self.judge_lineages(&history.lineages())
+    }
+
+    fn judge_lineages(&self, lineages: &[Lineage<'_>]) -> Result<(), Violation> {
+        let verdict = match self.check {
+            Check::All(check) => check(lineages),
+            Check::Each(check) => lineages.iter().try_for_each(|lineage| {
+                check(&lineage.history).map_err(|finding| finding.within(lineage))
+            }),
+        };
+        verdict.map_err(|finding| Violation {
             oracle: self.name,
+            promise: self.promise,
             explanation: finding.explanation,
             records: finding.records,
         })
@@ -163,9 +188,10 @@ impl Oracle {
 
 /// Returns the violations that all oracles find in `history`.
 pub fn judge(history: &History) -> Vec<Violation> {
+    let lineages = history.lineages();
     ORACLES
         .iter()
-        .filter_map(|oracle| oracle.judge(history).err())
+        .filter_map(|oracle| oracle.judge_lineages(&lineages).err())
         .collect()
 }
 
@@ -174,6 +200,8 @@ pub fn judge(history: &History) -> Vec<Violation> {
 pub struct Violation {
     /// Name of the oracle.
     pub oracle: &'static str,
+    /// The property that it checks.
+    pub promise: &'static str,
     /// Description of the violation.
     pub explanation: String,
     /// Indexes of the records that show it.
@@ -208,6 +236,16 @@ struct Finding {
 }
 
 impl Finding {
+    /// Converts a finding in one lineage to one in the whole history.
+    fn within(self, lineage: &Lineage<'_>) -> Self {
+        let explanation = match lineage.number {
+            FIRST_LINEAGE => self.explanation,
+            number => format!("in history {number}, {}", self.explanation),
+        };
+        let records = self.records.into_iter();
+        Self::new(explanation, records.map(|record| lineage.position(record)))
+    }
+
     fn new(explanation: impl Into<String>, records: impl IntoIterator<Item = usize>) -> Self {
         Self {
             explanation: explanation.into(),

@@ -12,13 +12,21 @@ use quorate_model::Model;
 use crate::history::{Request, without_prev};
 
 /// The key space at one revision.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct State(Model);
 
 impl State {
-    /// Creates an empty key space in which the leases of these requests exist.
-    pub(super) fn for_requests<'a>(requests: impl IntoIterator<Item = &'a Request>) -> Self {
-        let mut model = Model::new();
+    /// Creates the key space that has these keys at `revision`.
+    pub(super) fn at(revision: i64, kvs: &[KeyValue]) -> Self {
+        Self(Model::with_keys(revision, kvs))
+    }
+
+    /// Lets the leases of these requests exist.
+    pub(super) fn with_leases_of<'a>(
+        self,
+        requests: impl IntoIterator<Item = &'a Request>,
+    ) -> Self {
+        let Self(mut model) = self;
         for op in requests.into_iter().flat_map(Request::ops) {
             if let Op::Put(put) = op {
                 put.lease

@@ -9,7 +9,7 @@
 //! Applies only to histories without any other faults.
 
 use super::{Finding, seconds};
-use crate::history::{History, Outcome, Request, What, reason};
+use crate::history::{History, Incident, Outcome, ProcessEvent, Request, What, reason};
 
 /// Clients that gave up before this time are ignored. It is longer than a member takes to report a
 /// timeout.
@@ -55,21 +55,20 @@ fn power_losses(history: &History) -> Option<Vec<(u64, u64)>> {
     let mut losses = Vec::new();
     let mut down = None;
     for entry in history.records() {
-        let text = match &entry.what {
-            What::Fault { text } => text,
+        let (member, event) = match &entry.what {
+            What::Fault(Incident::Process { member, event }) => (*member, event),
+            What::Fault(_) => return None,
             What::Quiet { .. } => break,
             _ => continue,
         };
-        let (member, what) = text.strip_prefix('n')?.split_once(' ')?;
-        let member = member.parse().ok()?;
-        match what {
-            "is told to stop" if down.is_none() => down = Some(member),
-            "loses its power" if down.is_none() => {
+        match event {
+            ProcessEvent::IsToldToStop if down.is_none() => down = Some(member),
+            ProcessEvent::LosesPower if down.is_none() => {
                 losses.push((member, entry.at_ns));
                 down = Some(member);
             }
-            "has stopped" if down == Some(member) => {}
-            "starts again" if down == Some(member) => down = None,
+            ProcessEvent::HasStopped if down == Some(member) => {}
+            ProcessEvent::StartsAgain if down == Some(member) => down = None,
             _ => return None,
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::history::{History, RaftView, Told, What};
+use crate::history::{History, Incident, ProcessEvent, RaftView, Told, What};
 
 /// Describes why the members that must recover do not, based on their last reports.
 pub(super) fn describe(history: &History) -> String {
@@ -17,7 +17,7 @@ pub(super) fn describe(history: &History) -> String {
         .collect();
     let reasons: Vec<String> = core
         .iter()
-        .filter_map(|member| Some(format!("n{member} {}", stopped.get(member)?)))
+        .filter_map(|member| Some(format!("n{member} halts: {}", stopped.get(member)?)))
         .collect();
     if up.len() < majority {
         return format!(
@@ -78,21 +78,17 @@ fn last_views(history: &History) -> BTreeMap<u64, &RaftView> {
 /// The members that halted and were not restarted, with the reason.
 fn stopped(history: &History) -> BTreeMap<u64, &str> {
     let mut stopped = BTreeMap::new();
-    for entry in history.records() {
-        let What::Fault { text } = &entry.what else {
-            continue;
-        };
-        for member in history.members() {
-            let name = format!("n{member} ");
-            match text.strip_prefix(&name) {
-                Some(rest) if rest.starts_with("halts: ") => {
-                    stopped.insert(*member, rest);
-                }
-                Some("starts again") => {
-                    stopped.remove(member);
-                }
-                _ => {}
-            }
+    for (_, incident) in history.incidents() {
+        match incident {
+            Incident::Process {
+                member,
+                event: ProcessEvent::Halts(reason),
+            } => _ = stopped.insert(*member, reason.as_str()),
+            Incident::Process {
+                member,
+                event: ProcessEvent::StartsAgain,
+            } => _ = stopped.remove(member),
+            _ => {}
         }
     }
     stopped

@@ -152,10 +152,29 @@ impl Plan {
             root_percent: stream.pick(&[10, 20, 40]),
             nobody_percent: stream.pick(&[0, 10]),
         };
+        self.add_users(stream, auth, lags);
+    }
+
+    /// Adds authentication to half of the plans with procedures. Tokens outlive a restore.
+    pub(super) fn add_auth_for_lifecycle(&mut self) {
+        let mut stream = self.stream("auth");
+        if stream.chance(50) {
+            let auth = Auth {
+                users: stream.between(1, 3),
+                signed_tokens: stream.chance(50),
+                token_ttl_s: stream.pick(&[20, 300, 300]),
+                root_percent: stream.pick(&[20, 40]),
+                nobody_percent: stream.pick(&[0, 20]),
+            };
+            self.add_users(stream, auth, true);
+        }
+    }
+
+    fn add_users(&mut self, stream: Stream, auth: Auth, asks_leader: bool) {
         let mut operator = Operator {
             stream,
             members: self.cluster.members,
-            asks_leader: lags,
+            asks_leader,
             last_key: self.workload.keys - 1,
             users: auth.users,
             roles: BTreeMap::new(),

@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Plan, generate::WARM_UP_MS};
+use super::{Fault, Plan, Stream, generate::WARM_UP_MS};
 
 /// The `--backup-…` flags of all members, and the store that they share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,9 +23,9 @@ pub struct Backups {
 }
 
 impl Plan {
-    /// Adds backups, and restores at random times.
-    pub(super) fn add_backups(&mut self) {
-        let stream = &mut self.stream("backups");
+    /// Adds backups. Returns the stream from which their settings were drawn.
+    pub(super) fn add_backup_store(&mut self) -> Stream {
+        let mut stream = self.stream("backups");
         let mut time =
             |min, max| NonZeroU64::new(stream.magnitude(min, max)).expect("at least min");
         self.backups = Some(Backups {
@@ -35,6 +35,12 @@ impl Plan {
             store_ms: stream.magnitude(1, 300),
             failures_percent: stream.pick(&[0, 5, 20]),
         });
+        stream
+    }
+
+    /// Adds backups, and restores at random times.
+    pub(super) fn add_backups(&mut self) {
+        let stream = &mut self.add_backup_store();
         for _ in 0..stream.between(3, 10) {
             let back = stream.magnitude(1, 300) - 1;
             let at_ms = stream.between(WARM_UP_MS, self.schedule.run_ms - 1);

@@ -93,6 +93,8 @@ impl Plan {
             Some("schedule.lost is more than a minority of the members")
         } else if self.cluster.spares > 0 && lost.len() + damaged.len() > 0 {
             Some("cluster.spares and damaged members are not supported together")
+        } else if self.has_procedures() && !lost.is_empty() {
+            Some("schedule.lost cannot be combined with `operate`")
         } else if !lost.is_sorted_by(|one, next| one < next)
             || !lost.iter().all(|member| (1..=members).contains(member))
         {
@@ -125,6 +127,10 @@ impl Plan {
             && *by <= self.cluster.members
         {
             Some("does not name a spare member")
+        } else if !fault.suits_procedures() && self.has_procedures() {
+            Some("cannot be combined with `operate`")
+        } else if let Fault::Operate { step } = fault {
+            step.problem()
         } else if let Fault::ChangeAuth { step, .. } = fault {
             match self.auth {
                 Some(_) => step.problem(),

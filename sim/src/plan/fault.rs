@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthStep, CrashAt, Span, Target};
+use super::{AuthStep, CrashAt, Span, Step, Target};
 
 mod properties;
 
@@ -327,6 +327,11 @@ pub enum Fault {
         /// Number of the newest revisions in the backups that are undone.
         back: u64,
     },
+    /// The operator carries out a procedure in the life of a cluster, or makes a mistake.
+    Operate {
+        /// The procedure.
+        step: Step,
+    },
 }
 
 /// A change of the members of the cluster.
@@ -351,16 +356,6 @@ pub enum AlarmName {
     NoSpace,
     /// A member's data is damaged: no key may change.
     Corrupt,
-}
-
-impl AlarmName {
-    /// Returns the name that etcd uses.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::NoSpace => "NOSPACE",
-            Self::Corrupt => "CORRUPT",
-        }
-    }
 }
 
 /// Returns the pairs of members that do not reach each other in a ring of this order.

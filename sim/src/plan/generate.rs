@@ -5,6 +5,7 @@ use clap::ValueEnum;
 
 use super::{
     Cluster, Fault, Limits, MemberStep, Plan, Schedule, Span, Stream, Target, Workload,
+    lifecycle::MACHINES,
     mix::{self, ppm},
     series::{Outages, Restarts},
 };
@@ -24,6 +25,9 @@ const QUIET_ELECTIONS: u64 = 12;
 const ELECTION_MS_MAX: u64 = 3_000;
 const ELECTION_STEPS: u64 = 10;
 
+/// Share of the default plans that are those of [`Focus::Lifecycle`], in percent.
+const LIFECYCLE_PERCENT: u64 = 10;
+
 /// The faults to generate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Focus {
@@ -38,11 +42,18 @@ pub enum Focus {
     Members,
     /// Backups to an unreliable store, and restores of them, during other faults.
     Backups,
+    /// An operator who grows, restores and repairs a cluster, and makes mistakes, during other faults.
+    Lifecycle,
 }
 
 impl Plan {
     /// Generates the plan of a seed (at most [`super::SEED_MAX`]).
     pub fn generate(seed: u64, focus: Focus) -> Self {
+        let is_drawn = stream(seed, "focus").chance(LIFECYCLE_PERCENT);
+        let focus = match focus {
+            Focus::Everything if is_drawn => Focus::Lifecycle,
+            focus => focus,
+        };
         let mut plan = Self {
             seed,
             cluster: cluster(&mut stream(seed, "cluster"), focus),
@@ -61,6 +72,7 @@ impl Plan {
                 plan.add_mix(focus);
                 plan.add_backups();
             }
+            Focus::Lifecycle => plan.add_lifecycle(),
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -191,6 +203,10 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
         Focus::Everything | Focus::Backups => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
+        Focus::Lifecycle => {
+            members = stream.pick(&[1, 1, 1, 3, 3, 3, 5]);
+            spares = MACHINES - members;
+        }
         Focus::Members => {
             members = stream.pick(&[1, 1, 2, 3, 3, 3, 4, 5]);
             spares = stream.between(1, (7 - members).min(4));
@@ -218,8 +234,11 @@ mod tests {
 
     use crate::plan::{Fault, Focus, Plan};
 
-    fn plans(seeds: u64) -> impl Iterator<Item = Plan> {
-        (0..seeds).map(|seed| Plan::generate(seed, Focus::Everything))
+    /// Default plans, without those that `lifecycle` tests.
+    fn plans(seeds: usize) -> impl Iterator<Item = Plan> {
+        let plans = (0..).map(|seed| Plan::generate(seed, Focus::Everything));
+        let plans = plans.filter(|plan| !plan.has_procedures());
+        plans.take(seeds)
     }
 
     #[test]
@@ -230,6 +249,7 @@ mod tests {
             Focus::Founding,
             Focus::Members,
             Focus::Backups,
+            Focus::Lifecycle,
         ] {
             for seed in 0..500 {
                 let plan = Plan::generate(seed, focus);

@@ -1,8 +1,8 @@
-//! Time spans of faults, derived from the texts with which a history reports them.
+//! Time spans of faults.
 
 use serde::Serialize;
 
-use crate::history::{History, What};
+use crate::history::{DiskFault, History, Incident, Text as _, What};
 
 /// A fault that lasts for some time, or an event at a single moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -20,64 +20,47 @@ pub(super) struct Band {
     pub(super) end: Option<usize>,
 }
 
-/// How a history reports a kind of fault: a part of the text at the start, which identifies the
-/// kind, the prefix and the suffix of the text at the end, which names the same members, and the
-/// sort. Kinds without an end are events at a single moment.
-type Kind = (
-    &'static str,
-    Option<(&'static str, &'static str)>,
-    &'static str,
-);
-
-const KINDS: [Kind; 14] = [
-    // The end of bit rot is not recorded, since the member can use an older file instead.
-    (" flips at ", None, "disk"),
-    ("loses its power", Some(("", "starts again")), "down"),
-    ("halts:", Some(("", "starts again")), "down"),
-    (" is told to stop", None, "other"),
-    ("has stopped", Some(("", "starts again")), "down"),
-    (" cut off from ", Some(("", ": mended")), "link"),
-    ("nothing arrives from ", Some(("", ": mended")), "link"),
-    (" delay from ", Some(("no delay from ", "")), "link"),
-    (" delay around ", Some(("no delay around ", "")), "link"),
-    (" hangs", Some(("what ", " hangs no more")), "link"),
-    (" is raised", Some(("alarm ", " is disarmed")), "other"),
-    ("fsync of ", Some(("fsync of ", "is mended")), "disk"),
-    ("disk of ", Some(("disk of ", "is well")), "disk"),
-    (" stands still", Some(("", "goes on")), "down"),
-];
+/// Returns the sort of a fault that begins with this incident, and whether it has an end.
+fn kind(incident: &Incident) -> (&'static str, bool) {
+    match incident {
+        Incident::Process { event, .. } if event.end().is_some() => ("down", true),
+        // The end of bit rot is not recorded, since the member can use an older file instead.
+        Incident::DiskBreaks { fault, .. } => ("disk", !matches!(fault, DiskFault::Rots { .. })),
+        Incident::SyncsSlow { .. } => ("disk", true),
+        Incident::Cut(_)
+        | Incident::CutForGood { .. }
+        | Incident::Held { .. }
+        | Incident::Delayed { .. } => ("link", true),
+        Incident::AlarmRaised { .. } => ("other", true),
+        _ => ("other", false),
+    }
+}
 
 /// Returns the time spans of a history's faults, sorted by start.
 pub(super) fn bands(history: &History) -> Vec<Band> {
     let mut bands: Vec<Band> = Vec::new();
-    // Prefix and suffix of the end, and the position of the band.
-    let mut open: Vec<(&str, &str, usize)> = Vec::new();
+    // The first incident and the position of each band that has not ended.
+    let mut open: Vec<(&Incident, usize)> = Vec::new();
     for (record, entry) in history.records().iter().enumerate() {
-        let What::Fault { text } = &entry.what else {
+        let What::Fault(incident) = &entry.what else {
             continue;
         };
-        let members = members(text);
         let before = open.len();
-        open.retain(|&(prefix, suffix, at)| {
-            let same = text.starts_with(prefix) && text.ends_with(suffix);
-            let over = same && bands[at].members == members;
-            if over {
-                bands[at].end = Some(record);
-            }
-            !over
-        });
+        for (_, at) in open.extract_if(.., |(begin, _)| incident.ends(begin)) {
+            bands[at].end = Some(record);
+        }
         if open.len() < before {
             continue;
         }
-        let kind = KINDS.iter().find(|(begins, ..)| text.contains(begins));
-        let (_, ends, sort) = *kind.unwrap_or(&("", None, "other"));
-        open.extend(ends.map(|(prefix, suffix)| (prefix, suffix, bands.len())));
+        let (sort, lasts) = kind(incident);
+        open.extend(lasts.then_some((incident, bands.len())));
+        let text = incident.text();
         bands.push(Band {
-            text: text.clone(),
-            members,
+            members: members(&text),
+            text,
             sort,
             begin: record,
-            end: ends.is_none().then_some(record),
+            end: (!lasts).then_some(record),
         });
     }
     bands

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     history::{History, Operation, Outcome, Request, Stats},
-    oracles::ORACLES,
+    oracles::{self, ORACLES},
 };
 
 /// All data of a page.
@@ -85,16 +85,15 @@ fn violations(about: &About, history: &History) -> Vec<Violation> {
             records: vec![malformed.record],
         }];
     }
-    let violations = ORACLES.iter().filter_map(|oracle| {
-        let mut found = oracle.judge(history).err()?;
+    let violations = oracles::judge(history).into_iter().map(|mut found| {
         found.records.sort_unstable();
         found.records.dedup();
-        Some(Violation {
-            oracle: oracle.name,
-            promise: oracle.promise,
+        Violation {
+            oracle: found.oracle,
+            promise: found.promise,
             explanation: found.explanation,
             records: found.records,
-        })
+        }
     });
     violations.collect()
 }

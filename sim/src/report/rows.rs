@@ -144,7 +144,7 @@ impl Rows {
             }
             What::Started { member } => ("leader", 0, *member),
             What::Clock { member, .. } | What::ClockSkip { member, .. } => ("clock", 0, *member),
-            What::Fault { .. } => ("fault", 0, 0),
+            What::Fault(_) => ("fault", 0, 0),
             What::Sent { .. } | What::Arrived { .. } => ("message", 0, self.message(at, what)),
             What::Cluster { members } => {
                 self.members.extend(members);
@@ -158,8 +158,12 @@ impl Rows {
             | What::Passed { .. }
             | What::Restored { .. }
             | What::NotRestored { .. }
+            | What::Lineage { .. }
+            | What::Begins(_)
+            | What::Inherits(_)
+            | What::Abandoned
             | What::Members { .. } => ("run", 0, 0),
-            What::Told { member, .. } => ("told", 0, *member),
+            What::Told { member, .. } | What::Crossed { member, .. } => ("told", 0, *member),
         }
     }
 

@@ -184,6 +184,7 @@ impl KvClient {
         let newest = self.session.newest().max(0).unsigned_abs();
         let back = self.stream.magnitude(1, newest.max(1));
         let revision = newest.saturating_sub(back).cast_signed();
+        let revision = revision.max(self.recorder.inherited_revision());
         Range {
             serializable: self.stream.chance(30),
             ..RangeRequest {

@@ -7,6 +7,7 @@ mod client;
 mod contender;
 mod greedy;
 mod holder;
+mod inheritance;
 mod keys;
 mod large;
 mod observer;
@@ -16,7 +17,10 @@ mod session;
 mod users;
 mod watcher;
 
+use std::sync::Arc;
+
 use madsim::task::{JoinHandle, spawn};
+use tokio::sync::Mutex;
 
 pub use probe::probe;
 pub use session::Session;
@@ -27,6 +31,7 @@ use self::{
     observer::Observer, watcher::Watcher,
 };
 use crate::{
+    history::FIRST_LINEAGE,
     plan::{Plan, Stream},
     recorder::Recorder,
 };
@@ -38,11 +43,50 @@ const FAIL_OVER_PERCENT: u64 = 40;
 /// Number of contenders for each observer of elections.
 const CONTENDERS_PER_OBSERVER: u64 = 2;
 
-/// Starts all clients of a plan. Watchers continue until the end of the run. All others stop when
-/// the quiet phase begins; their tasks are returned.
-pub fn start(plan: &Plan, users: &Users, recorder: &Recorder) -> Vec<JoinHandle<()>> {
+/// Client numbers within a lineage that the run itself uses. Those of the plan's clients are smaller.
+const OPERATOR: u64 = 900;
+const FIRST_PROBE: u64 = 901;
+
+/// Number of client numbers that are reserved for each lineage.
+const CLIENTS_PER_LINEAGE: u64 = 1_000;
+
+/// The clients of one lineage.
+pub struct Clients {
+    /// Their users.
+    pub users: Users,
+    /// The client of the operator, who is `root` if the plan has users.
+    pub operator: Arc<Mutex<Session>>,
+    /// The tasks of the clients that stop when the quiet phase begins. Watchers continue.
+    working: Vec<JoinHandle<()>>,
+}
+
+impl Clients {
+    /// Starts all clients of a plan for the lineage of `recorder`.
+    pub fn start(plan: &Plan, users: Users, recorder: &Recorder) -> Arc<Self> {
+        let working = start(plan, &users, recorder);
+        let number = client_number(OPERATOR, recorder);
+        let operator = Session::new(plan, number, 1, users.root(), recorder.clone());
+        Arc::new(Self {
+            users,
+            operator: Arc::new(Mutex::new(operator)),
+            working,
+        })
+    }
+
+    /// Whether all clients except watchers have stopped.
+    pub fn have_stopped(&self) -> bool {
+        self.working.iter().all(JoinHandle::is_finished)
+    }
+}
+
+/// Makes the number of a client unique in the run.
+fn client_number(number: u64, recorder: &Recorder) -> u64 {
+    (recorder.lineage() - FIRST_LINEAGE) * CLIENTS_PER_LINEAGE + number
+}
+
+fn start(plan: &Plan, users: &Users, recorder: &Recorder) -> Vec<JoinHandle<()>> {
     let workload = &plan.workload;
-    let mut numbers = 1..;
+    let mut numbers = client_number(1, recorder)..;
     let mut next = || numbers.next().expect("there are enough numbers");
     let mut working = Vec::new();
     for _ in 0..workload.clients {
@@ -97,9 +141,4 @@ fn client(plan: &Plan, number: u64, users: &Users, recorder: &Recorder) -> (Sess
     let login = users.choose(number);
     let session = Session::new(plan, number, member, login, recorder.clone());
     (session, stream)
-}
-
-/// Creates the client of the operator, who is `root` if the plan has users.
-pub fn operator(plan: &Plan, number: u64, users: &Users, recorder: &Recorder) -> Session {
-    Session::new(plan, number, 1, users.root(), recorder.clone())
 }

@@ -9,7 +9,7 @@ use quorate_core::{
     request::{PutRequest, RangeRequest},
 };
 
-use super::{Session, Users};
+use super::{FIRST_PROBE, Session, Users, client_number};
 use crate::{
     history::{Outcome, QueueCall, Request, Response, reason},
     plan::Plan,
@@ -18,6 +18,9 @@ use crate::{
 
 /// Timeout of one attempt.
 const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Timeout for the refusal of a token. It is long enough to show a refusal that comes too late.
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// Pause between attempts.
 const RETRY: Duration = Duration::from_millis(100);
@@ -29,8 +32,9 @@ const LEASE_TTL_S: i64 = 30;
 const LOCK: &str = "probe";
 
 /// Writes a key through `member`, takes a lock if `plan` has contenders, and reads the key. Each
-/// request is repeated until it succeeds. `client` must be a number that no other client has.
-pub async fn probe(client: u64, member: u64, plan: Plan, users: Users, recorder: Recorder) {
+/// request is repeated until it succeeds. Then tries the invalid tokens of earlier lineages.
+pub async fn probe(member: u64, plan: Plan, users: Users, recorder: Recorder) {
+    let client = client_number(FIRST_PROBE + member, &recorder);
     let mut session = Session::new(&plan, client, member, users.root(), recorder);
     session.set_timeout(TIMEOUT);
     let mut probe = Probe { session, tries: 0 };
@@ -41,6 +45,8 @@ pub async fn probe(client: u64, member: u64, plan: Plan, users: Users, recorder:
         probe.take_turn(patience).await;
     }
     probe.read(key).await;
+    probe.session.set_timeout(TOKEN_TIMEOUT);
+    probe.session.try_inherited_tokens().await;
 }
 
 struct Probe {

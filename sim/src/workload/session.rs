@@ -66,7 +66,10 @@ impl Session {
             stream_window_bytes: plan.workload.window_bytes,
             ..ChannelOptions::default()
         };
-        let endpoints: Vec<_> = members.iter().copied().map(client_addr).collect();
+        let endpoints: Vec<_> = members
+            .iter()
+            .map(|it| client_addr(*it, recorder.lineage()))
+            .collect();
         let attempts = Arc::new(Attempts::new(client, members, recorder.clone()));
         let options = CallOptions {
             observer: Some(attempts.clone()),
@@ -101,6 +104,11 @@ impl Session {
     /// Returns the number of the client.
     pub fn client(&self) -> u64 {
         self.client
+    }
+
+    /// Returns the recorder of the client's lineage.
+    pub fn recorder(&self) -> &Recorder {
+        &self.recorder
     }
 
     /// Returns the current member.
@@ -184,11 +192,17 @@ impl Session {
             return;
         };
         let password = users::password(password);
-        let request = Request::Login { user, password };
+        let request = Request::Login {
+            user: user.clone(),
+            password,
+        };
         let (op, outcome, token) = self.send(request).await;
         match outcome {
             Outcome::Ok(_) => {
                 let token = token.map(|text| Token { login: op, text });
+                if let Some(token) = &token {
+                    self.users().issued(user, token.clone());
+                }
                 self.login.settle(token);
                 self.record_token(Some(op));
             }
@@ -227,6 +241,13 @@ impl Session {
             let present = self.login.bring(None);
             self.try_token(&stream.pick(&past)).await;
             self.restore_token(present);
+        }
+    }
+
+    /// Tries the tokens of earlier lineages that must be invalid in this one.
+    pub(super) async fn try_inherited_tokens(&mut self) {
+        for token in self.users().invalid_tokens() {
+            self.try_token(&token).await;
         }
     }
 

@@ -26,9 +26,15 @@ pub struct Users {
 }
 
 #[derive(Default)]
-struct Passwords {
+pub(super) struct Passwords {
     /// Number of passwords that were created.
-    count: u64,
+    pub(super) count: u64,
+    /// All passwords that were created for each user.
+    pub(super) ever: BTreeMap<String, Vec<u64>>,
+    /// All tokens so far, each with its user and with `count` at that time.
+    pub(super) issued: Vec<(String, u64, Token)>,
+    /// Tokens of the previous lineage that must be refused.
+    pub(super) invalid: Vec<Token>,
     /// The passwords that each user may have: the last acknowledged one, newer ones with an unknown
     /// outcome, and older ones that may still take effect.
     of: BTreeMap<String, Vec<Password>>,
@@ -38,6 +44,17 @@ struct Password {
     number: u64,
     /// The outcome of a request for this password is unknown, so it may take effect at any time.
     may_come_late: bool,
+}
+
+impl Passwords {
+    /// Notes that `user` may have this password.
+    pub(super) fn add(&mut self, user: &str, number: u64) {
+        self.ever.entry(user.to_owned()).or_default().push(number);
+        self.of.entry(user.to_owned()).or_default().push(Password {
+            number,
+            may_come_late: false,
+        });
+    }
 }
 
 impl Users {
@@ -89,12 +106,21 @@ impl Users {
     pub(super) fn next_password(&self, user: &str) -> u64 {
         let passwords = &mut *self.passwords();
         passwords.count += 1;
-        let of = passwords.of.entry(user.to_owned()).or_default();
-        of.push(Password {
-            number: passwords.count,
-            may_come_late: false,
-        });
+        passwords.add(user, passwords.count);
         passwords.count
+    }
+
+    /// Returns the same users with other passwords.
+    pub(super) fn with(&self, passwords: Passwords) -> Self {
+        Self {
+            passwords: Arc::new(Mutex::new(passwords)),
+            ..self.clone()
+        }
+    }
+
+    /// Whether tokens are signed.
+    pub(super) fn signs_tokens(&self) -> bool {
+        self.plan.as_ref().is_some_and(|plan| plan.signed_tokens)
     }
 
     /// Notes that `user` got this password. Removes older ones that can no longer take effect.
@@ -124,7 +150,7 @@ impl Users {
         self.keys
     }
 
-    fn passwords(&self) -> MutexGuard<'_, Passwords> {
+    pub(super) fn passwords(&self) -> MutexGuard<'_, Passwords> {
         self.passwords
             .lock()
             .expect("no thread panics while it holds this lock")

@@ -134,7 +134,7 @@ impl Watcher {
                 why,
             });
             self.recorder.watch_over(self.open.watch);
-            if self.recorder.is_quiet() && refused_for_good {
+            if self.recorder.is_closed() || self.recorder.is_quiet() && refused_for_good {
                 return;
             }
             sleep(Duration::from_millis(self.stream.within(REOPEN_MS))).await;

@@ -44,7 +44,9 @@ pub struct Model {
     compact_revision: i64,
     /// The compacted revisions, each with the compact revision before it.
     compactions: Vec<(i64, i64)>,
-    /// One item for each main revision, starting at 1. Compacted revisions are kept.
+    /// The revision of the first item of `past`.
+    first_revision: i64,
+    /// One item for each main revision. Compacted revisions are kept.
     past: Vec<Arc<Moment>>,
     leases: BTreeMap<LeaseId, Lease>,
     lease_renewals_flushed: bool,
@@ -73,6 +75,7 @@ impl Model {
             time_ms: 0,
             compact_revision: -1,
             compactions: Vec::new(),
+            first_revision: 1,
             past: vec![Arc::default()],
             leases: BTreeMap::new(),
             lease_renewals_flushed: false,
@@ -283,7 +286,7 @@ impl Model {
 
     /// The main revision.
     pub fn revision(&self) -> i64 {
-        self.past.len() as i64
+        self.first_revision + self.past.len() as i64 - 1
     }
 
     /// The oldest readable revision; -1 if nothing was compacted.
@@ -318,7 +321,7 @@ impl Model {
 
     /// Returns the state at a main revision, even if it is compacted.
     fn moment(&self, revision: i64) -> &Moment {
-        &self.past[(revision - 1) as usize]
+        &self.past[(revision - self.first_revision) as usize]
     }
 }
 

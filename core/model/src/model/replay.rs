@@ -14,6 +14,18 @@ use quorate_core::{
 use super::{Model, Moment};
 
 impl Model {
+    /// Creates a state that has these keys at `revision`, and no earlier revisions.
+    pub fn with_keys(revision: i64, kvs: &[KeyValue]) -> Self {
+        let keys = kvs.iter().map(|kv| (kv.key.clone(), kv.clone())).collect();
+        let events = Vec::new();
+        Self {
+            first_revision: revision,
+            compact_revision: revision,
+            past: vec![Moment { keys, events }.into()],
+            ..Self::new()
+        }
+    }
+
     /// Appends a revision with these changes, if there are any.
     pub fn replay(&mut self, events: &[Event]) {
         if events.is_empty() {

@@ -48,7 +48,7 @@ impl Member {
         };
         clock::set_node_clock(self.node, rate_ppm, rates.wall_offset_ms);
         if rates.recorded_ppm.replace(rate_ppm) != Some(rate_ppm) {
-            self.life.recorder.push(What::Clock {
+            self.lineage().recorder.push(What::Clock {
                 member: self.number,
                 rate_ppm,
             });
@@ -65,7 +65,7 @@ impl Member {
     /// Advances the clocks by `by_ms` at once.
     pub fn skip_clock(&self, by_ms: u64) {
         clock::jump_node_clock(self.node, Duration::from_millis(by_ms));
-        self.life.recorder.push(What::ClockSkip {
+        self.lineage().recorder.push(What::ClockSkip {
             member: self.number,
             by_ms,
         });

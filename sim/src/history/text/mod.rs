@@ -25,6 +25,7 @@
 //! key-value pair; the part from the first slash on is omitted if the key was just created and has
 //! no lease.
 
+mod incident;
 mod kv;
 mod op;
 mod pattern;

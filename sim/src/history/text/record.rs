@@ -8,8 +8,8 @@ use quorate_text::{
     write::Line,
 };
 
-use super::{Text, pattern::text_form};
-use crate::history::{LeaseChange, Record, WatchEnd, WatchOpen, What};
+use super::{Text, incident, pattern::text_form};
+use crate::history::{Beginning, LeaseChange, Procedure, Record, WatchEnd, WatchOpen, What};
 
 impl Display for Record {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -50,12 +50,24 @@ text_form!(What(write, read) {
     Leader { member, term } = "n{} leads term={}",
     Clock { member, rate_ppm } = "n{} clock ppm={}",
     ClockSkip { member, by_ms } = "n{} skips ms={}",
+    Crossed { member, from, lineage } = "n{} accepts n{} of history {}",
     Told { member, told } = "n{} {}",
     Arrived { message } = "message{} arrived",
     Sent { message, from, to, text } = "message{} n{} to n{} {}",
-    Fault { text } = "fault {}",
+    Lineage { number } = "history {}",
+    Begins(beginning) = "begins {}",
+    Inherits(change) = "inherits {}",
+    Abandoned = "abandoned",
     Passed { point, times } = "passed {} times={}",
     Panic { text } = "panic {}",
+});
+
+text_form!(struct Beginning { how, parent, promised, revision, kvs } = "{} from={} @{} as @{} {}");
+
+text_form!(Procedure {
+    Restored = "restored",
+    Forced = "forced",
+    Founded(member) = "founded-by-n{}",
 });
 
 text_form!(WatchEnd {
@@ -93,6 +105,7 @@ fn write(what: &What) -> String {
             };
             format!("members {index}{}{words}{}", names(voters), names(others))
         }
+        What::Fault(incident) => format!("fault {}", incident.text()),
         What::WatchOpen(open) => write_open(open),
         What::WatchEvents {
             watch,
@@ -125,6 +138,7 @@ fn read(text: &str) -> Option<Parsed<What>> {
     let what = match (subject, words.peek()) {
         ("cluster", _) => members(&mut words).map(|members| What::Cluster { members }),
         ("quiet", _) => read_quiet(&mut words),
+        ("fault", _) => Ok(What::Fault(incident::parse(&words.rest()))),
         ("log", _) => read_log(&mut words),
         ("members", _) => read_members(&mut words),
         (_, "events") => read_events(subject, &mut words),

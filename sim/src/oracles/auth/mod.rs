@@ -7,9 +7,11 @@
 //! several steps, which may see different states. Operations that use the contacted member's own
 //! state (serializable reads, watches, renewals and remaining times of leases, and the validation
 //! of tokens) may see older states, as in etcd, but none older than what that member had applied.
+//! Nor may they see a state that was replaced before the member's first start: a new member serves
+//! nothing until it has the cluster's users.
 //!
 //! Members do not accept a token before its log index, and ignore tokens while authentication is
-//! disabled.
+//! disabled. Clients bring a token of another lineage only if it must be invalid.
 
 mod log;
 mod passwords;
@@ -55,7 +57,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         }
     }
     judge.check_streams(history)?;
-    passwords::check(&operations)
+    passwords::check(history, &operations)
 }
 
 /// The token returned by a login.
@@ -69,6 +71,8 @@ enum Kind {
     Simple { from: u64, before: u64 },
     /// Valid for a single auth revision between these bounds.
     Signed { least: u64, most: u64 },
+    /// From a login in another lineage, and never valid in this one.
+    Foreign,
 }
 
 fn tokens<'a>(operations: &[Operation<'a>], timeline: &Timeline) -> BTreeMap<u64, Token<'a>> {
@@ -91,6 +95,12 @@ fn tokens<'a>(operations: &[Operation<'a>], timeline: &Timeline) -> BTreeMap<u64
             },
         };
         tokens.insert(operation.id, Token { user, kind });
+    }
+    for login in operations.iter().filter_map(|operation| operation.login) {
+        tokens.entry(login).or_insert(Token {
+            user: "a client with an invalid token of an earlier history",
+            kind: Kind::Foreign,
+        });
     }
     tokens
 }
@@ -126,6 +136,7 @@ impl Judge<'_> {
                 Needed::Keys { .. } => stage.rights.revision() <= most,
                 Needed::Token | Needed::Root => stage.rights.know(token.user, most),
             },
+            Kind::Foreign => false,
         };
         is_good && stage.rights.allow(token.user, needed)
     }
@@ -140,7 +151,9 @@ impl Judge<'_> {
     /// `end_ns`.
     fn met_at(&self, member: u64, since_ns: u64, end_ns: u64) -> Stages {
         let index = self.progress.of(member, since_ns, end_ns);
-        self.timeline.at_index(index + 1)..=self.timeline.newest(end_ns)
+        let joined = self.timeline.floor(self.progress.first_start_ns(member));
+        let newest = self.timeline.newest(end_ns);
+        self.timeline.at_index(index + 1).max(joined).min(newest)..=newest
     }
 
     fn check_answer(&self, operation: &Operation<'_>, end_ns: u64) -> Result<(), Finding> {
@@ -214,6 +227,7 @@ impl Judge<'_> {
             let is_known = |token: &Token<'_>| match token.kind {
                 Kind::Simple { .. } => true,
                 Kind::Signed { most, .. } => rights.know(token.user, most),
+                Kind::Foreign => false,
             };
             let is_root = |token: &&Token<'_>| rights.allow(token.user, &Needed::Root);
             !rights.enabled() || token.filter(is_root).is_some_and(is_known)
@@ -260,7 +274,7 @@ impl Judge<'_> {
             reason::BAD_TOKEN => is_on(&ever) && token.is_some(),
             reason::OLD_TOKEN => match token.map(|token| &token.kind) {
                 None => false,
-                Some(Kind::Simple { .. }) => is_on(&ever),
+                Some(Kind::Simple { .. } | Kind::Foreign) => is_on(&ever),
                 Some(Kind::Signed { least, .. }) => {
                     let mut stages = ever.map(|stage| &self.timeline.get(stage).rights);
                     stages.any(|rights| rights.enabled() && rights.revision() > *least)

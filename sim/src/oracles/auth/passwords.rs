@@ -4,10 +4,11 @@
 use quorate_core::auth::{AuthRequest, Credential};
 
 use super::super::Finding;
-use crate::history::{Operation, Outcome, Request, reason};
+use crate::history::{History, Operation, Outcome, Request, What, reason};
 
-pub(super) fn check(operations: &[Operation<'_>]) -> Result<(), Finding> {
-    let changes: Vec<Change<'_>> = operations.iter().filter_map(Change::of).collect();
+pub(super) fn check(history: &History, operations: &[Operation<'_>]) -> Result<(), Finding> {
+    let mut changes = Change::inherited(history);
+    changes.extend(operations.iter().filter_map(Change::of));
     for operation in operations {
         let (Request::Login { user, password }, Some((end_ns, _, outcome))) =
             (operation.request, operation.end)
@@ -40,7 +41,11 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Result<(), Finding> {
 struct Change<'a> {
     user: &'a str,
     password: Option<&'a str>,
-    operation: &'a Operation<'a>,
+    /// What made the change, for messages, and its records.
+    name: String,
+    records: Vec<usize>,
+    /// Time of the request, nanoseconds.
+    invoke_ns: u64,
     /// Time of the response, nanoseconds.
     acknowledged_ns: Option<u64>,
 }
@@ -50,7 +55,40 @@ impl<'a> Change<'a> {
         let Request::Auth(change) = operation.request else {
             return None;
         };
-        let (user, password) = match change {
+        let (user, password) = Self::effect(change)?;
+        operation.may_have_happened().then(|| Self {
+            user,
+            password,
+            name: format!("op{}", operation.id),
+            records: operation.records(),
+            invoke_ns: operation.invoke_ns,
+            acknowledged_ns: operation.acknowledged().map(|(at_ns, _)| at_ns),
+        })
+    }
+
+    /// The passwords with which a lineage begins.
+    fn inherited(history: &'a History) -> Vec<Self> {
+        let records = history.records().iter().enumerate();
+        let changes = records.filter_map(|(record, entry)| {
+            let What::Inherits(change) = &entry.what else {
+                return None;
+            };
+            let (user, password) = Self::effect(change)?;
+            Some(Self {
+                user,
+                password,
+                name: "an earlier history".to_owned(),
+                records: vec![record],
+                invoke_ns: 0,
+                acknowledged_ns: Some(0),
+            })
+        });
+        changes.collect()
+    }
+
+    /// The user whose password a change sets or removes, and the new password.
+    fn effect(change: &AuthRequest) -> Option<(&str, Option<&str>)> {
+        Some(match change {
             AuthRequest::UserAdd { name, credential } => match credential {
                 Credential::PasswordHash(password) => (name, Some(password.as_str())),
                 Credential::NoPassword => (name, None),
@@ -61,12 +99,6 @@ impl<'a> Change<'a> {
             } => (name, Some(password_hash.as_str())),
             AuthRequest::UserDelete { name } => (name, None),
             _ => return None,
-        };
-        operation.may_have_happened().then(|| Self {
-            user,
-            password,
-            operation,
-            acknowledged_ns: operation.acknowledged().map(|(at_ns, _)| at_ns),
         })
     }
 
@@ -91,7 +123,7 @@ impl Login<'_> {
         if !self
             .giving
             .iter()
-            .any(|change| change.operation.invoke_ns <= self.end_ns)
+            .any(|change| change.invoke_ns <= self.end_ns)
         {
             let text = format!("op{id} succeeded with a password that was never set");
             return Finding::err(text, self.operation.records());
@@ -101,17 +133,17 @@ impl Login<'_> {
                 && self
                     .giving
                     .iter()
-                    .all(|change| change.is_over_before(other.operation.invoke_ns))
+                    .all(|change| change.is_over_before(other.invoke_ns))
         });
         let Some(replaced) = replaced else {
             return Ok(());
         };
         let text = format!(
-            "op{id} succeeded with a password that op{} had replaced",
-            replaced.operation.id
+            "op{id} succeeded with a password that {} had replaced",
+            replaced.name
         );
         let records = self.operation.records().into_iter();
-        Finding::err(text, records.chain(replaced.operation.records()))
+        Finding::err(text, records.chain(replaced.records.clone()))
     }
 
     /// Checks that the password was not valid during the whole login.
@@ -120,18 +152,17 @@ impl Login<'_> {
         let standing = self.giving.iter().find(|change| {
             change.is_over_before(begin_ns)
                 && self.others.iter().all(|other| {
-                    other.is_over_before(change.operation.invoke_ns)
-                        || other.operation.invoke_ns > self.end_ns
+                    other.is_over_before(change.invoke_ns) || other.invoke_ns > self.end_ns
                 })
         });
         let Some(standing) = standing else {
             return Ok(());
         };
         let text = format!(
-            "op{} was refused with the password that op{} had set",
-            self.operation.id, standing.operation.id
+            "op{} was refused with the password that {} had set",
+            self.operation.id, standing.name
         );
         let records = self.operation.records().into_iter();
-        Finding::err(text, records.chain(standing.operation.records()))
+        Finding::err(text, records.chain(standing.records.clone()))
     }
 }

@@ -27,6 +27,12 @@ impl Progress {
         Self { members }
     }
 
+    /// When the first process of `member` started; 0 if this is not recorded.
+    pub(super) fn first_start_ns(&self, member: u64) -> u64 {
+        let first = self.members.get(&member).and_then(|steps| steps.first());
+        first.filter(|step| step.1 == 0).map_or(0, |step| step.0)
+    }
+
     /// Lower bound of the log index that `member` had applied at any time from `since_ns` to
     /// `until_ns`.
     pub(super) fn of(&self, member: u64, since_ns: u64, until_ns: u64) -> u64 {

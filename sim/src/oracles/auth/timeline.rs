@@ -42,6 +42,11 @@ impl Timeline {
             }
         }
         let mut rights = Rights::default();
+        for entry in history.records() {
+            if let What::Inherits(change) = &entry.what {
+                rights.apply(change);
+            }
+        }
         let mut stages = vec![Stage {
             rights: rights.clone(),
             index: 0,

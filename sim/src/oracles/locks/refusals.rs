@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_core::kv::{Event, KeyRange};
+use quorate_core::kv::{Event, KeyRange, KeyValue};
 
 use crate::{
     history::{Operation, Outcome, QueueCall, Request, reason},
@@ -84,6 +84,8 @@ impl<'a> Refusal<'a> {
 
 /// All changes of the keys that failed calls refer to, by revision.
 struct Places<'a> {
+    /// The keys before the first change.
+    first: &'a [KeyValue],
     events: Vec<(i64, &'a Event)>,
 }
 
@@ -101,12 +103,16 @@ impl<'a> Places<'a> {
             let wanted = revision.events.iter().filter(is_wanted);
             events.extend(wanted.map(|event| (revision.number, event)));
         }
-        Self { events }
+        Self {
+            first: ledger.first_kvs(),
+            events,
+        }
     }
 
     /// Whether the keys, with their create revisions, satisfied `so` at any time during the call.
     fn were(&self, during: &Refusal<'_>, so: impl Fn(&BTreeMap<&Bytes, i64>) -> bool) -> bool {
-        let mut there = BTreeMap::new();
+        let first = self.first.iter().map(|kv| (&kv.key, kv.create_revision));
+        let mut there: BTreeMap<_, _> = first.collect();
         let up_to = self.events.partition_point(|(at, _)| *at <= during.to);
         let mut last = 0;
         for (at, event) in &self.events[..up_to] {

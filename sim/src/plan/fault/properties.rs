@@ -62,6 +62,7 @@ impl Fault {
             }
             Self::Compact { .. } => ("compact", 0, Vec::new()),
             Self::Restore { .. } => ("restore", 0, Vec::new()),
+            Self::Operate { ref step } => step.properties(),
         }
     }
 
@@ -104,6 +105,22 @@ impl Fault {
                 | Self::Compact { .. }
                 | Self::Restore { .. }
         )
+    }
+
+    /// Whether the fault can be in a plan with procedures of the operator. The others expect that a
+    /// machine stays in its cluster, or change the members without the operator's checks.
+    pub(in crate::plan) fn suits_procedures(&self) -> bool {
+        !self.is_damage()
+            && !matches!(
+                self,
+                Self::Alarm { .. }
+                    | Self::FailFsync { .. }
+                    | Self::FailWrite { .. }
+                    | Self::FullDisk { .. }
+                    | Self::ChangeMember { .. }
+                    | Self::ReplaceMember { .. }
+                    | Self::Restore { .. }
+            )
     }
 
     /// Whether the fault makes a member lose state that it had acknowledged.

@@ -1,0 +1,42 @@
+//! What the members of one [lineage](crate::history::Lineage) share.
+
+use std::sync::Arc;
+
+use super::{
+    BackupStore,
+    reference::{Outcomes, Reference},
+};
+use crate::{plan::Plan, recorder::Recorder};
+
+/// The members that the operator means to be one cluster. This does not depend on what the server
+/// knows about origins, so that the oracles can check that.
+pub struct Lineage {
+    /// Writes its records.
+    pub recorder: Recorder,
+    /// The store to which its members write their backups.
+    pub backups: Arc<BackupStore>,
+    /// `None` if the lineage begins with data, which the reference model cannot.
+    pub(super) reference: Option<Reference>,
+    pub(super) outcomes: Outcomes,
+    /// The entries up to this log index are part of its first state.
+    pub(super) first_index: u64,
+}
+
+impl Lineage {
+    /// Creates a lineage whose first state contains the entries up to `first_index`; 0 if it begins
+    /// without data.
+    pub fn new(plan: &Plan, recorder: Recorder, first_index: u64) -> Arc<Self> {
+        Arc::new(Self {
+            backups: Arc::new(BackupStore::new(plan, &recorder)),
+            recorder,
+            reference: (first_index == 0).then(Reference::new),
+            outcomes: Outcomes::default(),
+            first_index,
+        })
+    }
+
+    /// Its number in the history.
+    pub fn number(&self) -> u64 {
+        self.recorder.lineage()
+    }
+}

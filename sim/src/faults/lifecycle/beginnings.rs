@@ -1,0 +1,257 @@
+//! Procedures and mistakes after which there is a new lineage.
+
+use std::{io::Cursor, sync::Arc, time::Duration};
+
+use madsim::time::{TimeHandle, sleep};
+use quorate_core::{
+    Import, StateMachine, Valid, View,
+    kv::KeyRange,
+    members::{Members, Role},
+    request::RangeRequest,
+};
+use quorate_server::server::{self, RestoredMember};
+use quorate_snapshot::{Export, Snapshot};
+
+use super::{Injector, POLL, numbers};
+use crate::{
+    cluster::{BUMP_REVISION, Flags, Lineage, Start},
+    history::{Beginning, DiskFault, Procedure, ProcessEvent, What},
+    plan::{Founder, Target},
+    workload::{Clients, Users},
+};
+
+/// Time between the earlier snapshot and the one that is restored.
+const EARLIER: Duration = Duration::from_millis(500);
+
+/// The log index of the entry that founds a cluster.
+const FOUNDING_INDEX: u64 = 1;
+
+impl Injector {
+    pub(super) async fn restore_cluster(
+        &self,
+        from_backup: bool,
+        bumps: bool,
+        founders: &[Founder],
+        leaves_others: bool,
+    ) {
+        let parent = self.cluster.lineage();
+        let earlier = self.snapshot();
+        sleep(EARLIER).await;
+        let backup = parent.backups.newest().await.filter(|_| from_backup);
+        let (Some(mut earlier), Some(mut data)) = (earlier, backup.or_else(|| self.snapshot()))
+        else {
+            return;
+        };
+        let promised = data.revision;
+        if bumps {
+            data.bump_revision(BUMP_REVISION);
+            earlier.bump_revision(BUMP_REVISION);
+        }
+        // With the same data, a founder could rightly join the old cluster as a late one.
+        let may_stay = promised != parent.recorder.inherited_revision();
+        for (number, _) in self.cluster.members() {
+            let founder = founders.get(number as usize - 1);
+            let stays = founder.map_or(leaves_others, |founder| *founder == Founder::Old);
+            if !(stays && may_stay && self.runs(number)) {
+                self.switch_off(number);
+            }
+        }
+        let flags = Flags::new(Start::New((1..=founders.len() as u64).collect()));
+        let state = self.restored(1, &flags, &data, bumps).state().clone();
+        let lineage = self.begin(Procedure::Restored, promised, &state, FOUNDING_INDEX);
+        let voters = numbers(state.members());
+        let recorder = &lineage.recorder;
+        recorder.members_changed(FOUNDING_INDEX, voters, Vec::new());
+        self.take_over(&lineage, &state);
+        for (number, founder) in (1..).zip(founders) {
+            let restored = match founder {
+                Founder::Absent | Founder::Old => continue,
+                Founder::Empty => None,
+                Founder::Restored => Some(self.restored(number, &flags, &data, bumps)),
+                Founder::Earlier => Some(self.restored(number, &flags, &earlier, bumps)),
+            };
+            // After a bump, the cluster ID does not follow from the flags.
+            let is_same =
+                |member: &RestoredMember| member.state().state_hash() == state.state_hash();
+            let belongs = restored.as_ref().map_or(!bumps, is_same);
+            let member = self.cluster.member(number);
+            self.empty_directory(number);
+            member.move_to(if belongs {
+                lineage.clone()
+            } else {
+                self.stray()
+            });
+            if let Some(restored) = restored {
+                member.disk().power_on();
+                let written = restored.write(Arc::new(member.disk().clone())).await;
+                written.expect("no fault of these plans makes a write fail");
+            }
+            self.start_machine(number, flags.clone());
+        }
+    }
+
+    /// Saves a snapshot of the member that has applied most, and reads it again.
+    fn snapshot(&self) -> Option<Import> {
+        let view = self.newest_server()?.view();
+        if view.revision() < self.cluster.lineage().recorder.inherited_revision() {
+            return None;
+        }
+        let file: Vec<u8> = Export::new(&view).flatten().collect();
+        let snapshot = Snapshot::read(Cursor::new(file));
+        Some(snapshot.expect("a snapshot can be read").data)
+    }
+
+    /// Builds a founder as `quorate restore` does.
+    fn restored(&self, number: u64, flags: &Flags, data: &Import, bumps: bool) -> RestoredMember {
+        let config = flags.config(&self.plan, number, self.cluster.lineage().number());
+        let member = RestoredMember::new(&config, data.clone());
+        let mut member = member.expect("the data of a cluster is valid");
+        if bumps {
+            member.bind_cluster_to_data();
+        }
+        member
+    }
+
+    pub(super) async fn force(&self, members: &Members, target: Target, others_return: bool) {
+        let Some(number) = self.select(members, target) else {
+            return;
+        };
+        let member = self.cluster.member(number);
+        // The flag has an effect only once.
+        let Some(flags) = member.flags().filter(|it| !it.is_forced && !it.is_closed) else {
+            return;
+        };
+        let mut others: Vec<u64> = (1..=self.cluster.len()).collect();
+        others.retain(|other| *other != number && self.runs(*other));
+        for (number, _) in self.cluster.members() {
+            self.switch_off(number);
+        }
+        member.disk().power_on();
+        let state = server::stored_state("".into(), Arc::new(member.disk().clone())).await;
+        let (_, state) = state.expect("the directory of a running member can be read");
+        let own = member.member_id().and_then(|id| state.members().get(id));
+        if own.is_none() {
+            // It has not received the entry that adds it, and has nothing to continue with.
+            return self.start_all();
+        }
+        let promised = state.revision();
+        let lineage = self.begin(Procedure::Forced, promised, &state, state.applied_index());
+        self.take_over(&lineage, &state);
+        member.move_to(lineage);
+        let is_forced = true;
+        self.start_machine(number, Flags { is_forced, ..flags });
+        // The flag is refused while another member answers.
+        while member.server().is_none() && TimeHandle::current().elapsed() < self.patience {
+            sleep(POLL).await;
+        }
+        for other in others.into_iter().filter(|_| others_return) {
+            self.recorder.process(other, ProcessEvent::StartsAgain);
+            self.cluster.member(other).start_again();
+        }
+    }
+
+    /// Starts all members of the newest cluster again.
+    fn start_all(&self) {
+        for (number, member) in self.cluster.current_members() {
+            self.recorder.process(number, ProcessEvent::StartsAgain);
+            member.start_again();
+        }
+    }
+
+    pub(super) async fn lose_directory(
+        &self,
+        members: &Members,
+        target: Target,
+        for_ms: Option<u64>,
+    ) {
+        let Some(number) = self.select(members, target) else {
+            return;
+        };
+        let member = self.cluster.member(number);
+        let own = member.member_id().and_then(|id| members.get(id));
+        let (Some(flags), Some(own)) = (member.flags(), own) else {
+            return;
+        };
+        let is_total_loss = members.len() == 1 && flags.founds_alone();
+        let is_spare = own.role != Role::Voter || self.can_lose_a_voter(members);
+        // A member whose directory the cluster does not know yet may rightly get another one.
+        if own.instance == 0 || !(is_total_loss || is_spare) || self.has_waiting_founder() {
+            return;
+        }
+        // These could rightly join the member, or form a cluster with it.
+        for (other, machine) in self.cluster.members() {
+            if !self.cluster.is_current(other) || machine.member_id().is_none() {
+                self.switch_off(other);
+            }
+        }
+        self.empty_directory(number);
+        self.disk_breaks(number, DiskFault::IsWiped);
+        self.disk_is_well(number);
+        member.move_to(match flags.founds_alone() {
+            true => self.found_again(number, is_total_loss),
+            false => self.stray(),
+        });
+        self.start_machine(number, flags);
+        if let Some(for_ms) = for_ms.filter(|_| !is_total_loss) {
+            sleep(Duration::from_millis(for_ms)).await;
+            self.switch_off(number);
+        }
+    }
+
+    /// Returns the lineage that a founder begins with its empty directory. It has clients, as a
+    /// restored one does.
+    fn found_again(&self, number: u64, is_total_loss: bool) -> Arc<Lineage> {
+        let state = StateMachine::new();
+        let lineage = self.begin(Procedure::Founded(number), state.revision(), &state, 0);
+        if is_total_loss {
+            self.take_over(&lineage, &state);
+        } else {
+            lineage.recorder.push(What::Abandoned);
+            Clients::start(&self.plan, Users::of(&self.plan), &lineage.recorder);
+        }
+        lineage
+    }
+
+    /// Records the beginning of a lineage with this state.
+    fn begin(&self, how: Procedure, promised: i64, state: &View, first_index: u64) -> Arc<Lineage> {
+        let all = RangeRequest::new(KeyRange::From("\0".into()));
+        let all = Valid::<RangeRequest>::check(all).expect("a valid range");
+        let beginning = Beginning {
+            how,
+            parent: self.cluster.lineage().number(),
+            promised,
+            revision: state.revision(),
+            kvs: state.range(&all).expect("the newest revision").kvs,
+        };
+        let recorder = self.recorder.new_lineage();
+        recorder.push(What::Cluster {
+            members: (1..=self.cluster.len()).collect(),
+        });
+        recorder.begins(beginning, state.leases().map(|(id, ..)| id.get()));
+        Lineage::new(&self.plan, recorder, first_index)
+    }
+
+    /// Makes a lineage that begins with this state the newest cluster, and starts its clients.
+    fn take_over(&self, lineage: &Arc<Lineage>, state: &View) {
+        let parent = self.cluster.replace_lineage(lineage.clone());
+        parent.recorder.push(What::Abandoned);
+        let mut members = self.cluster.members();
+        if !members.any(|(_, member)| member.server().is_some()) {
+            parent.recorder.close();
+        }
+        let users = self.clients().users.inherited(state, &lineage.recorder);
+        self.replace_clients(Clients::start(&self.plan, users, &lineage.recorder));
+    }
+
+    /// Returns a lineage for a member that must not take part in any cluster.
+    fn stray(&self) -> Arc<Lineage> {
+        let recorder = self.recorder.new_lineage();
+        recorder.push(What::Abandoned);
+        Lineage::new(&self.plan, recorder, FOUNDING_INDEX)
+    }
+
+    fn start_machine(&self, number: u64, flags: Flags) {
+        self.recorder.process(number, ProcessEvent::StartsAgain);
+        self.cluster.member(number).start_with(flags);
+    }
+}

@@ -1,0 +1,164 @@
+//! Members that join, fail or are removed, as `docs/members.md` describes it.
+
+use std::time::Duration;
+
+use madsim::{
+    runtime::Handle,
+    task::spawn,
+    time::{TimeHandle, sleep},
+};
+use quorate_core::members::{MemberChange, Members, Rules};
+
+use super::{Injector, POLL, numbers};
+use crate::{
+    cluster::{Flags, Start, member_number, peer_url},
+    history::{Incident, ProcessEvent},
+    plan::Target,
+};
+
+/// The default checks of a server.
+const STRICT: Rules = Rules {
+    is_strict: true,
+    learners_max: 1,
+};
+
+/// Pause before a supervisor starts a member again that could not join.
+const SUPERVISOR_PAUSE: Duration = Duration::from_millis(500);
+
+impl Injector {
+    /// Does nothing if the machine was used in this lineage: the oracles identify members by it.
+    pub(super) fn join(&self, members: &Members, number: u64, replaces: bool, closed_ms: u64) {
+        if self.cluster.lineage().recorder.has_had(number) {
+            return;
+        }
+        let is_dead = |urls: &[String]| member_number(urls).is_some_and(|it| self.is_dead(it));
+        let dead = members.iter().find(|member| is_dead(&member.peer_urls));
+        let own = members.iter().find(|it| it.peer_urls == [peer_url(number)]);
+        if own.is_some_and(|own| !own.is_voter()) {
+            return;
+        }
+        // A member that is listed, but has never started, needs no change of the members.
+        let replaced = dead.filter(|_| replaces && own.is_none());
+        let replaced = replaced.map(|member| member.id);
+        self.empty_directory(number);
+        self.cluster.member(number).move_to(self.cluster.lineage());
+        let opens_at = TimeHandle::current().elapsed() + Duration::from_millis(closed_ms);
+        self.recorder
+            .note(format!("n{number} is started with --join"));
+        self.start_joining(number, replaced, closed_ms > 0);
+        drop(spawn(self.clone().supervise(number, replaced, opens_at)));
+    }
+
+    fn start_joining(&self, number: u64, replaced: Option<u64>, is_closed: bool) {
+        let mut via = numbers(&self.newest_members());
+        via.retain(|other| *other != number && !self.is_dead(*other));
+        // The flag needs a value, even while all members are down.
+        via.extend(via.is_empty().then_some(number));
+        self.recorder.process(number, ProcessEvent::StartsAgain);
+        self.cluster.member(number).start_with(Flags {
+            is_closed,
+            ..Flags::new(Start::Join { via, replaced })
+        });
+    }
+
+    /// Starts a new member again whenever it could not join. The operator corrects its peer port at
+    /// `opens_at`.
+    async fn supervise(self, number: u64, replaced: Option<u64>, opens_at: Duration) {
+        let member = self.cluster.member(number);
+        let lineage = member.lineage().number();
+        loop {
+            sleep(SUPERVISOR_PAUSE).await;
+            let is_moved = member.lineage().number() != lineage;
+            if is_moved || self.is_dead(number) {
+                return;
+            }
+            let is_closed = TimeHandle::current().elapsed() < opens_at;
+            let was_closed = member.flags().is_some_and(|flags| flags.is_closed);
+            if member.may_join() {
+                self.start_joining(number, replaced, is_closed);
+            } else if was_closed && !is_closed && !member.is_down() {
+                member.crash();
+                self.recorder.process(number, ProcessEvent::LosesPower);
+                self.start_joining(number, replaced, false);
+            }
+        }
+    }
+
+    pub(super) async fn add_absent_learner(&self, members: &Members, number: u64) {
+        let is_used = self.cluster.lineage().recorder.has_had(number);
+        if is_used || numbers(members).contains(&number) {
+            return;
+        }
+        self.recorder
+            .note(format!("n{number} is added, but not started"));
+        self.change_strictly(MemberChange::Add {
+            id: number,
+            peer_urls: vec![peer_url(number)],
+            is_learner: true,
+        })
+        .await;
+    }
+
+    pub(super) fn lose(&self, members: &Members, target: Target) {
+        if let Some(number) = self.select(members, target)
+            && self.can_lose_a_voter(members)
+        {
+            self.switch_off(number);
+        }
+    }
+
+    pub(super) async fn remove(&self, members: &Members, target: Target) {
+        let member = self.select(members, target);
+        let id = member.and_then(|number| self.cluster.member(number).member_id());
+        let (Some(number), Some(id)) = (member, id) else {
+            return;
+        };
+        // No check can know of a failure in the last moment.
+        while !self.has_noticed_the_dead(members) {
+            if TimeHandle::current().elapsed() > self.patience {
+                return;
+            }
+            sleep(POLL).await;
+        }
+        if !self.has_waiting_founder() {
+            self.recorder.note(format!("n{number} is removed"));
+            self.change_strictly(MemberChange::Remove { id }).await;
+        }
+    }
+
+    /// Whether the leader has not heard from any dead member for an election timeout.
+    fn has_noticed_the_dead(&self, members: &Members) -> bool {
+        let Some(leader) = self.leading() else {
+            return false;
+        };
+        let leader = self.cluster.member(leader);
+        let is_dead = |urls: &[String]| member_number(urls).is_some_and(|it| self.is_dead(it));
+        let mut dead = members.iter().filter(|member| is_dead(&member.peer_urls));
+        leader.server().is_some_and(|server| {
+            let silences = server.consensus().silences();
+            dead.all(|it| {
+                silences
+                    .get(&it.id)
+                    .is_none_or(|time| *time > 2 * self.election)
+            })
+        })
+    }
+
+    /// Sends a change to the leader, and records a refusal.
+    async fn change_strictly(&self, change: MemberChange) {
+        let Some(leader) = self.leading().map(|number| self.cluster.member(number)) else {
+            return;
+        };
+        let (Some(node), Some(server)) =
+            (Handle::current().get_node(leader.node()), leader.server())
+        else {
+            return;
+        };
+        let changed = node.spawn(async move { server.change_members(&change, STRICT).await });
+        // Fails if the member stops.
+        if let Ok(Err(error)) = changed.await {
+            let reason = error.to_string();
+            self.recorder.fault(Incident::ChangeRefused { reason });
+        }
+    }
+}

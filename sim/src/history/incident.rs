@@ -1,0 +1,223 @@
+//! The beginnings and ends of faults, and the actions of the operator.
+
+use crate::plan::AlarmName;
+
+/// What a `fault` record reports. Oracles and reports match on this type, never on its text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Incident {
+    /// The process of a member ends, stops or starts.
+    Process {
+        /// The member.
+        member: u64,
+        /// What happens to it.
+        event: ProcessEvent,
+    },
+    /// A disk breaks.
+    DiskBreaks {
+        /// The member.
+        member: u64,
+        /// How it breaks.
+        fault: DiskFault,
+    },
+    /// A broken disk works again.
+    DiskMended {
+        /// The member.
+        member: u64,
+    },
+    /// The syncs of a disk become slow.
+    SyncsSlow {
+        /// The member.
+        member: u64,
+        /// Minimum duration of a sync, in microseconds.
+        min_us: u64,
+        /// Maximum duration.
+        max_us: u64,
+    },
+    /// They have their usual speed again.
+    SyncsMended {
+        /// The member.
+        member: u64,
+    },
+    /// Links are cut.
+    Cut(Partition),
+    /// These links work again.
+    Mended(Partition),
+    /// A member is cut off from members and clients until the end of the run.
+    CutForGood {
+        /// The member.
+        member: u64,
+    },
+    /// Data on a link is held back.
+    Held {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// This data arrives.
+    Released {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// Data on some links arrives late.
+    Delayed {
+        /// The additional latency, in milliseconds.
+        delay_ms: u64,
+        /// The links.
+        links: SlowLinks,
+    },
+    /// These links have their usual latency again.
+    DelayEnds(SlowLinks),
+    /// The operator raises an alarm.
+    AlarmRaised {
+        /// The kind of alarm.
+        alarm: AlarmName,
+        /// The member to which it belongs.
+        member: u64,
+    },
+    /// The operator has disarmed it.
+    AlarmDisarmed {
+        /// The kind of alarm.
+        alarm: AlarmName,
+        /// The member to which it belongs.
+        member: u64,
+    },
+    /// The operator's request to change the members was refused.
+    ChangeRefused {
+        /// The error.
+        reason: String,
+    },
+    /// An event without a duration that no oracle needs to tell from others, such as a request to
+    /// defragment. Texts in a trace that no other variant has are read as this one.
+    Note(String),
+}
+
+/// What happens to the process of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ProcessEvent {
+    /// It loses its power.
+    LosesPower,
+    /// It loses its power at the point in the code with this name.
+    LosesPowerAt(String),
+    /// It loses its power, and no fault starts it again.
+    Fails,
+    /// It is asked to stop gracefully.
+    IsToldToStop,
+    /// It has done that.
+    HasStopped,
+    /// It has exited by itself, for this reason.
+    Halts(String),
+    /// It is started again.
+    StartsAgain,
+    /// It is paused, while its clocks run.
+    IsPaused,
+    /// It is paused together with its clocks.
+    IsSuspended,
+    /// It continues after either.
+    Resumes,
+}
+
+/// How a disk breaks.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DiskFault {
+    /// The next sync fails.
+    SyncFails,
+    /// The next write fails.
+    WriteFails,
+    /// No sync completes for this time, in milliseconds.
+    Stalls(u64),
+    /// No sync completes until the end of the run.
+    StallsForGood,
+    /// Files can grow by only this many bytes.
+    IsFull(u64),
+    /// A bit flips.
+    Rots {
+        /// The name of the file.
+        file: String,
+        /// The position of the byte.
+        offset: u64,
+    },
+    /// The data directory is gone.
+    IsWiped,
+    /// The data directory was replaced by an older copy.
+    HasOldCopy,
+}
+
+/// Links that are cut.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Partition {
+    /// Between this member and all others.
+    Member(u64),
+    /// Between this member and all others, including clients.
+    MemberAndClients(u64),
+    /// Between these members and the others.
+    Group(Vec<u64>),
+    /// Between all members that are no neighbours in this order.
+    Ring(Vec<u64>),
+    /// One direction of a link.
+    OneWay {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// Others, with their description in a trace that the simulator has not written.
+    Other(String),
+}
+
+/// Links that are slow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SlowLinks {
+    /// One direction of a link.
+    Between {
+        /// The sender.
+        from: u64,
+        /// The receiver.
+        to: u64,
+    },
+    /// All links of this member.
+    Around(u64),
+}
+
+impl Incident {
+    /// Whether this incident ends the fault that began with `begin`.
+    pub fn ends(&self, begin: &Self) -> bool {
+        match (begin, self) {
+            (
+                Self::Process { member, event },
+                Self::Process {
+                    member: same,
+                    event: end,
+                },
+            ) => member == same && event.end().as_ref() == Some(end),
+            (Self::DiskBreaks { member, .. }, Self::DiskMended { member: same })
+            | (Self::SyncsSlow { member, .. }, Self::SyncsMended { member: same }) => {
+                member == same
+            }
+            (Self::Cut(partition), Self::Mended(same)) => partition == same,
+            (&Self::Held { from, to }, end) => *end == Self::Released { from, to },
+            (Self::Delayed { links, .. }, Self::DelayEnds(same)) => links == same,
+            (&Self::AlarmRaised { alarm, member }, end) => {
+                *end == Self::AlarmDisarmed { alarm, member }
+            }
+            _ => false,
+        }
+    }
+}
+
+impl ProcessEvent {
+    /// The event that ends the state after this one. `None` if there is nothing to end.
+    pub fn end(&self) -> Option<Self> {
+        match self {
+            Self::LosesPower
+            | Self::LosesPowerAt(_)
+            | Self::Fails
+            | Self::HasStopped
+            | Self::Halts(_) => Some(Self::StartsAgain),
+            Self::IsPaused | Self::IsSuspended => Some(Self::Resumes),
+            Self::IsToldToStop | Self::StartsAgain | Self::Resumes => None,
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Checks what an operator may expect of restores, `--force-new-cluster` and lost directories. All
+//! other oracles judge each [`Lineage`] by itself.
+//!
+//! * No Raft message of one lineage reaches Raft in another one.
+//! * A lineage begins with the keys that its parent had at the promised revision.
+//! * A founder that has lost its directory and begun a second cluster stops, if the real one recovers
+//!   and still lists it.
+//! * Tokens of an earlier lineage are refused without delay. [`auth`](super::auth) checks that they
+//!   are refused at all.
+//! * No change of the members waits for an upgrade: all simulated members have the same version.
+
+use std::collections::BTreeSet;
+
+use super::{Finding, ledger::Ledger, seconds};
+use crate::history::{
+    Beginning, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _, What,
+    reason,
+};
+
+/// Time limit for the refusal of a token after the last fault. It is enough for an election, and
+/// shorter than a member's request timeout by the fastest clock.
+const REFUSAL_NS: u64 = 4_000_000_000;
+
+pub(super) fn check(lineages: &[Lineage<'_>]) -> Result<(), Finding> {
+    for lineage in lineages {
+        let history = &*lineage.history;
+        let parent = history.beginning().and_then(|(beginning, record)| {
+            let parent = lineages.iter().find(|it| it.number == beginning.parent)?;
+            Some((beginning, record, &*parent.history))
+        });
+        check_records(history)
+            .and_then(|()| match parent {
+                Some((beginning, record, parent)) => match beginning.how {
+                    Procedure::Founded(member) => check_founder(member, history, record, parent),
+                    _ => check_keys(beginning, record, parent).and(check_tokens(history)),
+                },
+                None => Ok(()),
+            })
+            .map_err(|finding| finding.within(lineage))?;
+    }
+    Ok(())
+}
+
+fn check_records(history: &History) -> Result<(), Finding> {
+    for (record, entry) in history.records().iter().enumerate() {
+        let text = match &entry.what {
+            What::Crossed {
+                member,
+                from,
+                lineage,
+            } => format!("n{member} accepted a message from n{from} of history {lineage}"),
+            What::Fault(
+                Incident::ChangeRefused { reason: why }
+                | Incident::Process {
+                    event: ProcessEvent::Halts(why),
+                    ..
+                },
+            ) if why.contains(reason::NOT_SUPPORTED) => {
+                "a change of the members waits for an upgrade, but all have the same version".into()
+            }
+            _ => continue,
+        };
+        return Finding::err(text, [record]);
+    }
+    Ok(())
+}
+
+fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<(), Finding> {
+    // Other oracles report a parent whose revisions contradict each other.
+    let Ok(ledger) = Ledger::of(parent) else {
+        return Ok(());
+    };
+    let promised = beginning.promised;
+    if promised > ledger.last() {
+        // `--force-new-cluster` keeps entries that were not committed.
+        return match beginning.how {
+            Procedure::Forced => Ok(()),
+            _ => Finding::err(format!("revision {promised} was never committed"), [record]),
+        };
+    }
+    match ledger.difference(promised, &beginning.kvs) {
+        None => Ok(()),
+        Some((found, expected)) => {
+            let (found, expected) = (found.text(), expected.text());
+            let text = format!("the cluster begins with {found} instead of {expected}");
+            Finding::err(text, [record])
+        }
+    }
+}
+
+/// `begin` is the record at which `member` founds the second cluster.
+fn check_founder(
+    member: u64,
+    history: &History,
+    begin: usize,
+    parent: &History,
+) -> Result<(), Finding> {
+    let mut records = parent.records().iter().rev();
+    let is_listed = records.find_map(|entry| match &entry.what {
+        What::Members { voters, others, .. } => {
+            Some([voters, others].map(|it| it.contains(&member)))
+        }
+        _ => None,
+    });
+    let is_due = parent.quiet().is_some_and(|quiet| {
+        is_listed.is_some_and(|listed| listed.contains(&true))
+            && parent.end_ns() >= quiet.since_ns + quiet.bound_ns
+    });
+    let has_stopped = history.records()[begin..].iter().any(|entry| {
+        matches!(&entry.what, What::Fault(Incident::Process {
+            member: stopped,
+            event: ProcessEvent::Halts(_) | ProcessEvent::Fails,
+        }) if *stopped == member)
+    });
+    if !is_due || has_stopped {
+        return Ok(());
+    }
+    let text = format!("n{member} has lost its directory, and still runs as a second cluster");
+    Finding::err(text, [begin])
+}
+
+fn check_tokens(history: &History) -> Result<(), Finding> {
+    let Some(quiet) = history.quiet() else {
+        return Ok(());
+    };
+    let operations = history.operations();
+    let own: BTreeSet<u64> = operations.iter().map(|operation| operation.id).collect();
+    for operation in &operations {
+        let is_foreign = operation.login.is_some_and(|login| !own.contains(&login));
+        if let Some((end_ns, _, Outcome::Failed(_) | Outcome::Unknown(_))) = operation.end
+            && is_foreign
+            && operation.invoke_ns >= quiet.since_ns
+            && end_ns - operation.invoke_ns > REFUSAL_NS
+        {
+            let (id, time) = (operation.id, seconds(end_ns - operation.invoke_ns));
+            let text = format!("op{id} waited {time} with a token of an earlier history");
+            return Finding::err(text, operation.records());
+        }
+    }
+    Ok(())
+}
