@@ -4,6 +4,7 @@ use std::{ops::Deref, sync::Arc};
 
 use crate::{
     auth::Author,
+    checkpoint,
     command::{Command, Entry, MemberAttributes, Renewal},
     error::Error,
     kv::{Event, LeaseId},
@@ -212,7 +213,7 @@ impl StateMachine {
                 Ok(Response::MemberAttributes)
             }
             Command::ClusterVersion { version } => {
-                self.0.cluster_version = Some(version);
+                self.set_cluster_version(version);
                 Ok(Response::ClusterVersion)
             }
             Command::Downgrade { target } => self.set_downgrade(target),
@@ -225,6 +226,18 @@ impl StateMachine {
         // The members that form the cluster can apply this command.
         state.cluster_version.get_or_insert(Version::MEMBER_CHANGES);
         Ok(Response::Members)
+    }
+
+    fn set_cluster_version(&mut self, version: Version) {
+        let state = &mut self.0;
+        state.cluster_version = Some(version);
+        if version >= Version::ORIGINS && state.origin_nonce.is_none() {
+            // The instances of the data directories are random.
+            let instances = state.members.iter().map(|member| member.instance);
+            let words = instances.chain([state.applied_index, state.time_ms]);
+            let nonce = words.fold(0, |hash, word| checkpoint::mix(hash ^ word));
+            state.origin_nonce = Some(nonce.max(1));
+        }
     }
 
     fn set_downgrade(&mut self, target: Option<Version>) -> Result<Response, Error> {

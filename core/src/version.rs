@@ -32,11 +32,14 @@ impl Version {
     /// Adds [`Command::BoundedTxn`](crate::Command::BoundedTxn).
     pub const BOUNDED_TXN: Self = Self::new(3, 5, 2);
 
+    /// Adds [`View::origin_nonce`](crate::View::origin_nonce).
+    pub const ORIGINS: Self = Self::new(3, 5, 3);
+
     /// The newest version that this code supports.
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::BOUNDED_TXN;
+    pub const LATEST: Self = Self::ORIGINS;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

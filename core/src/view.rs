@@ -39,6 +39,7 @@ pub struct View {
     pub(crate) members: Members,
     pub(crate) cluster_version: Option<Version>,
     pub(crate) downgrade: Option<Version>,
+    pub(crate) origin_nonce: Option<u64>,
     pub(crate) alarms: AlarmSet,
     pub(crate) auth: AuthTable,
 }
@@ -56,6 +57,7 @@ impl View {
             members: Members::default(),
             cluster_version: None,
             downgrade: None,
+            origin_nonce: None,
             alarms: AlarmSet::default(),
             auth: AuthTable::new(),
         }
@@ -190,6 +192,12 @@ impl View {
     pub fn supports(&self, command: &Command) -> bool {
         let since = command.since();
         since.is_none() || since <= self.cluster_version
+    }
+
+    /// A number that differs between clusters, never 0. It is fixed when the cluster version reaches
+    /// [`Version::ORIGINS`], so that the members of an older cluster can agree on an origin.
+    pub fn origin_nonce(&self) -> Option<u64> {
+        self.origin_nonce
     }
 
     /// The target of the downgrade that is in progress.

@@ -1,5 +1,5 @@
-//! The service of the peer port. Checks that the caller belongs to the same cluster, and passes
-//! each call to raft or to the node.
+//! The service of the peer port. Checks that the caller belongs to the same cluster and has the
+//! same history, and passes each call to raft or to the node.
 
 use std::{
     pin::Pin,
@@ -11,24 +11,36 @@ use futures_util::Stream;
 use quorate_core::{Version, kv::LeaseId};
 use quorate_proto::peer::{self, peer_server};
 use quorate_replication::{
-    peers::{CLUSTER_ID_KEY, MEMBER_ID_KEY, MEMBER_REMOVED, PEER_MESSAGE_BYTES_MAX},
+    peers::{Claim, MEMBER_REMOVED, PEER_MESSAGE_BYTES_MAX},
     raft::TracedService,
 };
 use quorate_runtime::clock::{self, Instant};
-use tonic::{Request, Response, Status, Streaming, metadata::MetadataMap};
+use quorate_storage::{InitialData, Provenance};
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
-    admission::Admission,
+    admission::{Admission, NOT_JOINED, Relation},
     node::{Node, PeerCalls},
 };
 
 /// Minimum time between two warnings about callers from a different cluster.
 const MISMATCH_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
+/// These warnings.
+const CLUSTER_ID_MISMATCH: &str = "request cluster ID mismatch: all members must be started with the \
+                                   same initial cluster, or restored from the same data";
+const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another history, because it or \
+                               this member was restored, founded again or started with \
+                               --force-new-cluster; stop the members of the cluster that is no longer \
+                               wanted, and empty their data directories before they are added again";
+
+/// Message of the error for callers with another history.
+const OTHER_ORIGIN: &str = "origin mismatch";
+
 /// Implements the protocol between members.
 pub(crate) struct PeerService {
     admission: Arc<Admission>,
-    cluster_id: String,
+    cluster_id: u64,
     next_warning: Mutex<Instant>,
 }
 
@@ -37,7 +49,6 @@ pub(crate) fn service(
     cluster_id: u64,
     admission: Arc<Admission>,
 ) -> peer_server::PeerServer<PeerService> {
-    let cluster_id = format!("{cluster_id:x}");
     let service = PeerService {
         admission,
         cluster_id,
@@ -49,37 +60,71 @@ pub(crate) fn service(
 }
 
 impl PeerService {
-    /// Checks the caller of a request. A removed member learns from the error that it must stop.
-    fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        let claimed = request.metadata().get(CLUSTER_ID_KEY);
-        if claimed.is_none_or(|claimed| claimed.as_bytes() != self.cluster_id.as_bytes()) {
-            self.warn_of_mismatch(request.metadata());
+    /// Checks that the caller of a request has the same history, or none. A removed member learns from
+    /// the error that it must stop.
+    fn relation<T>(&self, request: &Request<T>) -> Result<Relation, Status> {
+        let claim = Claim::of(request.metadata());
+        if claim.cluster_id != Some(self.cluster_id) {
+            self.warn_of_mismatch(claim, CLUSTER_ID_MISMATCH);
             return Err(Status::failed_precondition("cluster ID mismatch"));
         }
-        let caller = id_in(request.metadata(), MEMBER_ID_KEY);
+        let relation = self.admission.relation(claim.provenance);
+        let may_be_removed = matches!(
+            relation,
+            Relation::Same | Relation::Predecessor | Relation::Newcomer(InitialData::Empty)
+        );
         let is_removed = |node: &Arc<Node>| {
-            node.with_state(|state| caller.is_some_and(|id| state.members().is_removed(id)))
+            node.with_state(|state| {
+                claim
+                    .member_id
+                    .is_some_and(|id| state.members().is_removed(id))
+            })
         };
-        match self.admission.node().is_ok_and(is_removed) {
-            true => Err(Status::permission_denied(MEMBER_REMOVED)),
-            false => Ok(()),
+        if may_be_removed && self.admission.node().is_ok_and(is_removed) {
+            return Err(Status::permission_denied(MEMBER_REMOVED));
+        }
+        match relation {
+            Relation::Same | Relation::Newcomer(_) => Ok(relation),
+            Relation::Elder => Err(Status::unavailable(NOT_JOINED)),
+            Relation::Predecessor | Relation::Stranger => {
+                self.warn_of_mismatch(claim, ORIGIN_MISMATCH);
+                Err(Status::failed_precondition(OTHER_ORIGIN))
+            }
         }
     }
 
-    fn warn_of_mismatch(&self, metadata: &MetadataMap) {
+    /// Checks that the caller of a request has the same history.
+    fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        match self.relation(request)? {
+            Relation::Same => Ok(()),
+            _ => Err(Status::failed_precondition("the caller has no origin yet")),
+        }
+    }
+
+    fn warn_of_mismatch(&self, claim: Claim, message: &str) {
         let mut next = self.next_warning.lock().expect("lock is not poisoned");
         if clock::now() < *next {
             return;
         }
         *next = clock::now() + MISMATCH_WARNING_INTERVAL;
-        let id = |key| id_in(metadata, key).map(|id| format!("{id:x}"));
+        let text = |id: u64| format!("{id:x}");
         tracing::warn!(
-            local_cluster_id = self.cluster_id,
-            remote_cluster_id = id(CLUSTER_ID_KEY),
-            remote_member_id = id(MEMBER_ID_KEY),
-            "request cluster ID mismatch: all members must be started with the same initial \
-             cluster, or restored from the same data"
+            local_cluster_id = text(self.cluster_id),
+            remote_cluster_id = claim.cluster_id.map(text),
+            remote_member_id = claim.member_id.map(text),
+            local_origin = %self.admission.provenance(),
+            remote_origin = %claim.provenance.unwrap_or(Provenance::Missing),
+            "{message}"
         );
+    }
+
+    /// Like [`Self::raft`], for calls that only a leader makes.
+    fn follower<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
+        self.raft(request).inspect_err(|status| {
+            if status.message() == OTHER_ORIGIN {
+                self.admission.notice_other_leader();
+            }
+        })
     }
 
     /// Returns the handler of Raft calls, after a check of the caller.
@@ -95,10 +140,6 @@ impl PeerService {
     }
 }
 
-fn id_in(metadata: &MetadataMap, key: &str) -> Option<u64> {
-    u64::from_str_radix(metadata.get(key)?.to_str().ok()?, 16).ok()
-}
-
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 #[tonic::async_trait]
@@ -112,7 +153,7 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<peer::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let answers = self.raft(&request)?.append(request);
+        let answers = self.follower(&request)?.append(request);
         Ok(Response::new(Box::pin(answers)))
     }
 
@@ -144,7 +185,7 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<peer::SnapshotRequest>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let answers = self.raft(&request)?.snapshot(request);
+        let answers = self.follower(&request)?.snapshot(request);
         Ok(Response::new(Box::pin(answers)))
     }
 
@@ -205,8 +246,9 @@ impl peer_server::Peer for PeerService {
         &self,
         _request: Request<peer::MembersRequest>,
     ) -> Result<Response<peer::MembersResponse>, Status> {
-        let members = self.admission.node()?.peer_calls().members().await;
-        members.map(Response::new)
+        let members = self.admission.node()?.peer_calls().members().await?;
+        let origin = self.admission.provenance().to_string();
+        Ok(Response::new(peer::MembersResponse { origin, ..members }))
     }
 
     async fn version(
@@ -222,8 +264,19 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<peer::IntroduceRequest>,
     ) -> Result<Response<peer::IntroduceResponse>, Status> {
-        self.check(&request)?;
-        let answer = self.admission.answer(request.into_inner()).await;
+        let caller = self.relation(&request)?;
+        let answer = self.admission.answer(caller, request.into_inner()).await;
         answer.map(Response::new)
+    }
+
+    async fn agree(
+        &self,
+        request: Request<peer::AgreeRequest>,
+    ) -> Result<Response<peer::AgreeResponse>, Status> {
+        let Relation::Newcomer(data) = self.relation(&request)? else {
+            return Err(Status::failed_precondition("the caller has an origin"));
+        };
+        let answer = self.admission.answer_founder(data, request.into_inner());
+        answer.await.map(Response::new)
     }
 }

@@ -38,12 +38,12 @@ pub use options::{Hooks, Tuning};
 pub use restore::{RestoreError, RestoredMember};
 
 use certificates::Certificates;
-use members::{Origin, attributes};
+use members::attributes;
 use options::node_options;
 use recovery::Recovered;
 use serving::{
     CALLS_TIMEOUT, Port, client_calls, client_serve_options, client_services, serve_monitoring,
-    serve_peers, start_workers,
+    serve_peers, start_workers, warn_of_open_peer_port,
 };
 
 /// How long a stopping leader waits until another member has taken over.
@@ -119,26 +119,27 @@ async fn start_member(
     let (directory, initial) = members::claim(config, disk, instance, tls.clone()).await?;
     let owner = directory.identity().owner.clone();
     let attributes = attributes(config, directory.identity());
-    let peers = Arc::new(Peers::new(owner.cluster_id, owner.member_id, tls.clone()));
+    let provenance = directory.identity().provenance();
+    let peers = Peers::new(owner.cluster_id, owner.member_id, provenance, tls.clone());
+    let peers = Arc::new(peers);
     let check_certificates = Arc::new(Notify::new());
     task::spawn(certificates.clone().follow(check_certificates.clone()));
-    let mut may_found = false;
-    if let Some(initial) = &initial {
-        may_found = initial.origin == Origin::Founded;
-        peers.follow(&initial.members);
-    }
-    let admission = Admission::new(directory, may_found, &attributes, peers.clone());
+    let admission = Admission::new(directory, &attributes, peers.clone());
     let peer_port = serve_peers(listeners.peers, &workers, owner.cluster_id, &admission);
+    if let Some(initial) = &initial {
+        initial.admit(&peers, &admission).await?;
+    }
     let storage = open_storage(&admission, &tuning, &hooks).await?;
     let state = recovery::restore(&storage).await?;
     peers.check_removal(state.members());
-    let cluster = members::recover(config, &owner, &storage, &state, initial, tls).await?;
-    let cluster = cluster.connect(config, &peers, &admission).await?;
+    let cluster = members::recover(config, &owner, provenance, &storage, &state, initial, tls);
+    let cluster = cluster.await?.connect(config, &peers, &admission).await?;
     let unheard = check_return(config, &admission, &storage).await?;
     let recovered = Recovered {
         options: node_options(config, &tuning, &owner),
         state,
         cluster,
+        instance: attributes.instance,
         peers,
         auth,
     };
@@ -178,7 +179,6 @@ async fn open_storage(
     tuning: &Tuning,
     hooks: &Hooks,
 ) -> Result<Storage, StartError> {
-    admission.wait_for_admission().await?;
     let on_fatal = hooks.on_fatal.clone();
     let log_failed = Arc::new(move |error: &StorageError| on_fatal(error.to_string()));
     Ok(admission.open(tuning.log.clone(), log_failed).await?)
@@ -205,8 +205,12 @@ fn serve_when_ready(
     on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 ) {
     let is_compared = config.corruption_check.is_initial;
+    let is_exposed = config.peers.is_open_to_other_hosts();
     task::spawn(async move {
         node.ready().await;
+        if is_exposed {
+            warn_of_open_peer_port(&node);
+        }
         if is_compared && let Ok(Some(other)) = node.find_difference().await {
             return on_fatal(format!(
                 "found data inconsistency with peers: the keys differ from those of member \

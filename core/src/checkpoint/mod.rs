@@ -4,7 +4,7 @@
 //! checkpoint = chunk+
 //! chunk      = record+
 //! records    = head, compaction hash*, member*, removed member*, downgrade?,
-//!              alarm*, auth*, leases settled?, lease*, (key, version+)*
+//!              origin?, alarm*, auth*, leases settled?, lease*, (key, version+)*
 //! ```
 //!
 //! Chunks have no lengths, checksums or end mark. Whoever stores them has to return them complete,
@@ -57,6 +57,8 @@ mod tag {
     pub(super) const MEMBER: u8 = 17;
     pub(super) const REMOVED_MEMBER: u8 = 18;
     pub(super) const DOWNGRADE: u8 = 19;
+    /// From cluster version 3.5.3 on.
+    pub(super) const ORIGIN: u8 = 20;
 }
 
 /// Hashes the checkpoint of a view, which contains the whole replicated state.
@@ -73,7 +75,7 @@ pub(crate) fn state_hash(view: &View) -> u64 {
 }
 
 /// Mixes the bits of a word (the finalizer of SplitMix64).
-fn mix(mut word: u64) -> u64 {
+pub(crate) fn mix(mut word: u64) -> u64 {
     word = word.wrapping_add(0x9e37_79b9_7f4a_7c15);
     word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
     word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);

@@ -49,6 +49,7 @@ enum Progress {
     Members,
     RemovedMembers,
     Downgrade,
+    Origin,
     Alarms,
     Auth,
     Users,
@@ -150,6 +151,10 @@ impl Restore {
                 self.state.downgrade = Some(decode_version(reader)?);
                 self.advance(Progress::Downgrade)
             }
+            tag::ORIGIN => {
+                self.state.origin_nonce = Some(reader.u64()?);
+                self.advance(Progress::Origin)
+            }
             tag::ALARM => self.read_auth(Progress::Alarms, tag, reader),
             tag::AUTH => self.read_auth(Progress::Auth, tag, reader),
             tag::USER | tag::CREDENTIAL_REVISION | tag::USER_ROLE => {
@@ -175,7 +180,11 @@ impl Restore {
     fn advance(&mut self, to: Progress) -> Result<(), DecodeError> {
         let once = matches!(
             to,
-            Progress::Head | Progress::Downgrade | Progress::Auth | Progress::LeaseRenewalsFlushed
+            Progress::Head
+                | Progress::Downgrade
+                | Progress::Origin
+                | Progress::Auth
+                | Progress::LeaseRenewalsFlushed
         );
         let misplaced = to < self.progress
             || (once && to == self.progress)

@@ -81,6 +81,10 @@ impl Checkpoint {
             out.push(tag::DOWNGRADE);
             put_version(out, target);
         }
+        if let Some(nonce) = view.origin_nonce {
+            out.push(tag::ORIGIN);
+            put_u64(out, nonce);
+        }
         auth::write_alarms(&view.alarms, out);
     }
 

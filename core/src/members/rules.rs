@@ -62,6 +62,9 @@ impl Rules {
                 if self.is_strict && reachable.contains(id) && connected < needed + 1 {
                     return Err(MemberError::Unhealthy);
                 }
+                if self.is_strict && !has_quorum(&members.with(change)?, reachable) {
+                    return Err(MemberError::Unhealthy);
+                }
             }
             MemberChange::Replace { removed, .. } => {
                 if reachable.contains(removed) {
@@ -93,6 +96,14 @@ impl Rules {
     }
 }
 
+/// Whether a majority of Raft's voters is reachable. Members that are joining count as voters in the
+/// rules of etcd, but cannot help to commit a change. Raft uses a new configuration before it is
+/// committed, so one without a majority could never be undone.
+fn has_quorum(members: &Members, reachable: &[u64]) -> bool {
+    let there = members.voters().filter(|id| reachable.contains(id));
+    there.count() >= majority(members.voters().count())
+}
+
 fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
@@ -103,14 +114,14 @@ mod tests {
     use crate::members::Role;
 
     /// Each letter is a voter: `c` is connected, `n` has started recently, `s` has stopped, and `-`
-    /// has never started. `l` is a learner.
+    /// has never started. `l` is a learner, and `j` is connected and still copies the data.
     fn cluster(states: &str) -> (Members, Vec<u64>, Vec<u64>) {
         let members = (1..).zip(states.chars()).map(|(id, state)| Member {
             id,
-            role: if state == 'l' {
-                Role::Learner
-            } else {
-                Role::Voter
+            role: match state {
+                'l' => Role::Learner,
+                'j' => Role::Joining,
+                _ => Role::Voter,
             },
             peer_urls: vec![id.to_string()],
             name: if state == '-' { "" } else { "n" }.to_owned(),
@@ -127,7 +138,7 @@ mod tests {
                 .collect()
         };
         let members = Members::default().with(&found).expect("a new cluster");
-        (members, with(&['c']), with(&['c', 'n']))
+        (members, with(&['c', 'j']), with(&['c', 'j', 'n']))
     }
 
     /// The results for common clusters in docs/etcd/membership.md §1.
@@ -177,6 +188,11 @@ mod tests {
             ("cl", promote(2), Ok(())),
             ("c-l", promote(3), Ok(())),
             ("c--l", promote(4), Err(started)),
+            ("ccsj", remove(2), Err(healthy)),
+            ("ccsj", remove(3), Ok(())),
+            ("ccsj", remove(4), Ok(())),
+            ("cccj", remove(2), Ok(())),
+            ("css", remove(2), Err(healthy)),
         ] {
             let (members, connected, reachable) = cluster(states);
             let strict = Rules {

@@ -1,5 +1,6 @@
 //! Connections to the other members: one for each, shared by raft and forwarded requests.
 
+mod caller;
 mod metrics;
 
 use std::{
@@ -13,17 +14,14 @@ use quorate_core::members::Members;
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::peer::peer_client;
 use quorate_runtime::Signal;
+use quorate_storage::Provenance;
 use quorate_tls::Tls;
-use tonic::{
-    Request, Status,
-    metadata::{Ascii, MetadataValue},
-    service::{Interceptor, interceptor::InterceptedService},
+use tonic::{Status, service::interceptor::InterceptedService};
+
+pub use self::{
+    caller::{Caller, Claim},
+    metrics::{PeerMetrics, PeersMetrics},
 };
-
-pub use self::metrics::{PeerMetrics, PeersMetrics};
-
-/// Metadata key with the caller's cluster ID, required for every call on the peer port.
-pub const CLUSTER_ID_KEY: &str = "x-quorate-cluster-id";
 
 /// Time limit for a TCP connection to a peer. After it, the dial is repeated.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
@@ -32,15 +30,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 /// entries, or a single larger entry.
 pub const PEER_MESSAGE_BYTES_MAX: usize = 512 << 20;
 
-/// Metadata key with the caller's member ID.
-pub const MEMBER_ID_KEY: &str = "x-quorate-member-id";
-
 /// Message of the error for calls from a removed member, as in etcd.
 pub const MEMBER_REMOVED: &str = "the member has been permanently removed from the cluster";
 
 /// Clients for all other members.
 pub struct Peers {
-    member_id: u64,
     caller: Caller,
     tls: Option<Arc<Tls>>,
     clients: Mutex<BTreeMap<u64, PeerClient>>,
@@ -59,33 +53,17 @@ pub struct PeerClient {
 /// A client for the service of the peer port.
 pub type PeerRpc = peer_client::PeerClient<InterceptedService<Channel, Caller>>;
 
-/// Adds the IDs of this member and its cluster to each call.
-#[derive(Clone)]
-pub struct Caller {
-    cluster_id: MetadataValue<Ascii>,
-    member_id: MetadataValue<Ascii>,
-}
-
-impl Interceptor for Caller {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        let metadata = request.metadata_mut();
-        metadata.insert(CLUSTER_ID_KEY, self.cluster_id.clone());
-        metadata.insert(MEMBER_ID_KEY, self.member_id.clone());
-        Ok(request)
-    }
-}
-
 impl Peers {
     /// Creates an empty set of clients for a member of this cluster. `tls` is needed for members
     /// with `https://` URLs.
-    pub fn new(cluster_id: u64, member_id: u64, tls: Option<Arc<Tls>>) -> Self {
-        let text = |id: u64| format!("{id:x}").parse().expect("digits are ASCII");
+    pub fn new(
+        cluster_id: u64,
+        member_id: u64,
+        provenance: Provenance,
+        tls: Option<Arc<Tls>>,
+    ) -> Self {
         Self {
-            member_id,
-            caller: Caller {
-                cluster_id: text(cluster_id),
-                member_id: text(member_id),
-            },
+            caller: Caller::new(cluster_id, member_id, provenance),
             tls,
             clients: Mutex::default(),
             metrics: PeersMetrics::default(),
@@ -95,7 +73,17 @@ impl Peers {
 
     /// ID of this member.
     pub fn member_id(&self) -> u64 {
-        self.member_id
+        self.caller.member_id()
+    }
+
+    /// What this member knows about the origin of its history.
+    pub fn provenance(&self) -> Provenance {
+        self.caller.provenance()
+    }
+
+    /// Sends another provenance with all further calls. It must be stored already.
+    pub fn set_provenance(&self, provenance: Provenance) {
+        self.caller.set_provenance(provenance);
     }
 
     /// Updates the clients after a change of the members. Calls in progress continue with the
@@ -123,7 +111,7 @@ impl Peers {
 
     /// Notices whether this member was removed. The `members` must be committed.
     pub fn check_removal(&self, members: &Members) {
-        if members.is_removed(self.member_id) {
+        if members.is_removed(self.member_id()) {
             self.removed.raise();
         }
     }

@@ -17,14 +17,15 @@ pub(super) enum Decision {
 /// Reason for waiting if the cluster exists.
 pub(super) const NO_LEADER: &str = "the cluster has no leader that can admit it";
 
-/// Decides for a member with this instance and this number of peers.
+/// Decides for a member with this instance. `peer_count` is the number of peers of which more than
+/// half have to answer.
 pub(super) fn decide(
     instance: u64,
     peer_count: usize,
     may_found: bool,
     answers: &[Answer],
 ) -> Decision {
-    let knows_another = |answer: &&Answer| ![0, instance].contains(&answer.known_instance);
+    let knows_another = |answer: &&Answer| answer.knows_another_than(instance);
     if let Some(Answer { peer_id, .. }) = answers.iter().find(knows_another) {
         return Decision::Refused { peer_id: *peer_id };
     }
@@ -59,7 +60,7 @@ pub(super) fn decide(
 
 #[cfg(test)]
 mod tests {
-    use quorate_storage::Progress;
+    use quorate_storage::{Progress, Provenance};
 
     use super::*;
 
@@ -68,6 +69,7 @@ mod tests {
     fn answer(peer_id: u64, is_founding: bool, known_instance: u64) -> Answer {
         Answer {
             peer_id,
+            provenance: Provenance::Missing,
             is_founding,
             known_instance,
             acknowledged: Progress::default(),

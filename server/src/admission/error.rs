@@ -23,6 +23,25 @@ pub enum AdmissionError {
         /// A running member.
         peer_id: u64,
     },
+    /// The member has no data with which it could continue alone.
+    #[error(
+        "--force-new-cluster: the data of this member does not list it, because it was removed or has not \
+         received the data yet; remove the flag, or use it on the member that `quorate member compare` \
+         recommends"
+    )]
+    NothingToForce,
+    /// The member has founded a second cluster after the loss of its data directory.
+    #[error(
+        "this member began with an empty data directory and founded a cluster, but the leader of an \
+         earlier cluster still has it as a member; if its directory was moved, move it back; otherwise \
+         empty the directory, and start the member with `quorate member replace {name:?} --join URL` \
+         instead of --initial-cluster; what clients have written to this member alone is only in this \
+         directory, and --force-new-cluster serves it as a separate cluster"
+    )]
+    Displaced {
+        /// The name of the member.
+        name: String,
+    },
     /// The member had another data directory.
     #[error(
         "member {peer_id:x} knows this member, {member_id:x}, with another data directory, in \

@@ -1,14 +1,35 @@
 //! `--force-new-cluster`: after the majority is lost, a member continues without the others.
+//! That begins a new history.
 //!
 //! The flag may stay in the configuration of a service. It must not remove members that were added
 //! later, so it has an effect only once, until the member was started without it.
 
-use quorate_storage::StorageError;
+use std::io;
 
-use super::{ANSWER_TIMEOUT, Admission, AdmissionError};
+use quorate_storage::{InitialData, Origin, Provenance, StorageError};
+
+use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
+
+/// Returns the origin that follows `previous`. If the member has no others to remove, it keeps the
+/// predecessor that it has, whose members are still told that they were removed.
+///
+/// # Errors
+/// The system provides no random numbers.
+pub(crate) fn forced_origin(previous: Provenance, has_others: bool) -> io::Result<Provenance> {
+    let data = match previous {
+        Provenance::Known(Origin {
+            data: data @ InitialData::Forced(_),
+            ..
+        }) if !has_others => data,
+        Provenance::Known(origin) => InitialData::Forced(origin.nonce),
+        Provenance::Undecided(_) | Provenance::Missing => InitialData::Forced(0),
+    };
+    let nonce = random_nonce()?;
+    Ok(Provenance::Known(Origin { data, nonce }))
+}
 
 impl Admission {
-    /// Whether this member, which was started with the flag, is to remove the others.
+    /// Whether this member, which was started with the flag, is to continue without the others.
     ///
     /// # Errors
     /// Another member takes part in the cluster, or knows that this one was removed.

@@ -4,7 +4,8 @@
 //! vote twice, and entries that were stored by a majority would have fewer copies. So at each
 //! start, a member introduces itself to its peers before it votes, appends or serves. A member with
 //! data asks whether its data is complete: see [`restart_check`]. A member with an empty directory
-//! must be admitted.
+//! must be admitted ([`application`]), and so must a restored one. All of this happens within one
+//! history: [`origin`] keeps members of different ones apart.
 //!
 //! Each data directory has a random number, its *instance*. A member takes part only after its
 //! instance has been recorded where every later directory of the same member will be compared with
@@ -14,16 +15,18 @@
 //! * Otherwise: in the identity files of enough founders that they and this member are a majority.
 //!
 //! Only the first instance of a member is accepted. Before a new one is recorded, enough peers have
-//! to answer that at least one of them would know an earlier instance: more than half of the peers,
-//! or a majority of the founders. If one of them knows an earlier instance, the member is refused.
+//! to answer that at least one of them would know an earlier instance: more than half of the other
+//! voters, or a majority of the founders. If one of them knows an earlier instance, the member is refused.
 //! This is recorded in its directory, so it stays refused even if that peer is unreachable,
 //! restarted or no longer the leader at the next start.
 //!
 //! One case cannot be distinguished from a first start, as in etcd with
 //! `--initial-cluster-state=new`: a majority of members with empty directories that cannot reach
-//! any member with data.
+//! any member with data. They found another history. If that majority is a single founder, it stops
+//! when it learns of the real cluster: see [`displaced`].
 
 use std::{
+    io,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -32,59 +35,63 @@ use futures_util::future::join_all;
 use quorate_core::command::MemberAttributes;
 use quorate_proto::peer;
 use quorate_replication::peers::Peers;
-use quorate_runtime::{clock, task};
+use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{
-    Directory, LogOptions, LogPosition, OnFatal, Progress, Storage, StorageError,
+    Directory, InitialData, LogOptions, LogPosition, OnFatal, Origin, Progress, Provenance,
+    Storage, StorageError,
 };
 use tokio::sync::Mutex;
 use tonic::Status;
 
 use crate::node::Node;
 
+mod agreement;
+mod answers;
+mod application;
 mod decision;
+mod displaced;
 mod error;
 mod forced;
+mod origin;
 mod restart_check;
 
 pub(crate) use error::AdmissionError;
+pub(crate) use forced::forced_origin;
+pub(crate) use origin::{Relation, judge as judge_origin};
 pub(crate) use restart_check::PendingPeers;
 
-use decision::{Decision, NO_LEADER, decide};
+/// Message of the error for calls to a member that does not take part yet.
+pub(crate) const NOT_JOINED: &str = "this member has not joined the cluster yet";
 
-/// Pause between two rounds of requests to the peers.
-const ASK_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a member without an origin checks whether its cluster has got one.
+const UPGRADE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time limit for the answer to a member that waits for its admission, including the connection.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Time limit for recording an instance in the replicated state.
-const NOTE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Admits this member to the cluster, and answers the introductions of others.
 pub(crate) struct Admission {
     directory: Mutex<Directory>,
     /// Whether the member was already admitted, so that its directory is not empty.
     is_member: bool,
-    /// Whether this member may form a new cluster with other new members.
-    may_found: bool,
     introduction: peer::IntroduceRequest,
     peers: Arc<Peers>,
     node: OnceLock<Arc<Node>>,
+    /// Raised when this member has to give way to another cluster.
+    displaced: Signal,
 }
 
 impl Admission {
     /// Creates the admission of the member with these `attributes`, which include the instance of
-    /// its data directory. If `may_found` is true, the member and `peers` can form a new cluster.
+    /// its data directory.
     pub(crate) fn new(
         directory: Directory,
-        may_found: bool,
         attributes: &MemberAttributes,
         peers: Arc<Peers>,
     ) -> Arc<Self> {
         Arc::new(Self {
             is_member: directory.identity().is_member,
             directory: Mutex::new(directory),
-            may_found,
             introduction: peer::IntroduceRequest {
                 member_id: attributes.member_id,
                 instance: attributes.instance,
@@ -94,6 +101,7 @@ impl Admission {
             },
             peers,
             node: OnceLock::new(),
+            displaced: Signal::new(),
         })
     }
 
@@ -116,6 +124,8 @@ impl Admission {
             .recall(self.directory.lock().await.acknowledged());
         // The node is set only once.
         let _ = self.node.set(node.clone());
+        task::spawn(self.clone().give_way(on_fatal.clone()));
+        task::spawn(self.clone().follow_upgrade(node.clone()));
         task::spawn(self.clone().keep_checking(unheard, node.clone(), on_fatal));
         task::spawn(self.clone().notice_removal(node.clone()));
         task::spawn(self.clone().save_regularly(node));
@@ -123,85 +133,53 @@ impl Admission {
 
     /// Returns the node if the member takes part.
     pub(crate) fn node(&self) -> Result<&Arc<Node>, Status> {
-        let waiting = || Status::unavailable("this member has not joined the cluster yet");
+        let waiting = || Status::unavailable(NOT_JOINED);
         self.node.get().ok_or_else(waiting)
     }
 
-    /// Answers a member that introduces itself.
-    pub(crate) async fn answer(
-        &self,
-        request: peer::IntroduceRequest,
-    ) -> Result<peer::IntroduceResponse, Status> {
-        let node = self.node.get();
-        if node.is_none() && self.is_member {
-            return Err(Status::unavailable("this member is starting"));
-        }
-        let history = node.filter(|node| node.consensus().has_history());
-        let member_id = request.member_id;
-        let acknowledged = node.map_or(Progress::default(), |node| {
-            node.consensus().acknowledged_by(member_id)
-        });
-        Ok(peer::IntroduceResponse {
-            is_founding: history.is_none(),
-            known_instance: match history {
-                Some(node) => self.known_to_cluster(node, request).await?,
-                None => self.known_to_founder(&request).await?,
+    /// What this member knows about the origin of its history.
+    pub(crate) fn provenance(&self) -> Provenance {
+        self.peers.provenance()
+    }
+
+    /// Compares the provenance of a caller with that of this member. Releases without origins send
+    /// none. They cannot be part of a history that has one.
+    pub(crate) fn relation(&self, caller: Option<Provenance>) -> Relation {
+        match (self.provenance(), caller) {
+            (own @ Provenance::Known(_), None) => match origin::judge(own, Provenance::Missing) {
+                Relation::Same => Relation::Stranger,
+                relation => relation,
             },
-            term: acknowledged.term,
-            last_log_id: acknowledged.last.map(|last| peer::LogId {
-                term: last.term,
-                index: last.index,
-            }),
-        })
+            (own, caller) => origin::judge(own, caller.unwrap_or(Provenance::Missing)),
+        }
     }
 
-    async fn known_to_cluster(
+    /// Stores the provenance of this member, and uses it from then on.
+    pub(crate) async fn record_provenance(
         &self,
-        node: &Arc<Node>,
-        request: peer::IntroduceRequest,
-    ) -> Result<u64, Status> {
-        if let Some(noted) = node.directory_id_of(request.member_id) {
-            return Ok(noted);
-        }
-        // The instance may be in the identity file only: a founder with another directory may have
-        // stopped before there was a leader.
-        let met = self.met(request.member_id).await;
-        match met.filter(|met| *met != request.instance) {
-            Some(another) => Ok(another),
-            None if request.note => note(node, request).await,
-            None => Ok(0),
-        }
-    }
-
-    async fn known_to_founder(&self, request: &peer::IntroduceRequest) -> Result<u64, Status> {
-        let (member_id, instance) = (request.member_id, request.instance);
-        if !request.note {
-            return Ok(self.met(member_id).await.unwrap_or(0));
-        }
+        provenance: Provenance,
+    ) -> Result<(), StorageError> {
         let mut directory = self.directory.lock().await;
-        let noted = directory.record_founder(member_id, instance).await;
-        noted.map_err(|error| Status::unavailable(error.to_string()))
+        directory.record_provenance(provenance).await?;
+        self.peers.set_provenance(provenance);
+        Ok(())
     }
 
-    async fn met(&self, member_id: u64) -> Option<u64> {
-        let directory = self.directory.lock().await;
-        directory.identity().founders.get(&member_id).copied()
-    }
-
-    /// Waits until this member may take part. With an empty directory, it asks its peers until they
-    /// admit or refuse it.
-    ///
-    /// # Errors
-    /// The member had another data directory.
-    pub(crate) async fn wait_for_admission(&self) -> Result<(), AdmissionError> {
-        if self.is_member {
-            return Ok(());
+    /// Stores the origin that a cluster of an earlier release gets with its new cluster version.
+    async fn follow_upgrade(self: Arc<Self>, node: Arc<Node>) {
+        while self.provenance() == Provenance::Missing && !node.is_stopping() {
+            clock::sleep(UPGRADE_INTERVAL).await;
+            let Some(nonce) = node.with_state(|state| state.origin_nonce()) else {
+                continue;
+            };
+            let data = InitialData::Upgraded;
+            let origin = Provenance::Known(Origin { data, nonce });
+            match self.record_provenance(origin).await {
+                Ok(()) => tracing::info!(%origin, "origin of the cluster stored"),
+                // The log of the storage reports the problem with the disk.
+                Err(error) => tracing::debug!(%error, "cannot store the origin yet"),
+            }
         }
-        let asked = self.ask().await;
-        if let Err(refused) = &asked {
-            self.remember(refused).await;
-        }
-        asked
     }
 
     /// Opens the data directory. Must be called after the member was admitted.
@@ -211,44 +189,6 @@ impl Admission {
         on_fatal: OnFatal,
     ) -> Result<Storage, StorageError> {
         self.directory.lock().await.open(options, on_fatal).await
-    }
-
-    async fn ask(&self) -> Result<(), AdmissionError> {
-        let mut request = self.introduction.clone();
-        let others = self.others();
-        let mut said = "";
-        loop {
-            let answers = self.introduce(&others, &request, ANSWER_TIMEOUT).await;
-            self.check_not_removed()?;
-            let instance = request.instance;
-            let decision = decide(instance, others.len(), self.may_found, &answers);
-            let reason = match decision {
-                Decision::Refused { peer_id } => {
-                    return Err(AdmissionError::Replaced {
-                        member_id: request.member_id,
-                        peer_id,
-                    });
-                }
-                Decision::LetIn => return Ok(()),
-                Decision::Introduce if !request.note => {
-                    request.note = true;
-                    continue;
-                }
-                Decision::Introduce => NO_LEADER,
-                Decision::Wait(reason) => reason,
-            };
-            request.note = false;
-            if reason != said {
-                let (answered, of) = (answers.len(), others.len());
-                tracing::warn!(
-                    answered,
-                    of,
-                    "this member has not joined the cluster yet: {reason}"
-                );
-                said = reason;
-            }
-            clock::sleep(ASK_INTERVAL).await;
-        }
     }
 
     /// Returns the answers that arrive within `patience`.
@@ -283,6 +223,7 @@ impl Admission {
         let mut directory = self.directory.lock().await;
         let recorded = match refused {
             AdmissionError::Removed => directory.retire().await,
+            AdmissionError::Displaced { .. } => directory.record_displaced().await,
             _ => directory.refuse(refused.to_string()).await,
         };
         if let Err(error) = recorded {
@@ -295,6 +236,8 @@ impl Admission {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Answer {
     peer_id: u64,
+    /// The origin of the peer's history.
+    provenance: Provenance,
     /// Whether the peer has not received anything from a leader, so that its answer is not that of
     /// a cluster.
     is_founding: bool,
@@ -303,6 +246,18 @@ struct Answer {
     known_instance: u64,
     /// The progress that the asking member has acknowledged to the peer.
     acknowledged: Progress,
+}
+
+impl Answer {
+    /// Whether the peer has recorded another directory of the asking member.
+    fn knows_another_than(&self, instance: u64) -> bool {
+        ![0, instance].contains(&self.known_instance)
+    }
+}
+
+/// Returns the random part of a new origin.
+fn random_nonce() -> io::Result<u64> {
+    Ok(getrandom::u64().map_err(io::Error::other)?.max(1))
 }
 
 async fn introduce(
@@ -322,6 +277,7 @@ async fn introduce(
             });
             Some(Answer {
                 peer_id,
+                provenance: answer.origin.parse().ok()?,
                 is_founding: answer.is_founding,
                 known_instance: answer.known_instance,
                 acknowledged: Progress {
@@ -336,24 +292,4 @@ async fn introduce(
             None
         }
     }
-}
-
-/// Records the instance in the replicated state, unless there is another one. Returns the recorded
-/// instance, or 0 if it cannot be determined now.
-async fn note(node: &Arc<Node>, request: peer::IntroduceRequest) -> Result<u64, Status> {
-    let member_id = request.member_id;
-    if node.members().get(member_id).is_none() {
-        return Err(Status::not_found("not a member of this cluster"));
-    }
-    let attributes = MemberAttributes {
-        member_id,
-        name: request.name,
-        client_urls: request.client_urls,
-        instance: request.instance,
-    };
-    let noted = clock::timeout(NOTE_TIMEOUT, node.propose_attributes(attributes)).await;
-    if let Ok(Err(error)) = noted {
-        tracing::debug!(member_id, %error, "cannot record the instance of a member");
-    }
-    Ok(node.directory_id_of(member_id).unwrap_or(0))
 }

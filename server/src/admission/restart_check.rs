@@ -139,7 +139,7 @@ impl Admission {
 
     fn judge(&self, answer: &Answer, found: Progress) -> Result<(), AdmissionError> {
         let (member_id, peer_id) = (self.introduction.member_id, answer.peer_id);
-        if ![0, self.introduction.instance].contains(&answer.known_instance) {
+        if answer.knows_another_than(self.introduction.instance) {
             return Err(AdmissionError::Replaced { member_id, peer_id });
         }
         if found < answer.acknowledged {

@@ -11,7 +11,7 @@ use quorate_core::{
     response::RangeResponse,
 };
 use quorate_proto::etcdserverpb::ResponseHeader;
-use quorate_runtime::{Signal, clock};
+use quorate_runtime::Signal;
 
 use super::{caller::Caller, errors::ApiError};
 use crate::node::{Node, NodeError};
@@ -92,9 +92,13 @@ impl Context {
         let token = SimpleToken::parse(token)?;
         let applied_index = || self.node.with_state(|state| state.applied_index());
         probe!(TokenAwaited if applied_index() < token.index);
-        let known = self.node.applied(token.index);
-        let timeout = self.node.limits().request_timeout;
-        clock::timeout(timeout, known).await.ok()?;
+        // The index of a token from before a restore may never be reached. But a login that was
+        // answered has been applied after a read barrier.
+        tokio::select! {
+            biased;
+            () = self.node.applied(token.index) => {}
+            passed = self.node.read_barrier() => passed.ok()?,
+        }
         let user = tokens.user(token);
         probe!(TokenInvalid if user.is_none());
         let name = user?.to_string();

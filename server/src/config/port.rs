@@ -27,6 +27,19 @@ pub struct PortConfig {
     pub tls: Option<TlsOptions>,
 }
 
+impl PortConfig {
+    /// Whether other hosts can connect without a certificate.
+    pub(crate) fn is_open_to_other_hosts(&self) -> bool {
+        let must_identify =
+            |tls: &TlsOptions| tls.client_cert_auth || tls.trusted_ca_file.is_some();
+        let needs_certificate = self.tls.as_ref().is_some_and(must_identify);
+        self.listen.iter().any(|listen| {
+            let is_public = listen.addr.tcp().is_some_and(|it| !it.ip().is_loopback());
+            is_public && (listen.accepts_plain || !needs_certificate)
+        })
+    }
+}
+
 /// A listener. As in etcd, a single address can accept both http and https.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listen {

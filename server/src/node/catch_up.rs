@@ -11,24 +11,37 @@ use super::{NodeError, RETRY_INTERVAL, Setup, reads::Reads};
 /// would let them wait longer.
 const READY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How much a member knows about the users and permissions of its cluster when it starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KnownUsers {
+    /// Its state contains all changes that are in its log.
+    Applied,
+    /// Its log contains changes that it has not applied yet.
+    InLog,
+    /// It is new, and has not caught up yet. Authentication may be enabled in the cluster, although it
+    /// is not in its state.
+    NotReceived,
+}
+
 /// Whether this member has caught up with the cluster since its start.
 pub(super) struct CatchUp {
     consensus: Consensus,
     reads: Arc<Reads>,
+    users: KnownUsers,
     done: Signal,
     stopping: Signal,
 }
 
 impl CatchUp {
-    /// See [`Node::start`](super::Node::start) for `knows_auth`.
-    pub(super) fn new(setup: &Setup, reads: Arc<Reads>, knows_auth: bool) -> Self {
+    pub(super) fn new(setup: &Setup, reads: Arc<Reads>, users: KnownUsers) -> Self {
         let done = Signal::new();
-        if knows_auth {
+        if users == KnownUsers::Applied {
             done.raise();
         }
         Self {
             consensus: setup.consensus.clone(),
             reads,
+            users,
             done,
             stopping: setup.stopping.clone(),
         }
@@ -55,7 +68,12 @@ impl CatchUp {
             self.stopping
                 .unless_raised(self.consensus.wait_for_leader())
         };
-        while let Ok(Some(())) = clock::timeout(READY_TIMEOUT, found()).await {
+        loop {
+            match clock::timeout(READY_TIMEOUT, found()).await {
+                Ok(Some(())) => {}
+                Err(_) if self.users == KnownUsers::NotReceived => continue,
+                Ok(None) | Err(_) => return,
+            }
             if self.reads.barrier().await.is_ok() {
                 self.done.raise();
                 return;

@@ -104,6 +104,11 @@ impl Contacts {
         let since = if is_new { self.started_at } else { now };
         let mut known = mem::take(&mut state.connections);
         for (id, silence) in self.consensus.silences() {
+            debug_assert_ne!(
+                id,
+                self.consensus.member_id(),
+                "a leader counts itself only once"
+            );
             let failures = self.peers.metrics().of(id).sent_failures.get();
             let connection = known.remove(&id).unwrap_or(Connection {
                 since: None,

@@ -48,6 +48,11 @@ impl Forwarder {
     /// Queues a proposal for `leader`. Its request is answered when this member applies the entry,
     /// or ends here if the proposal is refused.
     pub(super) fn forward(&self, leader: u64, proposal: Proposal) {
+        debug_assert_ne!(
+            leader,
+            self.peers.member_id(),
+            "a leader appends its own proposals"
+        );
         let request_id = proposal.request_id;
         let lost = match self.queue(leader).try_send(proposal) {
             Ok(()) => return,

@@ -67,7 +67,7 @@ impl LeaderLog {
         command: &Command,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
-        self.stamp(self.new_request_id(), term, encode(command), refused)
+        self.stamp(self.new_request_id(), term, self.encode(command), refused)
             .await;
     }
 
@@ -79,7 +79,8 @@ impl LeaderLog {
         let heard = self.replica.proposals.wait(request_id, term, deadline);
         let replica = self.replica.clone();
         let refused = move |_| replica.proposals.lost(request_id, Lost::Unknown);
-        self.stamp(request_id, term, encode(command), refused).await;
+        self.stamp(request_id, term, self.encode(command), refused)
+            .await;
         heard.await.ok()?.ok().map(drop)
     }
 
@@ -97,7 +98,7 @@ impl LeaderLog {
 
     /// Returns a proposal of the leader itself, which the caller appends.
     pub(super) fn proposal(&self, term: u64, command: &Command) -> Proposal {
-        self.stamped(self.new_request_id(), term, encode(command))
+        self.stamped(self.new_request_id(), term, self.encode(command))
     }
 
     fn stamped(&self, request_id: u64, term: u64, command: Bytes) -> Proposal {
@@ -107,10 +108,14 @@ impl LeaderLog {
             command,
         }
     }
-}
 
-fn encode(command: &Command) -> Bytes {
-    let mut encoded = Vec::new();
-    encode_command(&Author::Member, command, &mut encoded);
-    encoded.into()
+    fn encode(&self, command: &Command) -> Bytes {
+        debug_assert!(
+            self.replica.with_state(|state| state.supports(command)),
+            "all members can apply what the leader proposes"
+        );
+        let mut encoded = Vec::new();
+        encode_command(&Author::Member, command, &mut encoded);
+        encoded.into()
+    }
 }

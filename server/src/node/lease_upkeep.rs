@@ -86,6 +86,10 @@ impl LeaseUpkeep {
             if ids.is_empty() {
                 return;
             }
+            debug_assert!(
+                ids.len() <= self.batch_max,
+                "other members refuse a larger batch"
+            );
             let (replica, failed) = (self.replica.clone(), ids.clone());
             let refused = move |_| replica.leases.expiries_failed(term, &failed);
             let command = Command::LeaseExpire { term, ids };
@@ -100,6 +104,10 @@ impl LeaseUpkeep {
         while self.consensus.leading_term() == Some(term)
             && let Some(batch) = self.replica.leases.renewals(term, self.batch_max)
         {
+            debug_assert!(
+                batch.len() <= self.batch_max,
+                "other members refuse a larger batch"
+            );
             let (replica, failed) = (self.replica.clone(), batch.clone());
             let refused = move |_| replica.leases.renewals_failed(term, &failed);
             let command = Command::LeaseRenew { renewals: batch };

@@ -170,6 +170,7 @@ pub(super) fn to_wire(cluster_id: u64, changed: &Changed) -> MembersResponse {
         cluster_id,
         members: encode(&MemberChange::Found { members }),
         index: changed.index,
+        origin: String::new(),
     }
 }
 

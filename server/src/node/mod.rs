@@ -53,7 +53,7 @@ use quorate_replication::{
     replica::{LeaseTimes, Replica, WatchStream},
 };
 use quorate_runtime::{Signal, task};
-use quorate_storage::Space;
+use quorate_storage::{Provenance, Space};
 use tokio::sync::OwnedSemaphorePermit;
 
 use self::{
@@ -65,6 +65,7 @@ use self::{
 };
 pub use self::{
     auto_compaction::Retention,
+    catch_up::KnownUsers,
     load::Load,
     metrics::NodeMetrics,
     types::{NodeError, NodeOptions, RequestLimits, Status},
@@ -115,8 +116,8 @@ pub struct Node {
 
 impl Node {
     /// Creates the node and starts its background tasks. `first_request` is the first request id,
-    /// which must differ between runs of a member. `knows_auth` is true if the state contains all
-    /// changes of users and permissions that are in the log; see [`Self::caught_up`].
+    /// which must differ between runs of a member. `users` decides when clients are served; see
+    /// [`Self::ready`] and [`Self::caught_up`].
     pub fn start(
         options: NodeOptions,
         replica: Arc<Replica>,
@@ -124,8 +125,12 @@ impl Node {
         peers: Arc<Peers>,
         space: Space,
         first_request: u64,
-        knows_auth: bool,
+        users: KnownUsers,
     ) -> Arc<Self> {
+        debug_assert!(
+            !matches!(peers.provenance(), Provenance::Undecided(_)),
+            "a member takes part only in a history"
+        );
         let setup = Setup {
             options,
             replica,
@@ -157,7 +162,7 @@ impl Node {
         task::spawn(proposer.clone().run());
         task::spawn(space.clone().run());
         Arc::new(Self {
-            catch_up: CatchUp::new(&setup, reads.clone(), knows_auth),
+            catch_up: CatchUp::new(&setup, reads.clone(), users),
             peer_calls: PeerCalls {
                 consensus: setup.consensus.clone(),
                 log,
@@ -252,6 +257,9 @@ impl Node {
     /// Waits until clients should be served: when this member has caught up with its leader, has
     /// had no leader for several seconds, or stops. A member that lags far behind would answer
     /// late, and could not determine the outcome of writes that it receives as part of a snapshot.
+    ///
+    /// A new member waits for a leader without a time limit. So it accepts no call, and opens no
+    /// stream, before it has the users of its cluster.
     pub(crate) async fn ready(&self) {
         self.catch_up.ready().await;
     }

@@ -147,7 +147,13 @@ impl Reads {
         }
         match self.stopping.is_raised() {
             true => Err(NodeError::Stopped),
-            false => Ok(()),
+            false => {
+                debug_assert!(
+                    self.replica.with_state(|state| state.applied_index()) >= index,
+                    "a linearizable read sees its read index"
+                );
+                Ok(())
+            }
         }
     }
 

@@ -102,16 +102,16 @@ impl Reconfiguration {
             return Err(NodeError::Stopped);
         }
         let command = Command::Members(change.clone());
-        let (members, is_supported) = self
+        let (before, is_supported) = self
             .replica
             .with_state(|state| (state.members().clone(), state.supports(&command)));
         if !is_supported {
             return Err(NodeError::NotSupported);
         }
         if let Some(rules) = rules {
-            self.check(&members, change, rules).map_err(Error::from)?;
+            self.check(&before, change, rules).map_err(Error::from)?;
         }
-        let members = members.with(change).map_err(Error::from)?;
+        let members = before.with(change).map_err(Error::from)?;
         if members.voters().next().is_none() {
             // The remaining ones have not caught up yet.
             return Err(Error::from(MemberError::Unhealthy).into());
@@ -120,12 +120,28 @@ impl Reconfiguration {
             self.hand_over().await;
             return Err(NodeError::NotLeader);
         }
+        debug_assert!(
+            before
+                .voters()
+                .filter(|id| members.get(*id).is_none())
+                .count()
+                + members
+                    .voters()
+                    .filter(|id| !before.voters().any(|old| old == *id))
+                    .count()
+                <= 1,
+            "a change adds or removes at most one voter, so that majorities overlap: {change:?}"
+        );
         let proposal = self.log.proposal(term, &command);
         let changed = self
             .consensus
             .change_members(term, last, proposal, members.clone());
         match changed.await {
             Ok(index) => {
+                debug_assert!(
+                    index > last.index(),
+                    "changes of the members follow each other"
+                );
                 tracing::info!(index, ?change, "members changed");
                 Ok(Some(Changed { members, index }))
             }
@@ -141,13 +157,15 @@ impl Reconfiguration {
         change: &MemberChange,
         rules: Rules,
     ) -> Result<(), MemberError> {
+        let (stable, reachable) = (self.contacts.stable(), self.contacts.reachable());
         if let MemberChange::Promote { id } = change {
             let member = members.get(*id).ok_or(MemberError::NotFound)?;
-            if !member.is_voter() && !self.is_in_sync(*id) {
+            // A learner that has stopped is in sync as long as the cluster writes little.
+            let is_gone = rules.is_strict && !reachable.contains(id);
+            if !member.is_voter() && (is_gone || !self.is_in_sync(*id)) {
                 return Err(MemberError::LearnerNotReady);
             }
         }
-        let (stable, reachable) = (self.contacts.stable(), self.contacts.reachable());
         rules.check(members, change, &stable, &reachable)
     }
 

@@ -10,10 +10,12 @@ use quorate_net::url::Url;
 use quorate_proto::peer::MembersRequest;
 use quorate_replication::peers::Peers;
 use quorate_runtime::clock;
+use quorate_storage::Provenance;
 use quorate_tls::Tls;
 use tonic::Code;
 
 use crate::{
+    admission::{Relation, judge_origin},
     config::{InitialCluster, InitialMember, JoinConfig},
     ids,
     node::{Changed, NodeError, member_request, member_result, members_from_wire},
@@ -43,9 +45,17 @@ const IS_RUNNING: Error = Error::Member(MemberError::IsRunning);
 #[derive(Debug)]
 pub(super) struct Joined {
     pub(super) cluster_id: u64,
+    pub(super) provenance: Provenance,
     /// ID of the new member.
     pub(super) member_id: u64,
     pub(super) members: Members,
+}
+
+/// What identifies the cluster that has answered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Asked {
+    cluster_id: u64,
+    provenance: Provenance,
 }
 
 /// Why a member cannot join. The messages begin with those of etcd.
@@ -71,6 +81,12 @@ pub enum JoinError {
         /// The cluster of this member.
         cluster_id: u64,
     },
+    /// The data directory belongs to another history.
+    #[error(
+        "the members in --initial-cluster or --join have another history than this data directory, which \
+         has no data yet; correct the flag, or empty the directory and add the member again"
+    )]
+    OtherHistory,
     /// The flag and the cluster have different numbers of members.
     #[error(
         "error validating peerURLs {{{members}}}: member count is unequal; add this member with \
@@ -141,7 +157,7 @@ pub(super) async fn join(
     instance: u64,
     tls: Option<Arc<Tls>>,
 ) -> Result<Joined, JoinError> {
-    let (cluster_id, mut found) = ask(&join.urls, tls.clone()).await?;
+    let (asked, mut found) = ask(&join.urls, tls.clone()).await?;
     let mut own_texts: Vec<_> = own_urls.iter().map(ToString::to_string).collect();
     own_texts.sort();
     let is_own = |member: &&Member| member.peer_urls == own_texts;
@@ -152,7 +168,7 @@ pub(super) async fn join(
         own.is_some_and(|own| join.replaced.is_none() || [0, instance].contains(&own.instance))
     };
     if !is_added(&found.members) {
-        let peers = Peers::new(cluster_id, 0, tls.clone());
+        let peers = Peers::new(asked.cluster_id, 0, asked.provenance, tls.clone());
         let id = ids::member_id(own_urls, &found.index.to_string());
         let peer_urls = own_texts.clone();
         let add = match &join.replaced {
@@ -171,14 +187,15 @@ pub(super) async fn join(
             Ok(changed) => changed,
             // An earlier attempt, whose answer was lost, may have succeeded.
             Err(refused) => match ask(&join.urls, tls).await {
-                Ok((_, found)) if is_added(&found.members) => found,
+                Ok((again, found)) if again == asked && is_added(&found.members) => found,
                 _ => return Err(refused),
             },
         };
     }
     let own = found.members.iter().find(is_own);
     Ok(Joined {
-        cluster_id,
+        cluster_id: asked.cluster_id,
+        provenance: asked.provenance,
         member_id: own.expect("it was found or added").id,
         members: found.members,
     })
@@ -246,30 +263,34 @@ pub(super) async fn find(
     let others = others.filter(|member| member.id != listed.member_id);
     let mut urls: Vec<_> = others.flat_map(|member| member.peer_urls.clone()).collect();
     urls.sort();
-    let (cluster_id, found) = ask(&urls, tls).await?;
-    compare(listed, cluster_id, found.members)
+    let (asked, found) = ask(&urls, tls).await?;
+    compare(listed, asked, found.members)
 }
 
 /// Returns the members of this member's cluster.
 pub(super) async fn members(
     urls: &[Url],
     cluster_id: u64,
+    provenance: Provenance,
     tls: Option<Arc<Tls>>,
 ) -> Result<Members, JoinError> {
-    let (found_id, found) = ask(urls, tls).await?;
-    match found_id == cluster_id {
-        true => Ok(found.members),
-        false => Err(JoinError::OtherCluster {
-            found_id,
+    let (asked, found) = ask(urls, tls).await?;
+    if asked.cluster_id != cluster_id {
+        return Err(JoinError::OtherCluster {
+            found_id: asked.cluster_id,
             cluster_id,
-        }),
+        });
+    }
+    match judge_origin(provenance, asked.provenance) {
+        Relation::Same => Ok(found.members),
+        _ => Err(JoinError::OtherHistory),
     }
 }
 
 /// Returns the first answer.
-async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(u64, Changed), JoinError> {
+async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(Asked, Changed), JoinError> {
     // This member does not know the IDs yet.
-    let peers = Peers::new(0, 0, tls);
+    let peers = Peers::new(0, 0, Provenance::Missing, tls);
     let mut reason = "it lists no other member".to_owned();
     for url in urls {
         let mut rpc = peers.dial("", &[url.to_string()]).rpc();
@@ -277,10 +298,19 @@ async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(u64, Changed), Join
         reason = match answer {
             Ok(Ok(answer)) => {
                 let answer = answer.into_inner();
-                let cluster_id = answer.cluster_id;
-                match members_from_wire(answer) {
-                    Ok(found) => return Ok((cluster_id, found)),
-                    Err(status) => format!("{url}: {}", status.message()),
+                let (cluster_id, origin) = (answer.cluster_id, answer.origin.parse());
+                match (members_from_wire(answer), origin) {
+                    (Ok(found), Ok(provenance)) => {
+                        return Ok((
+                            Asked {
+                                cluster_id,
+                                provenance,
+                            },
+                            found,
+                        ));
+                    }
+                    (Err(status), _) => format!("{url}: {}", status.message()),
+                    (_, Err(error)) => format!("{url}: {error}"),
                 }
             }
             Ok(Err(status)) => format!("{url}: {}", status.message()),
@@ -292,11 +322,7 @@ async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(u64, Changed), Join
 }
 
 /// Compares the members of the cluster with those in the flag. Their names don't matter.
-fn compare(
-    listed: &InitialCluster,
-    cluster_id: u64,
-    members: Members,
-) -> Result<Joined, JoinError> {
+fn compare(listed: &InitialCluster, asked: Asked, members: Members) -> Result<Joined, JoinError> {
     let describe = || {
         let urls = members.iter().map(|member| member.peer_urls.join(","));
         urls.collect::<Vec<_>>().join(" ")
@@ -320,7 +346,8 @@ fn compare(
     }
     match member_id {
         Some(member_id) => Ok(Joined {
-            cluster_id,
+            cluster_id: asked.cluster_id,
+            provenance: asked.provenance,
             member_id,
             members,
         }),
@@ -350,6 +377,11 @@ mod tests {
 
     use super::*;
     use crate::cli::ClusterState;
+
+    const ASKED: Asked = Asked {
+        cluster_id: 7,
+        provenance: Provenance::Missing,
+    };
 
     fn listed(urls: &[&str]) -> InitialCluster {
         let members = (1..).zip(urls).map(|(id, url)| InitialMember {
@@ -382,14 +414,14 @@ mod tests {
     #[test]
     fn finds_the_new_member_by_its_urls() {
         let (new, old) = ("http://127.0.0.1:2380", "http://127.0.0.2:2380");
-        let joined = compare(&listed(&[new, old]), 7, cluster(&[old, new]));
+        let joined = compare(&listed(&[new, old]), ASKED, cluster(&[old, new]));
         let joined = joined.expect("the same members");
         assert_eq!((joined.cluster_id, joined.member_id), (7, 12));
-        let error = compare(&listed(&[new, old]), 7, cluster(&[old]));
+        let error = compare(&listed(&[new, old]), ASKED, cluster(&[old]));
         assert!(matches!(error, Err(JoinError::Count { .. })));
         let other = "http://127.0.0.3:2380";
         for members in [[old, other], [new, other]] {
-            let error = compare(&listed(&[new, old]), 7, cluster(&members));
+            let error = compare(&listed(&[new, old]), ASKED, cluster(&members));
             let error = error.expect_err("another member").to_string();
             assert!(error.contains(&format!("no match found for existing member ({other})")));
         }

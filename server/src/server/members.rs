@@ -10,7 +10,7 @@ use quorate_core::{
 };
 use quorate_replication::{peers::Peers, raft::Consensus};
 use quorate_runtime::disk::Disk;
-use quorate_storage::{Directory, Identity, Owner, Storage};
+use quorate_storage::{Directory, Identity, InitialData, Owner, Provenance, Storage};
 use quorate_tls::Tls;
 
 use super::{
@@ -18,7 +18,7 @@ use super::{
     joining::{self, Joined},
 };
 use crate::{
-    admission::Admission,
+    admission::{Admission, AdmissionError, forced_origin},
     cli::ClusterState,
     config::{Config, Discovery, InitialCluster, InitialMember},
 };
@@ -26,30 +26,47 @@ use crate::{
 /// The members of the cluster at start-up.
 pub(super) struct KnownCluster {
     pub(super) members: Members,
-    pub(super) origin: Origin,
+    pub(super) source: Source,
 }
 
 /// What has determined the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Origin {
-    /// They form a new cluster.
+pub(super) enum Source {
+    /// The flags list them as the founders of a cluster.
     Founded,
-    /// They are a running cluster, or were one when this member stopped.
-    Existing,
+    /// A running cluster with this origin has listed them. This member has no data yet.
+    Joined(Provenance),
+    /// They are in the data directory.
+    Stored,
     /// This member has removed all others from an existing cluster.
     Forced,
 }
 
 impl KnownCluster {
-    fn existing(members: Members) -> Self {
+    fn joined(members: Members, provenance: Provenance) -> Self {
         Self {
             members,
-            origin: Origin::Existing,
+            source: Source::Joined(provenance),
         }
     }
 
+    /// Waits until a member without a history may take part in this cluster, and stores its origin.
+    pub(super) async fn admit(
+        &self,
+        peers: &Peers,
+        admission: &Admission,
+    ) -> Result<(), StartError> {
+        peers.follow(&self.members);
+        if let Source::Joined(provenance) = self.source {
+            admission.record_provenance(provenance).await?;
+        }
+        let may_found = !matches!(self.source, Source::Joined(_));
+        let provenance = admission.wait_for_admission(&self.members, may_found);
+        Ok(admission.record_provenance(provenance.await?).await?)
+    }
+
     /// Prepares the connections to the other members. With `--force-new-cluster`, they are removed
-    /// instead.
+    /// instead. A restored member waits for its admission.
     pub(super) async fn connect(
         mut self,
         config: &Config,
@@ -57,27 +74,51 @@ impl KnownCluster {
         admission: &Admission,
     ) -> Result<Self, StartError> {
         peers.follow(&self.members);
-        let has_others = self.members.len() > 1 && self.origin == Origin::Existing;
-        if config.force_new_cluster && has_others && admission.removes_others().await? {
+        let may_force = config.force_new_cluster && self.source != Source::Founded;
+        if may_force && admission.removes_others().await? {
+            self.force(peers, admission).await?;
+        }
+        admission.check_not_displaced().await?;
+        if matches!(peers.provenance(), Provenance::Undecided(_)) {
+            self.admit(peers, admission).await?;
+        }
+        Ok(self)
+    }
+
+    /// Begins a new history in which this member is the only one.
+    async fn force(&mut self, peers: &Peers, admission: &Admission) -> Result<(), StartError> {
+        let id = peers.member_id();
+        let alone = self.members.with(&MemberChange::RemoveOthers { id });
+        let (Ok(alone), Source::Stored) = (alone, self.source) else {
+            return Err(AdmissionError::NothingToForce.into());
+        };
+        let has_others = self.members.len() > 1;
+        // The origin comes first: the entry that removes the others must never be in the old history.
+        let origin = forced_origin(peers.provenance(), has_others).map_err(StartError::System)?;
+        admission.record_provenance(origin).await?;
+        if has_others {
             tracing::warn!(
                 members = self.members.len(),
                 "--force-new-cluster: removing all other members; their data directories must be \
                  emptied before they are added again"
             );
-            let id = peers.member_id();
-            let alone = self.members.with(&MemberChange::RemoveOthers { id });
-            self.members = alone.unwrap_or(self.members);
-            self.origin = Origin::Forced;
+            (self.members, self.source) = (alone, Source::Forced);
             peers.follow(&self.members);
         }
-        Ok(self)
+        Ok(())
     }
 
-    /// The members that form a new cluster.
-    pub(super) fn founders(&self) -> Vec<Member> {
-        match self.origin {
-            Origin::Founded => self.members.iter().cloned().collect(),
-            Origin::Existing | Origin::Forced => Vec::new(),
+    /// The members of the founding entry, if a member with this provenance and an empty log is to write
+    /// it. In a history that may have begun with data, the same log ID stands for that data.
+    pub(super) fn founders(&self, provenance: Provenance) -> Vec<Member> {
+        let began_empty = match provenance {
+            Provenance::Known(origin) => origin.data == InitialData::Empty,
+            Provenance::Missing => self.members.len() == 1,
+            Provenance::Undecided(_) => false,
+        };
+        match self.source == Source::Founded && began_empty {
+            true => self.members.iter().cloned().collect(),
+            false => Vec::new(),
         }
     }
 }
@@ -139,6 +180,7 @@ async fn first_start(
 async fn start_again(
     config: &Config,
     owner: &Owner,
+    provenance: Provenance,
     tls: Option<Arc<Tls>>,
 ) -> Result<KnownCluster, StartError> {
     let urls = match &config.join {
@@ -154,14 +196,15 @@ async fn start_again(
             others.flat_map(|member| member.peer_urls).collect()
         }
     };
-    let members = joining::members(&urls, owner.cluster_id, tls).await?;
-    Ok(KnownCluster::existing(members))
+    let members = joining::members(&urls, owner.cluster_id, provenance, tls).await?;
+    Ok(KnownCluster::joined(members, provenance))
 }
 
 /// Returns the members of the cluster according to the data directory, or to the first start.
 pub(super) async fn recover(
     config: &Config,
     owner: &Owner,
+    provenance: Provenance,
     storage: &Storage,
     state: &StateMachine,
     initial: Option<KnownCluster>,
@@ -170,11 +213,12 @@ pub(super) async fn recover(
     let members = Consensus::stored_members(storage, state).await;
     let members = members.map_err(StartError::Restore)?;
     if !members.is_empty() {
-        return Ok(KnownCluster::existing(members));
+        let source = Source::Stored;
+        return Ok(KnownCluster { members, source });
     }
     match initial {
         Some(initial) => Ok(initial),
-        None => start_again(config, owner, tls).await,
+        None => start_again(config, owner, provenance, tls).await,
     }
 }
 
@@ -184,7 +228,10 @@ fn known(config: &Config, joined: Joined) -> (Owner, KnownCluster) {
         member_id: joined.member_id,
         name: config.name.clone(),
     };
-    (owner, KnownCluster::existing(joined.members))
+    (
+        owner,
+        KnownCluster::joined(joined.members, joined.provenance),
+    )
 }
 
 pub(super) fn founded(config: &Config, cluster: &InitialCluster) -> KnownCluster {
@@ -206,7 +253,7 @@ pub(super) fn founded(config: &Config, cluster: &InitialCluster) -> KnownCluster
     let formed = Members::default().with(&MemberChange::Found { members });
     KnownCluster {
         members: formed.expect("there were no members before"),
-        origin: Origin::Founded,
+        source: Source::Founded,
     }
 }
 

@@ -13,13 +13,13 @@ use quorate_storage::{LogPosition, Storage};
 
 use super::{
     Hooks, StartError, Tuning,
-    members::{KnownCluster, Origin},
+    members::{KnownCluster, Source},
     random_id,
 };
 use crate::{
     api,
     config::Config,
-    node::{Node, NodeOptions},
+    node::{KnownUsers, Node, NodeOptions},
 };
 
 /// Restores the state from the newest checkpoint.
@@ -36,6 +36,8 @@ pub(super) struct Recovered {
     pub(super) options: NodeOptions,
     pub(super) state: StateMachine,
     pub(super) cluster: KnownCluster,
+    /// The instance of the data directory.
+    pub(super) instance: u64,
     pub(super) peers: Arc<Peers>,
     pub(super) auth: Auth,
 }
@@ -51,6 +53,7 @@ pub(super) async fn start_node(
         options: node_options,
         state,
         cluster,
+        instance,
         peers,
         auth,
     } = recovered;
@@ -79,13 +82,12 @@ pub(super) async fn start_node(
         catchup_entries: tuning.catchup_entries.unwrap_or(config.catchup_entries),
         append_entries_max: tuning.append_entries_max,
         checkpoint_chunk_bytes: tuning.checkpoint_chunk_bytes,
-        founders: cluster.founders(),
-        remove_others: cluster.origin == Origin::Forced,
+        founders: cluster.founders(peers.provenance()),
+        remove_others: cluster.source == Source::Forced,
     };
     let tap = Tap::new(hooks.traffic.clone());
     let consensus = Consensus::start(options, storage, replica.clone(), peers.clone(), tap).await?;
-    let applied_index = replica.with_state(|state| state.applied_index());
-    let knows_auth = !consensus.may_change_auth(applied_index).await?;
+    let users = known_users(&replica, &consensus, instance).await?;
     let node = Node::start(
         node_options,
         replica,
@@ -93,8 +95,31 @@ pub(super) async fn start_node(
         peers,
         storage.space.clone(),
         random_id()?,
-        knows_auth,
+        users,
     );
     node.consensus().elect_if_sole_voter().await;
     Ok(node)
+}
+
+/// Finds out how much the state that a member starts with says about users and permissions.
+async fn known_users(
+    replica: &Replica,
+    consensus: &Consensus,
+    instance: u64,
+) -> io::Result<KnownUsers> {
+    // The instance is registered after the first start, so a state that has it is newer than that.
+    let (applied_index, has_instance) = replica.with_state(|state| {
+        let own = state.members().get(consensus.member_id());
+        (
+            state.applied_index(),
+            own.is_some_and(|own| own.instance == instance),
+        )
+    });
+    if !has_instance {
+        return Ok(KnownUsers::NotReceived);
+    }
+    Ok(match consensus.may_change_auth(applied_index).await? {
+        true => KnownUsers::InLog,
+        false => KnownUsers::Applied,
+    })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_core::{Import, StateMachine, View, codec::DecodeError};
 use quorate_replication::raft;
 use quorate_runtime::{BoxFuture, disk::Disk};
-use quorate_storage::{Directory, LogOptions, Owner, StorageError};
+use quorate_storage::{Directory, InitialData, LogOptions, Owner, Provenance, StorageError};
 
 use super::{members::founded, random_id};
 use crate::config::{ClusterError, Config};
@@ -31,6 +31,8 @@ pub enum RestoreError {
 pub struct RestoredMember {
     owner: Owner,
     state: StateMachine,
+    /// The hash of the state, on which founders with the same data agree.
+    hash: u64,
 }
 
 impl RestoredMember {
@@ -40,8 +42,11 @@ impl RestoredMember {
     /// [`RestoreError::Cluster`] and [`RestoreError::Content`].
     pub fn new(config: &Config, data: Import) -> Result<Self, RestoreError> {
         let cluster = config.initial.cluster()?;
+        let founders = founded(config, &cluster).members.iter().cloned().collect();
+        let state = data.finish(founders)?;
         Ok(Self {
-            state: data.finish(founded(config, &cluster).founders())?,
+            hash: state.state_hash(),
+            state,
             owner: Owner {
                 cluster_id: cluster.cluster_id,
                 member_id: cluster.member_id,
@@ -55,10 +60,11 @@ impl RestoredMember {
         &self.state
     }
 
-    /// Makes the cluster ID depend on the data, so that founders with different data refuse each other.
+    /// Makes the cluster ID depend on the data, so that clients and backups can tell the new cluster from
+    /// the old one. Members do that by their origins.
     pub fn bind_cluster_to_data(&mut self) {
         if self.state.members().len() > 1 {
-            self.owner.cluster_id ^= self.state.state_hash();
+            self.owner.cluster_id ^= self.hash;
         }
     }
 
@@ -69,6 +75,10 @@ impl RestoredMember {
     pub fn write(&self, disk: Arc<dyn Disk>) -> BoxFuture<'_, Result<(), RestoreError>> {
         Box::pin(async move {
             let mut directory = Directory::claim(disk, &self.owner, random_id()?).await?;
+            let data = InitialData::Restored(self.hash);
+            directory
+                .record_provenance(Provenance::Undecided(data))
+                .await?;
             // A failed write is reported by the calls below.
             let on_fatal = Arc::new(|_: &StorageError| {});
             let storage = directory

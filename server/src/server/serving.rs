@@ -165,3 +165,14 @@ pub(super) fn serve_peers(
     };
     serve_at_once(listeners, services, &Workers::current(), options)
 }
+
+/// Warns if authentication suggests a protection that the open peer port does not have.
+pub(super) fn warn_of_open_peer_port(node: &Node) {
+    if node.with_state(|state| state.auth_enabled()) {
+        tracing::warn!(
+            "authentication is enabled, but other hosts can reach the peer port without a client \
+             certificate, and can use it to join the cluster and read all data; use https peer URLs with \
+             --peer-trusted-ca-file and --peer-client-cert-auth, or a firewall"
+        );
+    }
+}

@@ -8,13 +8,18 @@ use quorate_runtime::disk::Disk;
 use super::{
     error::{Context, StorageError, check_format},
     file,
+    origin::{InitialData, Pledge, Provenance},
 };
 
 /// A text file that operators can read.
 pub const IDENTITY_FILE: &str = "identity";
 
 const TITLE: &str = "quorate data directory";
-const FORMAT: u32 = 1;
+
+/// The newest format. It is written only if the file has a line about the origin, so that earlier
+/// releases can use the directory until its cluster has one.
+const FORMAT: u32 = 2;
+const FORMAT_WITHOUT_ORIGIN: u32 = 1;
 
 /// Values of the `standing` line.
 const IS_MEMBER: &str = "member";
@@ -25,6 +30,9 @@ const RETIRED: &str = "retired";
 
 /// Line for a member that was started with `--force-new-cluster`.
 const FORCED: &str = "forced";
+
+/// Line for a founder that has given way to the cluster that it was a member of.
+const DISPLACED: &str = "displaced";
 
 /// Maximum size of an identity file in bytes. Only the member's name has a variable length.
 const IDENTITY_BYTES_MAX: usize = 64 * 1024;
@@ -63,9 +71,23 @@ pub struct Identity {
     pub is_retired: bool,
     /// Whether the member was last started with `--force-new-cluster`.
     pub was_forced: bool,
+    /// The `origin` line; see [`Self::provenance`].
+    pub(super) origin: Option<Provenance>,
+    /// What the member has promised to other founders, until it has an origin.
+    pub pledge: Pledge,
+    /// Whether the member has founded a second cluster, and has stopped for that reason.
+    pub is_displaced: bool,
 }
 
 impl Identity {
+    /// What the directory says about the origin of its history.
+    pub fn provenance(&self) -> Provenance {
+        self.origin.unwrap_or(match self.is_member {
+            true => Provenance::Missing,
+            false => Provenance::Undecided(InitialData::Empty),
+        })
+    }
+
     /// Reads the identity; returns `None` for an empty directory. Fails if the directory contains
     /// data of etcd, or data without an identity.
     pub(super) async fn load(disk: &dyn Disk) -> Result<Option<Self>, StorageError> {
@@ -103,17 +125,24 @@ impl Identity {
         if let Some(found) = found.filter(|found| found.is_member || found.is_of(owner)) {
             return found.check_not_refused(disk);
         }
-        let claimed = Self {
-            owner: owner.clone(),
-            instance: instance.max(1),
+        let claimed = Self::new(owner.clone(), instance.max(1));
+        claimed.write(disk).await?;
+        Ok(claimed)
+    }
+
+    fn new(owner: Owner, instance: u64) -> Self {
+        Self {
+            owner,
+            instance,
             is_member: false,
             founders: BTreeMap::new(),
             refused: None,
             is_retired: false,
             was_forced: false,
-        };
-        claimed.write(disk).await?;
-        Ok(claimed)
+            origin: None,
+            pledge: Pledge::default(),
+            is_displaced: false,
+        }
     }
 
     fn check_not_refused(self, disk: &dyn Disk) -> Result<Self, StorageError> {
@@ -162,7 +191,9 @@ impl Identity {
         let missing = || corrupt("a line is missing");
         let format = lines.field("format").and_then(|value| value.parse().ok());
         let format = format.ok_or_else(missing)?;
-        check_format(path, format, FORMAT)?;
+        if format != FORMAT_WITHOUT_ORIGIN {
+            check_format(path, format, FORMAT)?;
+        }
         lines.identity().ok_or_else(missing)
     }
 }
@@ -189,45 +220,45 @@ impl<'a> Lines<'a> {
             IS_WAITING => false,
             _ => return None,
         };
-        let mut founders = BTreeMap::new();
-        let (mut refused, mut is_retired, mut was_forced) = (None, false, false);
-        for line in self.0 {
-            if line == RETIRED {
-                is_retired = true;
-                continue;
-            }
-            if line == FORCED {
-                was_forced = true;
-                continue;
-            }
-            if let Some(reason) = line.strip_prefix("refused ") {
-                refused = Some(reason.to_owned());
-                continue;
-            }
-            let (id, instance) = line.strip_prefix("founder ")?.split_once(' ')?;
-            let number = |digits| u64::from_str_radix(digits, 16).ok();
-            founders.insert(number(id)?, number(instance)?);
-        }
-        Some(Identity {
-            owner: Owner {
-                member_id,
-                cluster_id,
-                name,
-            },
-            instance,
+        let mut identity = Identity {
             is_member,
-            founders,
-            refused,
-            is_retired,
-            was_forced,
-        })
+            ..Identity::new(
+                Owner {
+                    member_id,
+                    cluster_id,
+                    name,
+                },
+                instance,
+            )
+        };
+        for line in self.0 {
+            match line.split_once(' ').unwrap_or((line, "")) {
+                (RETIRED, "") => identity.is_retired = true,
+                (FORCED, "") => identity.was_forced = true,
+                (DISPLACED, "") => identity.is_displaced = true,
+                ("refused", reason) => identity.refused = Some(reason.to_owned()),
+                ("origin", origin) => identity.origin = Some(origin.parse().ok()?),
+                ("pledge", pledge) => identity.pledge = pledge.parse().ok()?,
+                ("founder", founder) => {
+                    let (id, instance) = founder.split_once(' ')?;
+                    let number = |digits| u64::from_str_radix(digits, 16).ok();
+                    identity.founders.insert(number(id)?, number(instance)?);
+                }
+                _ => return None,
+            }
+        }
+        Some(identity)
     }
 }
 
 impl fmt::Display for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{TITLE}")?;
-        writeln!(out, "format {FORMAT}")?;
+        let has_pledge = self.pledge != Pledge::default();
+        match self.origin.is_some() || has_pledge {
+            true => writeln!(out, "format {FORMAT}")?,
+            false => writeln!(out, "format {FORMAT_WITHOUT_ORIGIN}")?,
+        }
         writeln!(out, "member {:016x}", self.owner.member_id)?;
         writeln!(out, "cluster {:016x}", self.owner.cluster_id)?;
         // Escaping keeps the name on one line.
@@ -239,6 +270,12 @@ impl fmt::Display for Identity {
             IS_WAITING
         };
         writeln!(out, "standing {standing}")?;
+        if let Some(origin) = self.origin {
+            writeln!(out, "origin {origin}")?;
+        }
+        if has_pledge {
+            writeln!(out, "pledge {}", self.pledge)?;
+        }
         for (id, instance) in &self.founders {
             writeln!(out, "founder {id:016x} {instance:016x}")?;
         }
@@ -247,6 +284,9 @@ impl fmt::Display for Identity {
         }
         if self.was_forced {
             writeln!(out, "{FORCED}")?;
+        }
+        if self.is_displaced {
+            writeln!(out, "{DISPLACED}")?;
         }
         match &self.refused {
             Some(reason) => writeln!(out, "refused {}", reason.replace('\n', " ")),

@@ -25,6 +25,7 @@ mod file;
 mod identity;
 mod log;
 mod metrics;
+mod origin;
 mod progress;
 mod read_ahead;
 mod space;
@@ -43,6 +44,7 @@ pub use log::{
     Log, LogEntry, LogOptions, LogPosition, OnDurable, OnFatal, Recovered, TruncatedTail,
 };
 pub use metrics::SyncMetrics;
+pub use origin::{Ballot, InitialData, NotAnOrigin, Origin, Pledge, Provenance};
 pub use progress::{Acknowledgements, Progress};
 pub use space::Space;
 pub use space::{Need, SPACE_RETRY_INTERVAL};
@@ -145,13 +147,40 @@ impl Directory {
     /// Records whether the member was started with `--force-new-cluster`. OnDurable on return.
     pub fn record_forced(&mut self, was_forced: bool) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(async move {
-            if self.identity.was_forced == was_forced {
-                return Ok(());
-            }
             let mut identity = self.identity.clone();
             identity.was_forced = was_forced;
             self.write(identity).await
         })
+    }
+
+    /// Records the origin of the member's history, which replaces what it has pledged and ends a
+    /// displacement. Durable on return.
+    pub fn record_provenance(
+        &mut self,
+        provenance: Provenance,
+    ) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(self.write(Identity {
+            origin: Some(provenance).filter(|it| *it != Provenance::Missing),
+            pledge: Pledge::default(),
+            is_displaced: false,
+            ..self.identity.clone()
+        }))
+    }
+
+    /// Records what the member has promised to other founders. Durable on return.
+    pub fn record_pledge(&mut self, pledge: Pledge) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(self.write(Identity {
+            pledge,
+            ..self.identity.clone()
+        }))
+    }
+
+    /// Records that the member has founded a second cluster. Durable on return.
+    pub fn record_displaced(&mut self) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(self.write(Identity {
+            is_displaced: true,
+            ..self.identity.clone()
+        }))
     }
 
     /// The progress that other members had acknowledged to this one at the last save.
@@ -174,8 +203,10 @@ impl Directory {
     }
 
     async fn write(&mut self, identity: Identity) -> Result<(), StorageError> {
-        identity.write(&offloaded(&self.disk)?).await?;
-        self.identity = identity;
+        if identity != self.identity {
+            identity.write(&offloaded(&self.disk)?).await?;
+            self.identity = identity;
+        }
         Ok(())
     }
 

@@ -13,6 +13,7 @@ use crate::{
     machine::StateMachine,
     members::Member,
     store::record::{Generation, Record},
+    version::Version,
     view::View,
 };
 
@@ -135,6 +136,8 @@ impl Import {
         let state = &mut restore.state;
         state.store = empty_store(self.revision, self.compact_revision)?;
         state.auth = self.auth.into_table()?;
+        // As in a cluster that is founded without data.
+        state.cluster_version = (!members.is_empty()).then_some(Version::MEMBER_CHANGES);
         for member in members {
             state.members.list.insert(member.id, member);
         }
@@ -220,13 +223,15 @@ fn role(content: RoleContent) -> Role {
 
 impl ImportedAuth {
     fn into_table(self) -> Result<AuthTable, DecodeError> {
-        let mut auth = AuthTable::restore(self.is_enabled, self.revision.max(FIRST_REVISION));
+        let revision = self.revision.max(FIRST_REVISION);
+        let mut auth = AuthTable::restore(self.is_enabled, revision);
         let mut ascends = true;
         for (name, mut content) in self.users {
             content.roles.sort_unstable();
             let user = User {
                 credential: content.credential,
-                credential_revision: 0,
+                // Snapshots do not say when a password was set, so every older token is refused.
+                credential_revision: revision,
                 roles: content.roles,
             };
             ascends &= auth.restore_user(name, user);

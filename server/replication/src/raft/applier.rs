@@ -99,6 +99,10 @@ impl Applier {
     /// Updates the connections to the other members.
     fn follow_members(&self) {
         let members = self.replica.with_state(|state| state.members().clone());
+        debug_assert!(
+            members.voters().eq(self.membership.voter_ids()),
+            "Raft's voters are those of the replicated state"
+        );
         self.peers.follow(&members);
         self.peers.check_removal(&members);
     }
@@ -124,6 +128,11 @@ impl Applier {
 
     async fn apply_one(&mut self, entry: DecodedEntry) {
         let log_id = entry.log_id;
+        debug_assert_eq!(
+            log_id.index,
+            self.last_applied.next_index(),
+            "entries are applied without gaps"
+        );
         let (index, term) = (convert::entry_index(&log_id), convert::term_of(&log_id));
         match entry.proposal {
             None => self.replica.skip(index, term),
@@ -184,6 +193,15 @@ impl RaftStateMachine<TypeConfig> for Applier {
         self.replica.metrics.set_restoring(true);
         let machine = founding::restore(snapshot.read()).await?;
         let (index, bytes) = (machine.applied_index(), snapshot.content().bytes);
+        debug_assert!(
+            meta.last_log_id > self.last_applied,
+            "a snapshot is newer than the state"
+        );
+        debug_assert_eq!(
+            meta.last_log_id.as_ref().map(convert::entry_index),
+            Some(index),
+            "a snapshot has the state of its log ID"
+        );
         tracing::info!(index, bytes, "state replaced by a snapshot");
         probe!(SnapshotInstalled);
         self.replica.replace(machine, bytes);

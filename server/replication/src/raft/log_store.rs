@@ -124,6 +124,10 @@ impl LogStore {
     /// Writes the first entry of the log. Returns when it is durable.
     pub(super) async fn write(&mut self, entry: Entry) -> io::Result<()> {
         let last = Some(entry.log_id);
+        debug_assert!(
+            self.with_state(|state| state.last) < last,
+            "the log only grows here"
+        );
         let (done, written) = oneshot::channel();
         let on_durable = Box::new(|result| drop(done.send(result)));
         let entries = vec![convert::entry_to_log(entry)];

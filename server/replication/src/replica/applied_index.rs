@@ -39,6 +39,7 @@ impl AppliedIndex {
             let mut waiting = self.waiting();
             // Stored under the lock: `reached` checks the index again under this lock before it
             // waits.
+            debug_assert!(index >= self.get(), "the applied index never decreases");
             self.index.store(index, Ordering::Release);
             if waiting.is_empty() {
                 return;

@@ -118,7 +118,8 @@ impl Proposals {
             // found.
             let _ = waiter.sender.send(Err(Lost::Superseded));
         } else {
-            inner.waiting.insert(request_id, waiter);
+            let earlier = inner.waiting.insert(request_id, waiter);
+            debug_assert!(earlier.is_none(), "each attempt has its own id");
         }
         receiver
     }
@@ -136,6 +137,10 @@ impl Proposals {
             inner.enter(term);
             inner.waiting.remove(&request_id)
         };
+        debug_assert!(
+            waiter.as_ref().is_none_or(|waiter| waiter.term == term),
+            "only the leader of its term appends a proposal"
+        );
         match waiter {
             // The request may have been canceled in the meantime.
             Some(waiter) => waiter.sender.send(Ok(outcome)).err()?.ok(),
@@ -184,6 +189,10 @@ impl Inner {
     /// Called when an entry of `term` was applied, or a snapshot that ends with one. See the module
     /// documentation.
     fn enter(&mut self, term: u64) {
+        debug_assert!(
+            term >= self.applied_term,
+            "terms never decrease along the log"
+        );
         if term > self.applied_term {
             self.applied_term = term;
             self.end(|waiter| waiter.term < term, Waiter::superseded);

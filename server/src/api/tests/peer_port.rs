@@ -9,7 +9,7 @@ use super::support::{Member, put};
 
 pub(super) async fn invalid_commands_are_not_written_to_the_log(member: Member) {
     let node = member.server.node();
-    let peers = Peers::new(node.cluster_id(), 1, None);
+    let peers = Peers::new(node.cluster_id(), 1, node.peers().provenance(), None);
     let mut rpc = peers
         .dial("one", &[format!("http://{}:2380", member.addr.ip())])
         .rpc();

@@ -34,6 +34,25 @@ fn writes_a_readable_text_file() {
 }
 
 #[test]
+fn only_a_file_with_an_origin_has_the_new_format() {
+    run(async {
+        let disk = disk(1);
+        let mut identity = join(&disk).await;
+        assert_eq!(identity.provenance(), Provenance::Missing);
+        identity.origin = Some("restored:a1".parse().unwrap());
+        identity.pledge = "2 52 1 51 b2".parse().unwrap();
+        identity.is_displaced = true;
+        identity.write(&disk).await.unwrap();
+        let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
+        for line in ["format 2", "origin restored:00000000000000a1", "displaced"] {
+            assert!(text.lines().any(|found| found == line), "{text}");
+        }
+        disk.crash();
+        assert_eq!(Identity::load(&disk).await.unwrap(), Some(identity));
+    });
+}
+
+#[test]
 fn identity_of_a_joined_member_survives_a_crash_and_later_claims() {
     run(async {
         let disk = disk(1);

@@ -1,0 +1,116 @@
+//! The metadata with which a member identifies itself in each call.
+
+use std::sync::{Arc, RwLock, RwLockReadGuard};
+
+use quorate_storage::Provenance;
+use tonic::{
+    Request, Status,
+    metadata::{Ascii, MetadataMap, MetadataValue},
+    service::Interceptor,
+};
+
+/// Metadata key with the caller's cluster ID, in hexadecimal.
+const CLUSTER_ID_KEY: &str = "x-quorate-cluster-id";
+
+/// Follows the cluster ID of a caller that has an origin. Releases without origins compare the whole
+/// text, so they refuse the call, as they must.
+const HAS_ORIGIN: &str = "+";
+
+/// Metadata key with the caller's member ID, in hexadecimal.
+const MEMBER_ID_KEY: &str = "x-quorate-member-id";
+
+/// Metadata key with the caller's [`Provenance`].
+const ORIGIN_KEY: &str = "x-quorate-origin";
+
+/// Adds the identity of this member to each call. Clones share it.
+#[derive(Clone)]
+pub struct Caller {
+    cluster_id: u64,
+    member_id: u64,
+    current: Arc<RwLock<Current>>,
+}
+
+struct Current {
+    provenance: Provenance,
+    metadata: [(&'static str, MetadataValue<Ascii>); 3],
+}
+
+/// What the caller of a request says about itself. A part is `None` if it is missing or malformed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Claim {
+    /// The ID of its cluster.
+    pub cluster_id: Option<u64>,
+    /// Its member ID.
+    pub member_id: Option<u64>,
+    /// The origin of its history. Releases without origins send none.
+    pub provenance: Option<Provenance>,
+}
+
+impl Claim {
+    /// Reads the metadata of a call.
+    pub fn of(metadata: &MetadataMap) -> Self {
+        let text = |key| metadata.get(key)?.to_str().ok();
+        let id = |digits: &str| u64::from_str_radix(digits, 16).ok();
+        Self {
+            cluster_id: text(CLUSTER_ID_KEY).and_then(|it| id(it.trim_end_matches(HAS_ORIGIN))),
+            member_id: text(MEMBER_ID_KEY).and_then(id),
+            provenance: text(ORIGIN_KEY).and_then(|it| it.parse().ok()),
+        }
+    }
+}
+
+impl Current {
+    fn new(cluster_id: u64, member_id: u64, provenance: Provenance) -> Self {
+        let mark = match provenance {
+            Provenance::Known(_) => HAS_ORIGIN,
+            Provenance::Undecided(_) | Provenance::Missing => "",
+        };
+        let texts = [
+            (CLUSTER_ID_KEY, format!("{cluster_id:x}{mark}")),
+            (MEMBER_ID_KEY, format!("{member_id:x}")),
+            (ORIGIN_KEY, provenance.to_string()),
+        ];
+        let metadata = texts.map(|(key, text)| (key, text.parse().expect("the text is ASCII")));
+        Self {
+            provenance,
+            metadata,
+        }
+    }
+}
+
+impl Caller {
+    pub(super) fn new(cluster_id: u64, member_id: u64, provenance: Provenance) -> Self {
+        let current = Current::new(cluster_id, member_id, provenance);
+        Self {
+            cluster_id,
+            member_id,
+            current: Arc::new(RwLock::new(current)),
+        }
+    }
+
+    pub(super) fn member_id(&self) -> u64 {
+        self.member_id
+    }
+
+    pub(super) fn provenance(&self) -> Provenance {
+        self.current().provenance
+    }
+
+    pub(super) fn set_provenance(&self, provenance: Provenance) {
+        let current = Current::new(self.cluster_id, self.member_id, provenance);
+        *self.current.write().expect("no holder of this lock panics") = current;
+    }
+
+    fn current(&self) -> RwLockReadGuard<'_, Current> {
+        self.current.read().expect("no holder of this lock panics")
+    }
+}
+
+impl Interceptor for Caller {
+    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
+        for (key, value) in &self.current().metadata {
+            request.metadata_mut().insert(*key, value.clone());
+        }
+        Ok(request)
+    }
+}
