@@ -1,12 +1,14 @@
 use std::io::Cursor;
 
-use proptest::prelude::*;
+use proptest::{prelude::*, test_runner::RngSeed};
 
 use super::{
     PAGE_BYTES,
     read::{self, FileError},
     write::{Database, Elements},
 };
+
+mod invariants;
 
 type Content = Vec<(Vec<u8>, Vec<u8>)>;
 
@@ -18,7 +20,8 @@ fn file(buckets: Vec<(&'static str, Content)>) -> Vec<u8> {
     let database = Database::new(buckets.collect(), super::MAGIC);
     let bytes = database.bytes();
     let file = database.flatten().collect::<Vec<u8>>();
-    assert_eq!((file.len() as u64, file.len() % PAGE_BYTES), (bytes, 0));
+    assert_eq!(file.len() as u64, bytes);
+    invariants::check(&file);
     file
 }
 
@@ -36,8 +39,61 @@ fn content(file: &[u8]) -> Result<Vec<(String, Content)>, FileError> {
     buckets.collect()
 }
 
+/// Writes elements with these sizes of key and value, checks the file, and reads it again.
+fn check_sizes(sizes: impl IntoIterator<Item = (usize, usize)>) {
+    let element = |(number, (key_bytes, value_bytes)): (usize, (usize, usize))| {
+        let mut key = vec![b'k'; key_bytes];
+        key[..NUMBER_BYTES].copy_from_slice(&(number as u16).to_be_bytes());
+        (key, vec![number as u8; value_bytes])
+    };
+    let elements: Content = sizes.into_iter().enumerate().map(element).collect();
+    let read = content(&file(vec![("a", elements.clone())])).expect("readable");
+    assert!(read == [("a".to_owned(), elements)]);
+}
+
+/// The keys of [`check_sizes`] begin with their position.
+const NUMBER_BYTES: usize = 2;
+
+/// Sizes of which a page holds many, about three, about two, about one, or only a part.
+fn size() -> impl Strategy<Value = usize> {
+    prop_oneof![
+        4 => 0..60_usize,
+        2 => 60..PAGE_BYTES,
+        3 => (1..=3_usize, 0..64_usize).prop_map(|(parts, less)| PAGE_BYTES / parts - less),
+        1 => PAGE_BYTES..=32_768,
+    ]
+}
+
+#[test]
+fn every_branch_has_two_children() {
+    // A branch holds 123 keys of 17 bytes, and 3 of 1,300 bytes.
+    (244..252).for_each(|count| check_sizes(vec![(17, 1_900); count]));
+    (0..90).for_each(|count| check_sizes(vec![(1_300, 2_000); count]));
+}
+
+#[test]
+fn keys_may_be_too_long_to_share_a_page() {
+    for key_bytes in [2_100, PAGE_BYTES, 32_768] {
+        (0..20).for_each(|count| check_sizes(vec![(key_bytes, 0); count]));
+    }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(64) })]
+    #![proptest_config(ProptestConfig {
+        failure_persistence: None,
+        rng_seed: RngSeed::Fixed(1),
+        ..ProptestConfig::with_cases(64)
+    })]
+
+    /// The elements come in groups of equal size.
+    #[test]
+    fn files_keep_the_invariants_of_bbolt(
+        groups in prop::collection::vec((size(), size(), prop_oneof![1..4_usize, 1..130_usize]), 0..8),
+    ) {
+        check_sizes(groups.into_iter().flat_map(|(key_bytes, value_bytes, count)| {
+            vec![(key_bytes.max(NUMBER_BYTES), value_bytes); count]
+        }));
+    }
 
     #[test]
     fn what_was_written_can_be_read(

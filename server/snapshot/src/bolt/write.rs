@@ -12,6 +12,10 @@ const META_PAGES: u64 = 2;
 /// Value of the freelist's position if there is none. All pages are in use.
 const NO_FREELIST: u64 = u64::MAX;
 
+/// Minimum number of children of a branch. bbolt merges a small page with a sibling, and panics if
+/// there is none. It also makes each level of a tree smaller than the one below it.
+const CHILDREN_MIN: usize = 2;
+
 /// The elements of a bucket, sorted by key. They are written once, and their sizes must not change.
 pub(crate) trait Elements: Send {
     fn len(&self) -> usize;
@@ -63,8 +67,14 @@ impl Run {
     }
 }
 
-/// Distributes elements over pages. An element that is larger than a page gets several of them.
-fn paginate(sizes: impl Iterator<Item = usize>, page: &mut u64) -> Vec<Run> {
+/// Distributes elements over runs of at least `count_min`, unless there are fewer in total. A run has
+/// several pages only if one is too small for that.
+fn paginate(
+    sizes: impl ExactSizeIterator<Item = usize>,
+    count_min: usize,
+    page: &mut u64,
+) -> Vec<Run> {
+    let total = sizes.len();
     let mut runs = Vec::new();
     let mut run = Run {
         page: *page,
@@ -73,7 +83,9 @@ fn paginate(sizes: impl Iterator<Item = usize>, page: &mut u64) -> Vec<Run> {
         bytes: HEADER_BYTES,
     };
     for size in sizes {
-        if run.count > 0 && run.bytes + size > PAGE_BYTES {
+        let left = total - run.first - run.count;
+        let may_end = run.count >= count_min && left >= count_min;
+        if may_end && run.bytes + size > PAGE_BYTES {
             *page += run.pages();
             runs.push(run);
             run = Run {
@@ -103,7 +115,8 @@ struct Tree {
 impl Tree {
     fn new(elements: Box<dyn Elements>, page: &mut u64) -> Self {
         let sizes = (0..elements.len()).map(|position| elements.sizes(position));
-        let leaves = paginate(sizes.map(|(key, value)| ELEMENT_BYTES + key + value), page);
+        let sizes = sizes.map(|(key, value)| ELEMENT_BYTES + key + value);
+        let leaves = paginate(sizes, 1, page);
         let mut branches = Vec::new();
         // Page and first element of each child.
         let mut children: Vec<_> = leaves.iter().map(|run| (run.page, run.first)).collect();
@@ -114,7 +127,8 @@ impl Tree {
                 key
             });
             let keys: Vec<Vec<u8>> = keys.collect();
-            let runs = paginate(keys.iter().map(|key| ELEMENT_BYTES + key.len()), page);
+            let sizes = keys.iter().map(|key| ELEMENT_BYTES + key.len());
+            let runs = paginate(sizes, CHILDREN_MIN, page);
             for run in &runs {
                 let range = run.first..run.first + run.count;
                 let children = children[range.clone()].iter().zip(&keys[range]);
@@ -162,7 +176,8 @@ impl Database {
         let sizes = roots
             .iter()
             .map(|(name, value)| ELEMENT_BYTES + name.len() + value.len());
-        let root = paginate(sizes, &mut page);
+        // There are few buckets, so they need no branch.
+        let root = paginate(sizes, roots.len(), &mut page);
         let mut tail = Vec::new();
         put_leaf(&root[0], &roots, IS_BUCKET, &mut tail);
         let mut head = Vec::new();

@@ -4,6 +4,7 @@ mod backups;
 mod contents;
 mod migration;
 mod round_trip;
+mod shapes;
 
 use std::{
     fs,
