@@ -11,7 +11,7 @@ use std::io;
 
 pub use catalog::{Backup, BackupId, Catalog, Selection, Series};
 pub use load::load;
-use quorate_snapshot::{DigestError, ImportError};
+use quorate_snapshot::{DigestError, ExportError, ImportError};
 pub use store::{MemoryStore, Parts, Store};
 pub use writer::{Policy, Writer};
 
@@ -21,6 +21,9 @@ pub enum BackupError {
     /// The store has failed.
     #[error(transparent)]
     Store(#[from] io::Error),
+    /// The state does not fit into a snapshot.
+    #[error(transparent)]
+    Export(#[from] ExportError),
     /// The file with this name differs from what was written.
     #[error("{0}: {1}")]
     Damaged(String, DigestError),

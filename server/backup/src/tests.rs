@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use proptest::prelude::*;
 use quorate_core::{
     Command, Entry, Import, StateMachine, Valid, View,
-    auth::Author,
+    auth::{AuthRequest, Author},
     kv::{KeyRange, KeyValue},
     request::{PutRequest, RangeRequest},
 };
@@ -260,4 +260,27 @@ fn a_cluster_that_has_lost_its_data_writes_no_backup() {
     let mut empty = Leader::new(leader.store, 1);
     assert!(matches!(empty.back_up(), Err(BackupError::Behind(4))));
     assert_eq!(empty.restore(Selection::default()).unwrap().revision(), 4);
+}
+
+#[test]
+fn backups_continue_when_a_role_with_too_long_a_name_is_deleted() {
+    let name = "r".repeat(quorate_snapshot::NAME_BYTES_MAX + 1);
+    let auth = |request| Command::Auth(Valid::<AuthRequest>::check(request).unwrap());
+    // Instead of the full backup, and of an incremental one.
+    for hours in [0, 2] {
+        let mut leader = Leader::new(Arc::default(), 1);
+        leader.run(hours);
+        leader.apply(auth(AuthRequest::RoleAdd { name: name.clone() }));
+        let error = leader.back_up().unwrap_err().to_string();
+        assert!(error.ends_with("delete this user or role"), "{error}");
+        assert_eq!(leader.catalog().backups().len(), hours);
+        leader.apply(auth(AuthRequest::RoleDelete { name: name.clone() }));
+        leader.run(1);
+        let (catalog, store) = (leader.catalog(), &*leader.store);
+        let loaded = load(store, catalog.select(&Selection::default()).unwrap(), None);
+        assert_eq!(
+            loaded.now_or_never().unwrap().unwrap().revision,
+            leader.state.revision()
+        );
+    }
 }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_core::{View, kv::LeaseId};
-use quorate_snapshot::{DIGEST_BYTES, Export};
+use quorate_snapshot::{DIGEST_BYTES, Export, ExportError};
 
 use crate::{Backup, BackupError, Catalog, Series, Store, load};
 
@@ -84,8 +84,8 @@ impl Writer {
     /// epoch. Returns `None` if the last backup is up to date. Blocks the thread while it encodes.
     ///
     /// # Errors
-    /// [`BackupError::Store`], [`BackupError::Damaged`] and [`BackupError::Behind`]. The next backup
-    /// includes the changes of the failed one.
+    /// [`BackupError::Store`], [`BackupError::Export`], [`BackupError::Damaged`] and
+    /// [`BackupError::Behind`]. The next backup includes the changes of the failed one.
     pub async fn back_up(
         &mut self,
         view: View,
@@ -111,6 +111,7 @@ impl Writer {
             return Ok(None);
         }
         let (series, sequence, export) = self.next_file(&catalog, view);
+        let export = export?;
         let backup = Backup {
             series,
             sequence,
@@ -137,7 +138,11 @@ impl Writer {
 
     /// Continues the open series. Begins another one if there is none, or if changes since its last
     /// backup are compacted.
-    fn next_file(&mut self, catalog: &Catalog, view: View) -> (Series, u64, Export) {
+    fn next_file(
+        &mut self,
+        catalog: &Catalog,
+        view: View,
+    ) -> (Series, u64, Result<Export, ExportError>) {
         if let Some(open) = &mut self.open
             && let Some(export) = Export::incremental(&view, open.saved.revision)
         {

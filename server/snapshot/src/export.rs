@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 use crate::{
     bolt::{
         INCREMENTAL_MAGIC, MAGIC,
-        write::{Bucket, Database, Elements},
+        write::{Bucket, Database, Elements, ExportError},
     },
     buckets::{self, Lease, Member, RevisionKey},
 };
@@ -39,21 +39,29 @@ pub struct Export {
 
 impl Export {
     /// Determines the content of the file. Takes long if there are many keys.
-    pub fn new(view: &View) -> Self {
+    ///
+    /// # Errors
+    /// A user or role is too large for the format.
+    pub fn new(view: &View) -> Result<Self, ExportError> {
         Self::with(view, view.key_versions(), meta(view), MAGIC)
     }
 
     /// Like [`Self::new`], but omits the versions of keys up to the revision `base`. Only
     /// [`Snapshot::append`](crate::Snapshot::append) reads such a file. Returns `None` if `base` is
     /// compacted.
-    pub fn incremental(view: &View, base: i64) -> Option<Self> {
+    pub fn incremental(view: &View, base: i64) -> Option<Result<Self, ExportError>> {
         let versions = view.key_versions_after(base)?;
         let mut meta = meta(view);
         meta.push((buckets::BASE.into(), base.to_be_bytes().into()));
         Some(Self::with(view, versions, meta, INCREMENTAL_MAGIC))
     }
 
-    fn with(view: &View, versions: KeyVersions, meta: Content, magic: u32) -> Self {
+    fn with(
+        view: &View,
+        versions: KeyVersions,
+        meta: Content,
+        magic: u32,
+    ) -> Result<Self, ExportError> {
         let small = [
             (buckets::ALARM, alarms(view)),
             (buckets::AUTH, auth(view)),
@@ -76,10 +84,10 @@ impl Export {
         let mut all: Vec<Bucket> = small.collect();
         all.push((buckets::KEY, Box::new(Keys(versions))));
         all.sort_unstable_by_key(|(name, _)| *name);
-        Self {
-            database: Database::new(all, magic),
+        Ok(Self {
+            database: Database::new(all, magic)?,
             digest: Some(Sha256::new()),
-        }
+        })
     }
 
     /// Size of the snapshot without its digest.

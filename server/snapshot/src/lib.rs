@@ -7,7 +7,10 @@ mod export;
 mod import;
 mod wal;
 
-pub use bolt::read::FileError;
+pub use bolt::{
+    read::FileError,
+    write::{ExportError, KEY_BYTES_MAX as NAME_BYTES_MAX},
+};
 pub use digest::{DIGEST_BYTES, DigestCheck, DigestError};
 pub use export::Export;
 pub use import::{ImportError, Snapshot};

@@ -11,6 +11,7 @@ use quorate_proto::{
     authpb, core_requests, core_responses,
     etcdserverpb::{auth_server::Auth, *},
 };
+use quorate_snapshot::NAME_BYTES_MAX;
 use tonic::{Request, Response, Status};
 
 use super::{caller::Caller, context::Context, errors::ApiError, login, metadata};
@@ -269,6 +270,12 @@ impl AuthService {
         request: AuthRequest,
     ) -> Result<Option<ResponseHeader>, ApiError> {
         self.permit(caller).await?;
+        // The core accepts longer names, because existing logs may contain them.
+        if let AuthRequest::UserAdd { name, .. } | AuthRequest::RoleAdd { name } = &request
+            && name.len() > NAME_BYTES_MAX
+        {
+            return Err(ApiError::NameTooLong);
+        }
         let command = Command::Auth(Valid::<AuthRequest>::check(request)?);
         let (revision, _) = self.0.propose(caller, command).await?;
         Ok(Some(self.0.header(revision)))

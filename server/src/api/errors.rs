@@ -31,6 +31,8 @@ pub(super) enum ApiError {
     InvalidAuthToken,
     /// A request to grant a permission, without the permission.
     PermissionNotGiven,
+    /// A new user or role whose name no snapshot can hold.
+    NameTooLong,
     /// A password of more than 72 bytes.
     PasswordTooLong,
     /// A login at a member that can only verify tokens.
@@ -124,6 +126,10 @@ fn code_and_text(error: &ApiError) -> (Code, &'static str) {
         ),
         ApiError::InvalidAuthToken => (Code::Unauthenticated, "etcdserver: invalid auth token"),
         ApiError::PermissionNotGiven => (Code::InvalidArgument, "etcdserver: permission not given"),
+        ApiError::NameTooLong => (
+            Code::InvalidArgument,
+            "quorate: the name of a user or role may have at most 32768 bytes; choose a shorter one",
+        ),
         // These texts come from etcd's inner layers, which do not assign a code.
         ApiError::PasswordTooLong => (Code::Unknown, "bcrypt: password length exceeds 72 bytes"),
         ApiError::VerifyOnly => (

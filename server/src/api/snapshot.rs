@@ -30,12 +30,14 @@ struct Sending {
 /// Begins a snapshot of the state that this member has applied.
 ///
 /// # Errors
-/// [`ApiError::NoMemory`].
-pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotResponse>, ApiError> {
+/// [`ApiError::NoMemory`], or the state does not fit into a snapshot.
+pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotResponse>, Status> {
     let turn = context.node.memory().snapshot().await;
     let turn = turn.ok_or(ApiError::NoMemory)?;
     let view = context.node.view();
     let export = task::run_blocking(move || Export::new(&view)).await;
+    let export =
+        export.map_err(|error| Status::failed_precondition(format!("quorate: {error}")))?;
     let sending = Sending {
         left: export.bytes(),
         export: Some(export),

@@ -42,10 +42,11 @@ fn check_digest(file: &File) -> Result {
 
 /// Writes a snapshot. The file appears when it is complete.
 pub(super) fn write(path: &Path, view: &View) -> Result {
+    let mut export = Export::new(view)?;
     let (file, partial) = create_partial(path)?;
     let write = || {
         let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
-        Export::new(view).try_for_each(|part| file.write_all(&part))?;
+        export.try_for_each(|part| file.write_all(&part))?;
         file.into_inner()?.sync_all()?;
         fs::rename(&partial, path)
     };

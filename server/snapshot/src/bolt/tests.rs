@@ -17,7 +17,7 @@ fn file(buckets: Vec<(&'static str, Content)>) -> Vec<u8> {
     let buckets = buckets
         .into_iter()
         .map(|(name, elements)| (name, boxed(elements)));
-    let database = Database::new(buckets.collect(), super::MAGIC);
+    let database = Database::new(buckets.collect(), super::MAGIC).expect("valid sizes");
     let bytes = database.bytes();
     let file = database.flatten().collect::<Vec<u8>>();
     assert_eq!(file.len() as u64, bytes);
@@ -75,6 +75,20 @@ fn every_branch_has_two_children() {
 fn keys_may_be_too_long_to_share_a_page() {
     for key_bytes in [2_100, PAGE_BYTES, 32_768] {
         (0..20).for_each(|count| check_sizes(vec![(key_bytes, 0); count]));
+    }
+}
+
+#[test]
+fn keys_that_bbolt_cannot_hold_are_refused() {
+    for key_bytes in [0, 32_769, 1 << 20] {
+        let elements: Box<dyn Elements> = Box::new(vec![(vec![b'k'; key_bytes], Vec::new())]);
+        let refused = Database::new(vec![("authRoles", elements)], super::MAGIC).err();
+        let text = refused.expect("an invalid key").to_string();
+        assert!(
+            text.contains(&format!("a name of {key_bytes} bytes")),
+            "{text}"
+        );
+        assert!(text.contains("authRoles") && text.len() < 300, "{text}");
     }
 }
 

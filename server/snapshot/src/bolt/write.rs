@@ -16,6 +16,29 @@ const NO_FREELIST: u64 = u64::MAX;
 /// there is none. It also makes each level of a tree smaller than the one below it.
 const CHILDREN_MIN: usize = 2;
 
+/// Maximum length of a key, and so of the name of a user or role, in bytes.
+pub const KEY_BYTES_MAX: usize = 32_768;
+
+/// Maximum length of a value in bytes.
+const VALUE_BYTES_MAX: usize = (1 << 31) - 2;
+
+/// How much of a key an error shows, in bytes.
+const SHOWN_KEY_BYTES: usize = 40;
+
+/// The state has an element that a database of etcd cannot hold. Only users and roles can be that large.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "cannot write a snapshot: the entry of {bucket} that begins with {start:?} has a name of \
+     {key_bytes} bytes and a content of {value_bytes} bytes, but etcd's format allows 1 to \
+     {KEY_BYTES_MAX} and at most {VALUE_BYTES_MAX}; delete this user or role"
+)]
+pub struct ExportError {
+    bucket: &'static str,
+    start: String,
+    key_bytes: usize,
+    value_bytes: usize,
+}
+
 /// The elements of a bucket, sorted by key. They are written once, and their sizes must not change.
 pub(crate) trait Elements: Send {
     fn len(&self) -> usize;
@@ -113,10 +136,8 @@ struct Tree {
 }
 
 impl Tree {
-    fn new(elements: Box<dyn Elements>, page: &mut u64) -> Self {
-        let sizes = (0..elements.len()).map(|position| elements.sizes(position));
-        let sizes = sizes.map(|(key, value)| ELEMENT_BYTES + key + value);
-        let leaves = paginate(sizes, 1, page);
+    fn new((name, elements): Bucket, page: &mut u64) -> Result<Self, ExportError> {
+        let leaves = leaves(name, &*elements, page)?;
         let mut branches = Vec::new();
         // Page and first element of each child.
         let mut children: Vec<_> = leaves.iter().map(|run| (run.page, run.first)).collect();
@@ -138,13 +159,43 @@ impl Tree {
             let parents = runs.iter().map(|run| (run.page, children[run.first].1));
             children = parents.collect();
         }
-        Self {
+        Ok(Self {
             root: children[0].0,
             elements,
             leaves,
             branches,
-        }
+        })
     }
+}
+
+/// Distributes the elements of a bucket over leaves. Checks their sizes in the same pass, because
+/// there may be millions.
+fn leaves(
+    bucket: &'static str,
+    elements: &dyn Elements,
+    page: &mut u64,
+) -> Result<Vec<Run>, ExportError> {
+    let mut invalid = None;
+    let sizes = (0..elements.len()).map(|position| {
+        let (key_bytes, value_bytes) = elements.sizes(position);
+        if !(1..=KEY_BYTES_MAX).contains(&key_bytes) || value_bytes > VALUE_BYTES_MAX {
+            invalid.get_or_insert((position, key_bytes, value_bytes));
+        }
+        ELEMENT_BYTES + key_bytes + value_bytes
+    });
+    let leaves = paginate(sizes, 1, page);
+    let Some((position, key_bytes, value_bytes)) = invalid else {
+        return Ok(leaves);
+    };
+    let mut key = Vec::new();
+    elements.put_key(position, &mut key);
+    key.truncate(SHOWN_KEY_BYTES);
+    Err(ExportError {
+        bucket,
+        start: String::from_utf8_lossy(&key).into_owned(),
+        key_bytes,
+        value_bytes,
+    })
 }
 
 /// An iterator over the file in parts, which are whole pages.
@@ -160,13 +211,11 @@ pub(crate) struct Database {
 
 impl Database {
     /// `buckets` must be sorted by name.
-    pub(crate) fn new(buckets: Vec<Bucket>, magic: u32) -> Self {
+    pub(crate) fn new(buckets: Vec<Bucket>, magic: u32) -> Result<Self, ExportError> {
         let mut page = META_PAGES;
-        let (names, buckets): (Vec<&str>, Vec<_>) = buckets.into_iter().unzip();
-        let trees = buckets
-            .into_iter()
-            .map(|elements| Tree::new(elements, &mut page));
-        let trees: Vec<Tree> = trees.collect();
+        let names: Vec<&str> = buckets.iter().map(|(name, _)| *name).collect();
+        let trees = buckets.into_iter().map(|it| Tree::new(it, &mut page));
+        let trees: Vec<Tree> = trees.collect::<Result<_, _>>()?;
         let roots = names.iter().zip(&trees).map(|(name, tree)| {
             // The second number is the sequence of the bucket, which etcd does not use.
             let value = [tree.root, 0].map(u64::to_le_bytes).concat();
@@ -191,13 +240,13 @@ impl Database {
                 &mut head,
             );
         }
-        Self {
+        Ok(Self {
             trees,
             next: (0, 0),
             head: Some(head),
             tail: Some(tail),
             bytes: page * PAGE_BYTES as u64,
-        }
+        })
     }
 
     /// Size of the whole file.

@@ -40,6 +40,11 @@ const EXPECTED: &[(ApiError, i32, &str)] = &[
         "etcdserver: permission not given",
     ),
     (
+        ApiError::NameTooLong,
+        3,
+        "quorate: the name of a user or role may have at most 32768 bytes; choose a shorter one",
+    ),
+    (
         ApiError::PasswordTooLong,
         2,
         "bcrypt: password length exceeds 72 bytes",

@@ -4,9 +4,10 @@
 use std::{ops::Range, path::Path};
 
 use quorate_proto::etcdserverpb::{
-    AuthRoleAddRequest, AuthRoleDeleteRequest, CompactionRequest, DeleteRangeRequest, RequestOp,
-    TxnRequest, request_op::Request,
+    AuthRoleAddRequest, AuthRoleDeleteRequest, AuthUserAddRequest, CompactionRequest,
+    DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request,
 };
+use tonic::Code;
 
 use super::{contents::Contents, create, execute, round_trip::restore, save, text};
 use crate::harness::{Client, Cluster, FAST_ALONE, Peers, peers, put, run};
@@ -171,4 +172,24 @@ fn etcd_empties_trees_of_many_shapes() {
         };
         run(async |directory| check(&shape, &peers, &directory).await);
     }
+}
+
+#[test]
+fn names_that_no_snapshot_can_hold_are_refused() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let (client, name) = (cluster.members[0].client(), "n".repeat(NAME_BYTES_MAX + 1));
+        let user = AuthUserAddRequest {
+            name: name.clone(),
+            ..Default::default()
+        };
+        let user = client.call(user).await.map(drop);
+        let role = client.call(AuthRoleAddRequest { name }).await.map(drop);
+        for added in [user, role] {
+            let status = added.expect_err("the name is too long");
+            assert_eq!(status.code(), Code::InvalidArgument);
+            let limit = format!("at most {NAME_BYTES_MAX} bytes");
+            assert!(status.message().contains(&limit), "{status}");
+        }
+    });
 }
