@@ -116,7 +116,7 @@ impl StateMachine {
         self.0.store.compact_step(keys_max)
     }
 
-    /// Adds the members that form the cluster, if they are incomplete. Checkpoints in format 4
+    /// Adds the members that form the cluster, if they are incomplete. Checkpoints up to version 4
     /// contain no peer URLs.
     pub fn complete_members(&mut self, founders: impl IntoIterator<Item = Member>) {
         let members = &mut self.0.members.list;

@@ -1,8 +1,6 @@
 //! Reads sample data directories of earlier versions, because their formats stay supported.
 //!
 //! The samples have segments of 4 KiB; `format/v5.txt` describes the content of `format/v5`.
-//! Exception: the checkpoints in `v1` to `v3` have a format from before the first release, which is
-//! refused.
 //!
 //! After a change of a format, increment [`NEWEST`], add it to [`SUPPORTED`], and create a new sample
 //! with `cargo test -p quorate-server --test format -- --ignored`. Never change a committed sample.
@@ -34,9 +32,7 @@ use quorate_storage::LogOptions;
 /// The sample in the current formats.
 const NEWEST: &str = "v5";
 
-const SUPPORTED: &[&str] = &["v4", "v5"];
-
-const REFUSED: &[&str] = &["v1", "v2", "v3"];
+const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5"];
 
 /// Small, so that a few entries fill several segments.
 const SEGMENT_BYTES: u64 = 4096;
@@ -169,40 +165,17 @@ fn samples_of_supported_versions_are_read() {
         let scratch = copy(version);
         let expected = fs::read_to_string(sample(version).with_extension("txt"))
             .expect("read the description");
-        let found = with_member(&scratch, async |server| {
-            server
-                .node()
-                .read_barrier()
-                .await
-                .expect("the member is the leader");
-            server.node().with_state(describe)
-        });
-        assert_eq!(found.expect("start the server"), expected, "{version}");
-        fs::remove_dir_all(scratch).expect("remove the directory");
-    }
-}
-
-#[test]
-fn samples_of_other_versions_are_refused_and_stay_unchanged() {
-    for version in REFUSED {
-        let scratch = copy(version);
-        let started = with_member(&scratch, async |_| ());
-        let error = started
-            .expect_err("the format is not supported")
-            .to_string();
-        let newest = files(version).filter(|file| file.to_string_lossy().contains("/checkpoint-"));
-        let newest = newest.max().expect("the sample has checkpoints");
-        let newest = scratch.join(newest.file_name().expect("a file has a name"));
-        let cause = "format version 1 is not supported (supported: 2); start the version that \
-                     wrote it";
-        assert_eq!(error, format!("{}: {cause}", newest.display()));
-        for file in files(version) {
-            let name = file.file_name().expect("a file has a name");
-            let kept = fs::read(scratch.join(name)).expect("the file still exists");
-            assert!(
-                kept == fs::read(&file).expect("read the sample"),
-                "{file:?}"
-            );
+        // The second start reads the checkpoint that the first one has written.
+        for start in ["first", "second"] {
+            let found = with_member(&scratch, async |server| {
+                let node = server.node();
+                node.read_barrier().await.expect("the member is the leader");
+                let found = node.with_state(describe);
+                node.defragment().await.expect("write a checkpoint");
+                found
+            });
+            let found = found.expect("start the server");
+            assert_eq!(found, expected, "{start} start of {version}");
         }
         fs::remove_dir_all(scratch).expect("remove the directory");
     }

@@ -8,7 +8,8 @@
 //! ```
 //!
 //! Chunks have no lengths, checksums or end mark. Whoever stores them has to return them complete,
-//! undamaged and in order, as `quorate-storage` does.
+//! undamaged and in order, as `quorate-storage` does. The oldest versions of the layout have all
+//! three, which `read/frames.rs` describes.
 //!
 //! Compaction hashes are ordered by revision, members and leases by ID, and keys by their bytes.
 //! The records of alarms, users and roles are described in `auth.rs`. Only the *logical* versions
@@ -19,6 +20,8 @@
 mod auth;
 mod read;
 mod write;
+
+use std::ops::RangeInclusive;
 
 pub use self::{
     read::{Import, ImportedAuth, Restore},
@@ -33,18 +36,24 @@ const CHECKPOINT_VERSION: u8 = 5;
 /// peer URLs; see [`StateMachine::complete_members`](crate::StateMachine::complete_members).
 const ATTRIBUTES_VERSION: u8 = 4;
 
+/// The oldest versions, which can be read, too. They have the records of version 4 in frames.
+/// Version 1 has no hashes of compactions, and versions 1 and 2 have no revisions of credentials.
+const FRAMED_VERSIONS: RangeInclusive<u8> = 1..=3;
+
 /// The first bytes of the head.
 const MAGIC: &[u8; 8] = b"quorate\n";
 
 /// The tags of the records. They must never change.
 mod tag {
     pub(super) const HEAD: u8 = 1;
-    /// Only in version 4.
+    /// Only up to version 4.
     pub(super) const MEMBER_ATTRIBUTES: u8 = 2;
     pub(super) const LEASE: u8 = 3;
     pub(super) const KEY: u8 = 4;
     pub(super) const PUT: u8 = 5;
     pub(super) const TOMBSTONE: u8 = 6;
+    /// Only up to version 3.
+    pub(super) const END: u8 = 7;
     pub(super) const ALARM: u8 = 8;
     pub(super) const AUTH: u8 = 9;
     pub(super) const USER: u8 = 10;

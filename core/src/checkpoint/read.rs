@@ -1,6 +1,9 @@
 //! Decoding of checkpoints.
 
-use super::{ATTRIBUTES_VERSION, CHECKPOINT_VERSION, MAGIC, auth::AuthReader, tag};
+use self::frames::Frames;
+use super::{
+    ATTRIBUTES_VERSION, CHECKPOINT_VERSION, FRAMED_VERSIONS, MAGIC, auth::AuthReader, tag,
+};
 use crate::{
     codec::{
         DecodeError, decode_attributes, decode_cluster_version, decode_lease, decode_lease_id,
@@ -18,6 +21,7 @@ use crate::{
     view::View,
 };
 
+mod frames;
 mod import;
 
 pub use import::{Import, ImportedAuth};
@@ -29,6 +33,8 @@ const MISPLACED: DecodeError = DecodeError::Inconsistent("a version is out of or
 pub struct Restore {
     /// From the head.
     version: u8,
+    /// Only for the oldest versions.
+    frames: Option<Frames>,
     progress: Progress,
     state: View,
     auth: AuthReader,
@@ -81,6 +87,7 @@ impl Restore {
     pub fn new() -> Self {
         Self {
             version: CHECKPOINT_VERSION,
+            frames: None,
             progress: Progress::Nothing,
             state: View::empty(),
             auth: AuthReader::default(),
@@ -97,7 +104,13 @@ impl Restore {
     ///
     /// Any [`DecodeError`]. After an error, this value must not be used any more.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<(), DecodeError> {
-        let reader = &mut Reader::new(chunk);
+        if self.progress == Progress::Nothing {
+            self.frames = Frames::detect(chunk);
+        }
+        let reader = &mut Reader::new(match &mut self.frames {
+            Some(frames) => frames.open(chunk)?,
+            None => chunk,
+        });
         while !reader.is_empty() {
             self.read_record(reader)?;
         }
@@ -111,7 +124,8 @@ impl Restore {
     /// [`DecodeError::Truncated`] if there were no chunks, [`DecodeError::Inconsistent`] if the
     /// records contradict each other.
     pub fn finish(mut self) -> Result<StateMachine, DecodeError> {
-        if self.progress == Progress::Nothing {
+        let lacks_end = self.frames.as_ref().is_some_and(|it| !it.has_ended());
+        if self.progress == Progress::Nothing || lacks_end {
             return Err(DecodeError::Truncated);
         }
         (self.state.alarms, self.state.auth) = std::mem::take(&mut self.auth).finish()?;
@@ -128,6 +142,9 @@ impl Restore {
 
     fn read_record(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
         let tag = reader.u8()?;
+        if let (tag::END, Some(frames)) = (tag, &mut self.frames) {
+            return frames.read_end(reader);
+        }
         match tag {
             tag::HEAD => self.read_head(reader),
             tag::COMPACTION_HASH => self.read_compaction_hash(reader),
@@ -135,7 +152,7 @@ impl Restore {
                 let member = decode_member(reader)?;
                 self.add_member(member)
             }
-            tag::MEMBER_ATTRIBUTES if self.version == ATTRIBUTES_VERSION => {
+            tag::MEMBER_ATTRIBUTES if self.version <= ATTRIBUTES_VERSION => {
                 let attributes = decode_attributes(reader)?;
                 self.add_member(Member {
                     id: attributes.member_id,
@@ -204,7 +221,11 @@ impl Restore {
             }
         }
         self.version = reader.u8()?;
-        if ![ATTRIBUTES_VERSION, CHECKPOINT_VERSION].contains(&self.version) {
+        let supported = match self.frames {
+            Some(_) => FRAMED_VERSIONS,
+            None => ATTRIBUTES_VERSION..=CHECKPOINT_VERSION,
+        };
+        if !supported.contains(&self.version) {
             return Err(DecodeError::Version(self.version));
         }
         let state = &mut self.state;

@@ -318,3 +318,46 @@ fn rejects_inconsistent_records() {
         inconsistent("a key is attached to a lease that does not exist"),
     );
 }
+
+/// Puts the records of each chunk into a frame.
+fn framed(chunks: &[&[u8]]) -> Vec<Vec<u8>> {
+    let frame = |(number, records): (u32, &&[u8])| {
+        let checksum = crc32c::crc32c(&[&number.to_le_bytes(), *records].concat());
+        let numbers = [records.len() as u32, checksum].map(u32::to_le_bytes);
+        [numbers.as_flattened(), records].concat()
+    };
+    (0..).zip(chunks).map(frame).collect()
+}
+
+#[test]
+fn reads_the_oldest_versions_from_whole_frames() {
+    let restore = |chunks: &[Vec<u8>]| StateMachine::from_checkpoint(chunks).map(|it| bytes(&it));
+    let key = &[tag::KEY, 1, b'a', tag::PUT, 4, 0, 4, 2, 0, 0][..];
+    let end = &[tag::END, 0, 0, 0, 0][..];
+    let mut head = head(2, 0);
+    let current = [&head, key].concat();
+    let unknown = Err(DecodeError::Version(CHECKPOINT_VERSION));
+    assert_eq!(restore(&framed(&[&head, key, end])), unknown);
+    for version in FRAMED_VERSIONS {
+        head[VERSION_OFFSET] = version;
+        assert_eq!(restore(&[head.clone()]), Err(DecodeError::Version(version)));
+        let chunks = framed(&[&head, key, end]);
+        assert_eq!(restore(&chunks), Ok(current.clone()));
+        assert_eq!(restore(&chunks[..2]), Err(DecodeError::Truncated));
+        for trailing in [
+            framed(&[&head, end, key]),
+            framed(&[&head, &[end, key].concat()]),
+        ] {
+            assert_eq!(restore(&trailing), Err(DecodeError::TrailingBytes));
+        }
+        for (number, chunk) in chunks.iter().enumerate() {
+            for position in 0..chunk.len() {
+                let mut damaged = chunks.clone();
+                damaged[number][position] ^= 1;
+                restore(&damaged).expect_err("a bit is flipped");
+                damaged[number].truncate(position);
+                restore(&damaged).expect_err("the chunk is incomplete");
+            }
+        }
+    }
+}

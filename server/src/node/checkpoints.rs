@@ -36,7 +36,7 @@ impl Checkpoints {
         }
     }
 
-    /// Starts a checkpoint if the log has grown enough, or if the last one is damaged.
+    /// Starts a checkpoint if the log has grown enough, or if the last one cannot be sent.
     pub(super) async fn start_if_due(&self) {
         let growth = self.replica.log_growth();
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());

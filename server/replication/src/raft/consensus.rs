@@ -257,7 +257,8 @@ impl Consensus {
         self.transfers.are_going_on()
     }
 
-    /// Whether a checkpoint that another member needs was found damaged since the last call.
+    /// Whether a checkpoint that another member needs was found damaged, or in an older format, since the
+    /// last call.
     pub fn take_damaged_checkpoint(&self) -> bool {
         self.transfers.take_damaged()
     }

@@ -5,6 +5,10 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::{super::log::LogPosition, Extent};
 
 pub(super) const CHECKPOINT_FORMAT: u32 = 2;
+
+/// An older format that can be read. It differs only in the content of the chunks.
+pub(super) const FRAMED_FORMAT: u32 = 1;
+
 pub(super) const HEADER_BYTES: usize = 40;
 pub(super) const CHUNK_HEADER_BYTES: usize = 8;
 pub(super) const FOOTER_BYTES: usize = 32;

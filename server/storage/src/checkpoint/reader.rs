@@ -11,8 +11,8 @@ use super::{
     },
     Extent,
     format::{
-        CHECKPOINT_FORMAT, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES, FOOTER_BYTES, HEADER_BYTES, Header,
-        META_BYTES_MAX, checkpoint_name, chunk_crc, encode_footer,
+        CHECKPOINT_FORMAT, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES, FOOTER_BYTES, FRAMED_FORMAT,
+        HEADER_BYTES, Header, META_BYTES_MAX, checkpoint_name, chunk_crc, encode_footer,
     },
 };
 
@@ -28,6 +28,7 @@ pub struct CheckpointReader {
     file: ReadAhead,
     position: LogPosition,
     meta: Bytes,
+    is_outdated: bool,
     /// Length of the header and the description, in bytes.
     header_bytes: u64,
     read: Extent,
@@ -40,6 +41,7 @@ impl CheckpointReader {
             file: ReadAhead::open(disk, &checkpoint_name(position), READ_BYTES).await?,
             position,
             meta: Bytes::new(),
+            is_outdated: false,
             header_bytes: 0,
             read: Extent::default(),
             ended: false,
@@ -56,6 +58,12 @@ impl CheckpointReader {
     /// The description of the checkpoint.
     pub fn meta(&self) -> &Bytes {
         &self.meta
+    }
+
+    /// Whether the file has an older format. A [`CheckpointWriter`](super::CheckpointWriter) cannot
+    /// copy it, because the checksums of the chunks depend on the format in the header.
+    pub fn is_outdated(&self) -> bool {
+        self.is_outdated
     }
 
     /// Returns the next chunk, or `None` after the last one if the footer is valid.
@@ -121,7 +129,10 @@ impl CheckpointReader {
         if bytes.len() < header_bytes || !header.is_intact(&bytes) {
             return Err(self.corrupt("header checksum mismatch"));
         }
-        check_format(&self.file.path, header.format, CHECKPOINT_FORMAT)?;
+        self.is_outdated = header.format == FRAMED_FORMAT;
+        if !self.is_outdated {
+            check_format(&self.file.path, header.format, CHECKPOINT_FORMAT)?;
+        }
         if header.position != self.position {
             return Err(self.corrupt("the header belongs to another checkpoint"));
         }

@@ -186,6 +186,24 @@ fn uses_the_previous_checkpoint_if_the_newest_is_damaged() {
 }
 
 #[test]
+fn refuses_a_newer_format_and_keeps_the_file() {
+    run(async {
+        let disk = disk(1);
+        let mut header = format::encode_header(at(10), b"").0.to_vec();
+        header[8] += 1;
+        header[12..16].fill(0);
+        let crc = crc32c::crc32c(&header);
+        header[12..16].copy_from_slice(&crc.to_le_bytes());
+        let name = checkpoint_name(at(10));
+        let file = disk.open_file(&name, true).unwrap();
+        file.write(0, header.clone().into()).unwrap();
+        let error = find(&disk).await.unwrap_err().to_string();
+        assert!(error.contains("version 3 is not supported"), "{error}");
+        assert_eq!(disk.content(&name), Some(header));
+    });
+}
+
+#[test]
 fn detects_missing_and_reordered_chunks() {
     run(async {
         let disk = disk(1);

@@ -60,7 +60,7 @@ impl Transfers {
         moved.is_some_and(|moved| moved.elapsed() < GOING_ON)
     }
 
-    /// Whether a checkpoint to be sent was found damaged since the last call.
+    /// Whether a checkpoint to be sent was found damaged or outdated since the last call.
     pub(in crate::raft) fn take_damaged(&self) -> bool {
         self.0.damaged.swap(false, Ordering::Relaxed)
     }
@@ -78,6 +78,9 @@ pub(in crate::raft) enum Broken {
     /// This member's checkpoint file cannot be read.
     #[error(transparent)]
     Unreadable(StorageError),
+    /// This member's checkpoint file has a format that the peer cannot store.
+    #[error("the checkpoint has an older format; a new one will be sent")]
+    Outdated,
 }
 
 /// Sends a snapshot. Returns the receiver's vote after the snapshot is installed.
@@ -130,6 +133,10 @@ impl<A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin> Transfer<A> {
         content: Extent,
         parts: mpsc::Sender<SnapshotRequest>,
     ) -> Result<Vote, Broken> {
+        if reader.is_outdated() {
+            self.transfers.0.damaged.store(true, Ordering::Relaxed);
+            return Err(Broken::Outdated);
+        }
         let Progress::Have(have) = self.next_answer().await? else {
             return Err(Status::internal("installed a snapshot that was not sent").into());
         };

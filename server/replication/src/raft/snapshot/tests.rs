@@ -1,8 +1,11 @@
 //! Tests snapshot transfers over a connection that breaks and damages data.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    path::Path,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use bytes::Bytes;
@@ -219,6 +222,29 @@ async fn removes_a_partial_file_that_is_no_longer_needed() {
     assert_eq!(to.disk.names().len(), 1);
     receiver.forget_up_to(10).await;
     assert_eq!(to.disk.names().len(), 0);
+}
+
+#[tokio::test]
+async fn asks_for_a_new_checkpoint_instead_of_sending_an_outdated_one() {
+    let name = "checkpoint-0000000000000066-0000000000000001";
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/format");
+    let content = std::fs::read(samples.join("v1").join(name)).unwrap();
+    let disk = MemoryDisk::new(|_| 0);
+    let file = disk.open_file(name, true).unwrap();
+    file.write(0, content.into()).unwrap();
+    let checkpoints = Checkpoints::open(Arc::new(disk), Space::default());
+    let checkpoints = checkpoints.await.unwrap();
+    let snapshot = StoredSnapshot::open(&checkpoints, checkpoints.latest().unwrap());
+    let snapshot = snapshot.await.unwrap();
+
+    let (transfers, (parts, mut sent)) = (Transfers::default(), mpsc::channel(1));
+    let transfer = Transfer::new(stream::empty(), transfers.clone());
+    let ended = transfer
+        .run(snapshot.read(), snapshot.content(), parts)
+        .await;
+    assert!(matches!(ended, Err(Broken::Outdated)), "{ended:?}");
+    assert!(sent.recv().await.is_none());
+    assert!(transfers.take_damaged());
 }
 
 #[tokio::test]
