@@ -95,7 +95,8 @@ pub struct Options {
     #[arg(long, value_name = "ENTRIES", help_heading = MEMBER, default_value_t = 5000,
           alias = "experimental-snapshot-catchup-entries")]
     pub snapshot_catchup_entries: u64,
-    /// Write a checkpoint after this many applied entries, too [default: by the size of the log]
+    /// Write a checkpoint after this many applied entries, too, while the state is below 64 MiB
+    /// [default: by the size of the log]
     #[arg(long, value_name = "ENTRIES", help_heading = MEMBER)]
     pub snapshot_count: Option<u64>,
 

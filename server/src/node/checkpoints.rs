@@ -14,6 +14,10 @@ const POLL: Duration = Duration::from_millis(10);
 /// otherwise triggers the next one.
 const SENDING_LOG_FACTOR: u64 = 4;
 
+/// Size of the state from which the number of entries starts no checkpoint. Each one writes the whole
+/// state, and deployments pass a `--snapshot-count` that suits etcd, which writes only what has changed.
+const COUNTED_STATE_BYTES_MAX: u64 = 64 << 20;
+
 /// Decides when checkpoints are written.
 pub(super) struct Checkpoints {
     replica: Arc<Replica>,
@@ -42,15 +46,15 @@ impl Checkpoints {
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
         let applied_index = self.replica.applied_index.get();
         let entries = applied_index.saturating_sub(growth.checkpoint_index());
-        let many = self.entries.is_some_and(|max| entries >= max);
+        let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
+        let entries_max = self.entries.filter(|_| is_small);
+        let many = entries_max.is_some_and(|max| entries >= max);
         let damaged = self.consensus.take_damaged_checkpoint();
         // A new checkpoint trims the log. But a peer that is receiving the last one then continues
         // with the entries after it, so it is better to keep the log for a while.
         let in_use = self.consensus.is_sending_checkpoint()
             && growth.bytes() / SENDING_LOG_FACTOR < bytes_max
-            && self
-                .entries
-                .is_none_or(|max| entries / SENDING_LOG_FACTOR < max);
+            && entries_max.is_none_or(|max| entries / SENDING_LOG_FACTOR < max);
         if damaged || (growth.bytes() >= bytes_max || many) && !in_use {
             growth.restart(applied_index);
             self.consensus.checkpoint().await;

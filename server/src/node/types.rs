@@ -76,7 +76,7 @@ pub struct NodeOptions {
     /// A checkpoint is started when the log has grown since the last one by this many bytes, or by
     /// the size of the last one if that is more.
     pub checkpoint_log_bytes: u64,
-    /// If set, a checkpoint is also started after this many entries.
+    /// If set, a checkpoint is also started after this many entries, while the state is small.
     pub checkpoint_entries: Option<u64>,
     /// Size of the state at which writes that need space are refused; `None` means no limit.
     pub quota_bytes: Option<u64>,

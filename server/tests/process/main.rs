@@ -31,6 +31,7 @@ mod quota;
 mod request_times;
 mod scenarios;
 mod silent_clients;
+mod snapshot_count;
 mod snapshots;
 mod srv_records;
 mod start_errors;

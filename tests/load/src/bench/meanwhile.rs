@@ -35,14 +35,11 @@ const CLIENTS: usize = 16;
 const PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_FACTOR: u32 = 4;
 
-/// Maximum time until a checkpoint that is due at start begins.
-const CHECKPOINT_BEGINS: Duration = Duration::from_secs(1);
-
 /// Maximum time to wait for a checkpoint.
 const CHECKPOINT_LIMIT: Duration = Duration::from_secs(120);
 
 pub(super) fn measure(trial: &mut Trial<'_>) -> Result<(), LoadError> {
-    let mut cluster = trial.start(1)?;
+    let cluster = trial.start(1)?;
     // Writes all keys twice, so that a compaction removes one old version of each key.
     for _ in 0..2 {
         load_keys(&cluster.target(), trial.options.keys)?;
@@ -51,22 +48,11 @@ pub(super) fn measure(trial: &mut Trial<'_>) -> Result<(), LoadError> {
     call(trial, &cluster, &puts, RANGE, Call::RangeAll);
     call(trial, &cluster, &puts, COUNT, Call::CountAll);
     call(trial, &cluster, &puts, COMPACTION, Call::Compact);
-    if trial.program.is_etcd() {
-        call(trial, &cluster, &puts, CHECKPOINT, Call::Snapshot);
-    } else {
-        // Makes the next checkpoint due after the warm-up and the undisturbed time.
-        let options = trial.options;
-        let entries = options.rate * (options.warmup + options.seconds);
-        cluster.restart(&[&format!("--snapshot-count={}", entries.max(1.0).round())])?;
-        let data_dir = cluster.data_dir();
-        // The server writes a checkpoint at start if its log is long.
-        let _ = wait_for_checkpoint(&data_dir, true, CHECKPOINT_BEGINS);
-        settle(&data_dir)?;
-        disturb(trial, &cluster, &puts, CHECKPOINT, |timeline| {
-            observe_checkpoint(&data_dir, timeline)
-        });
-        cluster.restart(&[])?;
-    }
+    let write_state = match trial.program.is_etcd() {
+        true => Call::Snapshot,
+        false => Call::Defragment,
+    };
+    call(trial, &cluster, &puts, CHECKPOINT, write_state);
     call(trial, &cluster, &puts, DEFRAGMENTATION, Call::Defragment);
     // Reads use only the keys that the deletion keeps.
     let reads = Load {
@@ -146,27 +132,14 @@ pub(super) fn record(trial: &mut Trial<'_>, title: &str, outcome: &Outcome, dura
     trial.add(Section::Meanwhile, title, &sample);
 }
 
-/// Waits for a checkpoint. It counts as a disturbance while its temporary file exists.
-fn observe_checkpoint(data_dir: &Path, timeline: &Timeline) -> Result<Duration, LoadError> {
-    wait_for_checkpoint(data_dir, true, CHECKPOINT_LIMIT)?;
-    let end = || wait_for_checkpoint(data_dir, false, CHECKPOINT_LIMIT);
-    let (ended, duration) = timeline.disturb(end);
-    ended.map(|()| duration)
-}
-
 /// Waits for background work and until no checkpoint is being written.
 fn settle(data_dir: &Path) -> Result<(), LoadError> {
     thread::sleep(SETTLE);
-    wait_for_checkpoint(data_dir, false, CHECKPOINT_LIMIT)
-}
-
-/// Waits until a checkpoint is being written, or until none is.
-fn wait_for_checkpoint(data_dir: &Path, begun: bool, limit: Duration) -> Result<(), LoadError> {
-    poll("a checkpoint", limit, || {
+    poll("the end of a checkpoint", CHECKPOINT_LIMIT, || {
         let names = fs::read_dir(data_dir).into_iter().flatten().flatten();
         let is_written = names
             .filter_map(|entry| entry.file_name().into_string().ok())
             .any(|name| name.starts_with("checkpoint-") && name.ends_with(".tmp"));
-        Ok((is_written == begun).then_some(()))
+        Ok((!is_written).then_some(()))
     })
 }

@@ -1,0 +1,60 @@
+//! `--snapshot-count` starts checkpoints only while the state is small.
+
+use std::time::Duration;
+
+use quorate_proto::etcdserverpb::{CompactionRequest, DefragmentRequest, DeleteRangeRequest};
+
+use crate::harness::{Cluster, FAST_ALONE, Member, eventually, run};
+
+const SNAPSHOT_COUNT: usize = 100;
+
+/// With values of 1 MiB, this is a large state, but fewer entries than [`SNAPSHOT_COUNT`].
+const LARGE_VALUES: usize = 66;
+
+/// A member checks several times in this period whether a checkpoint is due.
+const QUIET: Duration = Duration::from_secs(1);
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// The names of the checkpoints, including those that are being written.
+fn checkpoints(member: &Member) -> Vec<String> {
+    let entries = std::fs::read_dir(member.data_dir()).expect("readable");
+    let names = entries.flat_map(|entry| entry.expect("readable").file_name().into_string());
+    names.filter(|it| it.starts_with("checkpoint-")).collect()
+}
+
+#[test]
+fn a_large_state_is_not_written_after_few_entries() {
+    run(async |directory| {
+        let flag = format!("--snapshot-count={SNAPSHOT_COUNT}");
+        let cluster = Cluster::start(&directory, 1, &[FAST_ALONE, &[&flag]].concat()).await;
+        let member = &cluster.members[0];
+        let (client, value) = (member.client().with_timeout(LIMIT), "v".repeat(1 << 20));
+        for _ in 0..LARGE_VALUES {
+            client.put("large", &value).await.expect("put");
+        }
+        let written = client.call(DefragmentRequest {}).await;
+        written.expect("a checkpoint of all entries");
+        let before = checkpoints(member);
+        let has_new = || checkpoints(member).iter().any(|it| !before.contains(it));
+
+        for _ in 0..SNAPSHOT_COUNT {
+            client.put("small", "").await.expect("put");
+        }
+        tokio::time::sleep(QUIET).await;
+        assert!(!has_new(), "{before:?}, then {:?}", checkpoints(member));
+
+        let delete = DeleteRangeRequest {
+            key: "large".into(),
+            ..Default::default()
+        };
+        let deleted = client.call(delete).await.expect("delete");
+        let compaction = CompactionRequest {
+            revision: deleted.header.expect("a header").revision,
+            physical: true,
+        };
+        client.call(compaction).await.expect("compaction");
+        let is_written = async || has_new().then_some(());
+        eventually("a checkpoint of the small state", LIMIT, is_written).await;
+    });
+}
