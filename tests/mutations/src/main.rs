@@ -34,6 +34,7 @@ const SUITES: &[(&str, &str)] = &[
         "-p quorate-server --lib permissions_match_the_table",
     ),
     ("unit tests", "-p quorate-core --lib --tests"),
+    ("snapshot files", "-p quorate-snapshot --lib bolt::"),
     ("model", "-p quorate-model"),
 ];
 
