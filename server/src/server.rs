@@ -156,9 +156,8 @@ async fn start_member(
     let options = client_serve_options(config, &tuning);
     let clients = Port::serve(listeners.clients, services, &workers, options);
     let monitoring = serve_monitoring(listeners.metrics, &workers, metrics.clone());
-    let ready = clients.phases.ready.clone();
     task::spawn(watch_for_failure(node.clone(), on_fatal.clone()));
-    serve_when_ready(config, node.clone(), attributes, ready, on_fatal);
+    serve_when_ready(config, node.clone(), attributes, &clients, on_fatal);
     Ok(Server {
         admission,
         node,
@@ -201,9 +200,10 @@ fn serve_when_ready(
     config: &Config,
     node: Arc<Node>,
     attributes: MemberAttributes,
-    ready: Signal,
+    clients: &Port,
     on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 ) {
+    let ready = clients.phases.ready.clone();
     let is_compared = config.corruption_check.is_initial;
     let is_exposed = config.peers.is_open_to_other_hosts();
     task::spawn(async move {

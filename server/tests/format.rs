@@ -30,9 +30,9 @@ use quorate_server::{
 use quorate_storage::LogOptions;
 
 /// The sample in the current formats.
-const NEWEST: &str = "v5";
+const NEWEST: &str = "v6";
 
-const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5"];
+const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6"];
 
 /// Small, so that a few entries fill several segments.
 const SEGMENT_BYTES: u64 = 4096;

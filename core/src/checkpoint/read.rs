@@ -6,23 +6,24 @@ use super::{
 };
 use crate::{
     codec::{
-        DecodeError, decode_attributes, decode_cluster_version, decode_lease, decode_lease_id,
-        decode_member, decode_version, wire::Reader,
+        DecodeError, decode_attributes, decode_cluster_version, decode_lease_id, decode_member,
+        decode_version, wire::Reader,
     },
     limits::LEASE_TTL_MAX_S,
     machine::StateMachine,
     members::{Member, Role},
     response::HashKv,
     store::{
-        FIRST_CHANGE, NEVER_COMPACTED, Store,
+        NEVER_COMPACTED, Store,
         history::History,
-        record::{Generation, KEY_BYTES_MAX, Record, Revision},
+        record::{Record, Revision},
     },
     view::View,
 };
 
 mod frames;
 mod import;
+mod keys;
 
 pub use import::{Import, ImportedAuth};
 
@@ -311,113 +312,6 @@ impl Restore {
             .grant(id, ttl_s, renewed_at_ms)
             .map_err(|_| DecodeError::Inconsistent("a lease is invalid"))?;
         Ok(())
-    }
-
-    fn read_key(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
-        self.advance(Progress::Keys)?;
-        let key = reader.slice()?;
-        self.begin_key(key)
-    }
-
-    fn begin_key(&mut self, key: &[u8]) -> Result<(), DecodeError> {
-        if key.len() > KEY_BYTES_MAX {
-            return Err(DecodeError::Bounds("key"));
-        }
-        if key.is_empty() || self.key.as_deref() >= Some(key) {
-            return Err(DecodeError::Inconsistent("keys are out of order"));
-        }
-        self.finish_key()?;
-        self.key = Some(key.to_vec());
-        Ok(())
-    }
-
-    /// Stores the current key and attaches it to the lease of its newest version.
-    fn finish_key(&mut self) -> Result<(), DecodeError> {
-        let Some(key) = &self.key else {
-            return Ok(());
-        };
-        let versions = self.versions.take();
-        let versions = versions.ok_or(DecodeError::Inconsistent("a key has no versions"))?;
-        let lease = versions.newest().lease();
-        if lease.is_some_and(|id| !self.state.leases.contains(id)) {
-            return Err(DecodeError::Inconsistent(
-                "a key is attached to a lease that does not exist",
-            ));
-        }
-        self.state.leases.move_key(key, None, lease);
-        self.state.store.restore_key(versions);
-        Ok(())
-    }
-
-    fn read_version(&mut self, reader: &mut Reader<'_>, put: bool) -> Result<(), DecodeError> {
-        let Some(key) = &self.key else {
-            return Err(DecodeError::Inconsistent("a version has no key"));
-        };
-        let main = reader.i64()?;
-        let sub = u32::try_from(reader.u64()?).map_err(|_| DecodeError::Bounds("revision"))?;
-        let at = Revision { main, sub };
-        let version = match put {
-            true => {
-                let generation = Generation {
-                    create_revision: reader.i64()?,
-                    version: reader.i64()?,
-                };
-                if !generation.is_possible_at(main) {
-                    return Err(MISPLACED);
-                }
-                Record::put(at, generation, decode_lease(reader)?, key, reader.slice()?)
-            }
-            false => Record::tombstone(at, key),
-        };
-        self.add_version(version)
-    }
-
-    fn add_version(&mut self, version: Record) -> Result<(), DecodeError> {
-        self.check_version(&version)?;
-        if version.at().main >= self.state.store.compact_revision() {
-            self.changes.push((version.at(), version.clone()));
-        }
-        match &mut self.versions {
-            Some(versions) => versions.push(version),
-            None => self.versions = Some(History::new(version)),
-        }
-        Ok(())
-    }
-
-    /// Checks that a version can follow the previous one and belongs to the logical content.
-    fn check_version(&self, version: &Record) -> Result<(), DecodeError> {
-        let store = &self.state.store;
-        let compact_revision = store.compact_revision();
-        let last = self.versions.as_ref().map(History::newest);
-        let main = version.at().main;
-        let possible = (FIRST_CHANGE..=store.revision()).contains(&main)
-            && match last {
-                None => main >= compact_revision || !version.is_tombstone(),
-                // There is at most one version before the compact revision, and none if there is
-                // one at it.
-                Some(last) if last.at().main < compact_revision => main > compact_revision,
-                Some(last) => last.at() < version.at(),
-            };
-        let last_generation = last.and_then(Record::generation);
-        let follows = match (last, last_generation, version.generation()) {
-            (None, _, Some(generation)) => {
-                (generation.version == 1) == (generation.create_revision == main)
-            }
-            (Some(_), Some(last), Some(generation)) => {
-                generation.create_revision == last.create_revision
-                    && generation.version == last.version + 1
-            }
-            (Some(_), None, Some(generation)) => {
-                (generation.create_revision, generation.version) == (main, 1)
-            }
-            (Some(_), None, None) => false,
-            (_, _, None) => true,
-        };
-        if possible && follows {
-            Ok(())
-        } else {
-            Err(MISPLACED)
-        }
     }
 }
 

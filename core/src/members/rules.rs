@@ -36,15 +36,14 @@ impl Rules {
             MemberChange::Add { is_learner, .. } => {
                 let needed = majority(voters.len() + 1);
                 let is_single = voters.len() == 1;
-                if self.is_strict && !is_learner && started < needed && !(is_single && started == 1)
-                {
+                let has_started = started >= needed || is_single && started == 1;
+                if self.is_strict && !is_learner && !has_started {
                     return Err(MemberError::NotEnoughStarted);
                 }
                 if self.is_strict && connected < needed && !is_single {
                     return Err(MemberError::Unhealthy);
                 }
-                let learners = members.len() - voters.len();
-                if *is_learner && learners >= self.learners_max {
+                if *is_learner && members.len() - voters.len() >= self.learners_max {
                     return Err(MemberError::TooManyLearners);
                 }
             }
@@ -59,10 +58,8 @@ impl Rules {
                 if left == 0 || self.is_strict && started_left < needed {
                     return Err(MemberError::NotEnoughStarted);
                 }
-                if self.is_strict && reachable.contains(id) && connected < needed + 1 {
-                    return Err(MemberError::Unhealthy);
-                }
-                if self.is_strict && !has_quorum(&members.with(change)?, reachable) {
+                let is_needed = reachable.contains(id) && connected < needed + 1;
+                if self.is_strict && (is_needed || !has_quorum(&members.with(change)?, reachable)) {
                     return Err(MemberError::Unhealthy);
                 }
             }

@@ -15,7 +15,11 @@ use super::{
 /// Pause between two rounds of requests to the peers.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Reason for waiting after an attempt to agree has failed.
+/// Founders that start together interrupt each other's first attempts to agree. Only further failures
+/// are logged.
+const USUAL_ATTEMPTS_MAX: u32 = 5;
+
+/// Reason for waiting after that.
 const NO_AGREEMENT: &str = "the founders have not agreed on the origin of the cluster yet";
 
 /// What stays the same in all rounds.
@@ -78,7 +82,7 @@ impl Admission {
     async fn ask(&self, application: &Application) -> Result<Provenance, AdmissionError> {
         let mut request = self.introduction.clone();
         let (others, own) = (self.others(), self.peers.provenance());
-        let (mut said, mut round) = ("", 0);
+        let (mut said, mut round, mut attempts) = ("", 0, 0);
         loop {
             let all = self.introduce(&others, &request, ANSWER_TIMEOUT).await;
             self.check_not_removed()?;
@@ -99,8 +103,10 @@ impl Admission {
                     let knowing: Vec<u64> = knowing.map(|answer| answer.peer_id).collect();
                     let founders_count = application.voters.len() + 1;
                     let majority = founders_count / 2 + 1;
+                    attempts += 1;
                     match self.agree(data, &knowing, majority, &mut round).await {
                         Some(nonce) => return Ok(Provenance::Known(Origin { data, nonce })),
+                        None if attempts <= USUAL_ATTEMPTS_MAX => said,
                         None => NO_AGREEMENT,
                     }
                 }

@@ -390,3 +390,33 @@ fn warns_of_public_ports_without_tls() {
     let clients = "--listen-client-urls http://10.0.0.1:1 --advertise-client-urls http://a:1";
     assert_eq!(warnings(clients), 1);
 }
+
+#[test]
+fn knows_whether_other_hosts_reach_the_peer_port_without_a_certificate() {
+    let certificate = ["--peer-cert-file=a.crt", "--peer-key-file=a.key"];
+    for (url, more, expected) in [
+        ("http://127.0.0.1:2380", None, false),
+        ("http://0.0.0.0:2380", None, true),
+        (
+            "http://10.0.0.1:2380",
+            Some("--peer-client-cert-auth"),
+            true,
+        ),
+        ("https://10.0.0.1:2380", None, true),
+        (
+            "https://10.0.0.1:2380",
+            Some("--peer-client-cert-auth"),
+            false,
+        ),
+        (
+            "https://10.0.0.1:2380",
+            Some("--peer-trusted-ca-file=ca.crt"),
+            false,
+        ),
+    ] {
+        let listen = format!("--listen-peer-urls={url}");
+        let flags = certificate.into_iter().chain([&*listen]).chain(more);
+        let peers = Config::from_flags(flags).unwrap().peers;
+        assert_eq!(peers.is_open_to_other_hosts(), expected, "{url} {more:?}");
+    }
+}

@@ -127,10 +127,7 @@ impl Node {
         first_request: u64,
         users: KnownUsers,
     ) -> Arc<Self> {
-        debug_assert!(
-            !matches!(peers.provenance(), Provenance::Undecided(_)),
-            "a member takes part only in a history"
-        );
+        debug_assert!(!matches!(peers.provenance(), Provenance::Undecided(_)));
         let setup = Setup {
             options,
             replica,

@@ -8,7 +8,7 @@ use quorate_server::cli::{BackupCommand, RestoreBackup};
 
 use super::{
     Result, data_dir,
-    restore::{self, Origin},
+    restore::{self, Input},
     say,
 };
 use crate::backup_store;
@@ -119,7 +119,7 @@ async fn restore(command: &RestoreBackup) -> Result {
         "Restore the others with: --backup {id}{}",
         revision.unwrap_or_default()
     );
-    restore::restore(&config, data, command.bump, Origin::Varying(advice)).await?;
+    restore::restore(&config, data, command.bump, Input::Varying(advice)).await?;
     say("Give the new cluster another location for its backups.");
     Ok(())
 }

@@ -13,7 +13,7 @@ use quorate_snapshot::Snapshot;
 use super::{Result, at, data_dir, etcd_dir, say, snapshot_file};
 
 /// How the members of the new cluster get their data.
-pub(super) enum Origin {
+pub(super) enum Input {
     /// From one file. If the revision is kept, the cluster has the ID that `etcdutl` would give it.
     File,
     /// Each member reads its own source, so the data may differ between them. The text tells the
@@ -24,7 +24,7 @@ pub(super) enum Origin {
 pub(crate) async fn run(command: RestoreCommand) -> Result {
     let config = data_dir::configuration(&command.member)?;
     let path = &command.snapshot;
-    let (data, origin) = if path.is_dir() {
+    let (data, input) = if path.is_dir() {
         let advice = "If their logs end differently, all must import a copy of the directory with the \
                       highest term and, within it, the highest index.";
         let members_max = match command.force_new_cluster {
@@ -33,13 +33,13 @@ pub(crate) async fn run(command: RestoreCommand) -> Result {
         };
         (
             etcd_dir::read(path, members_max)?,
-            Origin::Varying(advice.to_owned()),
+            Input::Varying(advice.to_owned()),
         )
     } else {
         let snapshot = read(path, command.skip_hash_check).map_err(at(path))?;
-        (snapshot.data, Origin::File)
+        (snapshot.data, Input::File)
     };
-    restore(&config, data, command.bump, origin).await
+    restore(&config, data, command.bump, input).await
 }
 
 fn read(path: &Path, skip_hash_check: bool) -> Result<Snapshot> {
@@ -55,12 +55,12 @@ pub(super) async fn restore(
     config: &Config,
     mut data: Import,
     bump: BumpFlags,
-    origin: Origin,
+    input: Input,
 ) -> Result {
     let revision = data.revision;
     data.bump_revision(bump.bump_revision);
     let mut member = RestoredMember::new(config, data)?;
-    if bump.bump_revision > 0 || matches!(origin, Origin::Varying(_)) {
+    if bump.bump_revision > 0 || matches!(input, Input::Varying(_)) {
         member.bind_cluster_to_data();
     }
     data_dir::create(&config.data_dir, &member).await?;
@@ -75,7 +75,7 @@ pub(super) async fn restore(
             state.revision()
         ));
     }
-    if let Origin::Varying(advice) = origin
+    if let Input::Varying(advice) = input
         && state.members().len() > 1
     {
         say(format!("All members need the same data. {advice}"));

@@ -30,6 +30,7 @@ mod old_copy;
 mod quota;
 mod request_times;
 mod scenarios;
+mod second_founding;
 mod silent_clients;
 mod snapshot_count;
 mod snapshots;

@@ -16,12 +16,12 @@ fn flags() -> Vec<&'static str> {
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-const PASSWORD: &str = "correct-horse";
+pub(crate) const PASSWORD: &str = "correct-horse";
 const OTHER_PASSWORD: &str = "battery-staple";
 const WRONG_PASSWORD: &str = "guessed-at";
 
 /// Adds the user `root` and enables authentication.
-async fn enable(client: &Client) {
+pub(crate) async fn enable(client: &Client) {
     let add = format!("user add root {PASSWORD}\n");
     let sent = send(client, &(add + "user grant-role root root\nauth enable")).await;
     sent.expect("authentication is still disabled");

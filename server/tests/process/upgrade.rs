@@ -1,15 +1,24 @@
-//! Members of the previous release are replaced one by one by this version. `ci/upgrade` builds that
-//! release.
+//! Members of older versions are replaced one by one by this version. `ci/upgrade` builds them.
 
-use std::{env, path::PathBuf, time::Duration};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use quorate_proto::etcdserverpb::MemberAddRequest;
 use tonic::{Code, Status};
 
-use crate::harness::{Cluster, FAST, QUORATE, Writers, assert_kept, eventually, run};
+use crate::{
+    harness::{Cluster, FAST, Member, QUORATE, Writers, assert_kept, eventually, run},
+    second_founding::assert_second_founding_is_refused,
+};
 
 /// Environment variable with the path of the previous release.
 const PREVIOUS: &str = "QUORATE_PREVIOUS";
+
+/// Environment variable with the path of a version that cannot change its members.
+const EARLIER: &str = "QUORATE_EARLIER";
 
 /// Number of writes between two steps.
 const WRITES: usize = 100;
@@ -17,50 +26,92 @@ const WRITES: usize = 100;
 /// Time limit until the cluster has noticed the upgrade. Its members must have been connected for 5 s.
 const LIMIT: Duration = Duration::from_secs(30);
 
+fn program(variable: &str) -> Option<PathBuf> {
+    let program = env::var_os(variable).map(PathBuf::from);
+    if program.is_none() {
+        println!("skipped: no {variable}; ci/upgrade runs this test");
+    }
+    program
+}
+
+/// Upgrades three members while clients write. `while_mixed` is called before each step while some have
+/// the old version.
+async fn upgrade(cluster: &mut Cluster, old: &Path, while_mixed: impl AsyncFn(&Cluster)) {
+    let writers = Writers::start(&cluster.clients(), 1, "w/");
+    writers.write(WRITES).await;
+    // The first member returns to the old version once.
+    for (member, program) in [
+        (0, QUORATE.as_ref()),
+        (0, old),
+        (0, QUORATE.as_ref()),
+        (1, QUORATE.as_ref()),
+        (2, QUORATE.as_ref()),
+    ] {
+        if program == old || member > 0 {
+            while_mixed(cluster).await;
+        }
+        let member = &mut cluster.members[member];
+        assert!(member.stop().await.success());
+        member.set_program(program);
+        member.start();
+        member.serves().await;
+        writers.write(WRITES).await;
+    }
+    let all_have_one = async || cluster.members.iter().map(origin).collect();
+    let origins: Vec<String> = eventually("all have an origin", LIMIT, all_have_one).await;
+    assert!(origins.iter().all(|it| *it == origins[0]), "{origins:?}");
+    writers.write(WRITES).await;
+    let acknowledged = writers.stop().await;
+    cluster.wait_until_caught_up().await;
+    for member in &cluster.members {
+        assert_kept(&acknowledged, member).await;
+    }
+}
+
+/// The line with the origin in the identity file of a member.
+fn origin(member: &Member) -> Option<String> {
+    let identity = fs::read_to_string(member.data_dir().join("identity")).expect("readable");
+    let line = identity.lines().find(|line| line.starts_with("origin "));
+    line.map(str::to_owned)
+}
+
 #[test]
 fn members_of_the_previous_release_are_upgraded_one_by_one() {
-    let Some(previous) = env::var_os(PREVIOUS).map(PathBuf::from) else {
-        println!("skipped: no previous release; ci/upgrade runs this test");
+    let Some(previous) = program(PREVIOUS) else {
         return;
     };
     run(async |directory| {
-        let mut cluster = Cluster::start_program(&previous, &directory, 3, FAST).await;
-        let writers = Writers::start(&cluster.clients(), 1, "w/");
-        writers.write(WRITES).await;
-        // The first member returns to the previous release once.
-        for (member, program) in [
-            (0, QUORATE.as_ref()),
-            (0, previous.as_path()),
-            (0, QUORATE.as_ref()),
-            (1, QUORATE.as_ref()),
-            (2, QUORATE.as_ref()),
-        ] {
-            if program == previous || member > 0 {
-                let refused = add_member(&cluster).await.expect_err("an old member");
-                let text = "not supported before all members are upgraded";
-                assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
-                assert_eq!(refused.message(), text);
-            }
-            let member = &mut cluster.members[member];
-            assert!(member.stop().await.success());
-            member.set_program(program);
-            member.start();
-            member.serves().await;
-            writers.write(WRITES).await;
-        }
+        let mut cluster = Cluster::grow(&previous, &directory, 3, FAST).await;
+        upgrade(&mut cluster, &previous, async |cluster| {
+            assert_eq!(cluster.members.iter().find_map(origin), None);
+        })
+        .await;
+        assert_second_founding_is_refused(&mut cluster).await;
+    });
+}
+
+#[test]
+fn new_commands_are_refused_until_all_members_are_upgraded() {
+    let Some(earlier) = program(EARLIER) else {
+        return;
+    };
+    run(async |directory| {
+        let mut cluster = Cluster::start_program(&earlier, &directory, 3, FAST).await;
+        upgrade(&mut cluster, &earlier, async |cluster| {
+            let refused = add_member(cluster).await.expect_err("an old member");
+            let text = "not supported before all members are upgraded";
+            assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
+            assert_eq!(refused.message(), text);
+        })
+        .await;
         eventually("a new kind of command is supported", LIMIT, async || {
             add_member(&cluster).await.ok()
         })
         .await;
-        let acknowledged = writers.stop().await;
-        cluster.wait_until_caught_up().await;
-        for member in &cluster.members {
-            assert_kept(&acknowledged, member).await;
-        }
     });
 }
 
-/// Adds a learner, which needs a command that the previous release does not know.
+/// Adds a learner, which needs a command that the earlier version does not know.
 async fn add_member(cluster: &Cluster) -> Result<(), Status> {
     let request = MemberAddRequest {
         peer_ur_ls: vec!["http://127.0.0.1:1".to_owned()],

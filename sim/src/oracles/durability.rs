@@ -53,14 +53,17 @@ struct Known<'a> {
     revisions: Vec<(u64, i64, usize)>,
     /// The operations that may have deleted each key.
     enders: BTreeMap<Bytes, Vec<&'a Operation<'a>>>,
+    /// The keys with which the lineage has begun. Their leases may end at any time.
+    inherited: &'a [KeyValue],
 }
 
 impl<'a> Known<'a> {
-    fn of(history: &History, operations: &'a [Operation<'a>]) -> Self {
+    fn of(history: &'a History, operations: &'a [Operation<'a>]) -> Self {
         let mut known = Self {
             puts: BTreeMap::new(),
             revisions: Vec::new(),
             enders: BTreeMap::new(),
+            inherited: history.beginning().map_or(&[], |(it, _)| &it.kvs),
         };
         let by_return: BTreeMap<usize, &Operation<'_>> = operations
             .iter()
@@ -194,12 +197,16 @@ impl<'a> Known<'a> {
 
     fn may_have_ended(&self, key: &Bytes, seen: &Seen, read: &Operation<'_>) -> bool {
         let end_ns = read.end.map_or(u64::MAX, |(at_ns, _, _)| at_ns);
-        self.enders[key].iter().any(|ender| {
-            ender.invoke_ns <= end_ns
-                && ender.acknowledged().is_none_or(|(_, response)| {
-                    response.body.wrote() && response.revision >= seen.mod_revision
-                })
-        })
+        let is_leased = |kv: &KeyValue| {
+            kv.key == *key && kv.mod_revision == seen.mod_revision && kv.lease.is_some()
+        };
+        self.inherited.iter().any(is_leased)
+            || self.enders[key].iter().any(|ender| {
+                ender.invoke_ns <= end_ns
+                    && ender.acknowledged().is_none_or(|(_, response)| {
+                        response.body.wrote() && response.revision >= seen.mod_revision
+                    })
+            })
     }
 }
 

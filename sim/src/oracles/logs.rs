@@ -73,7 +73,7 @@ const EXPECTED: [Expected; 25] = [
     ),
     // A newly installed member waits for the others.
     warning(
-        "quorate_server::admission",
+        "quorate_server::admission::application",
         "this member has not joined the cluster yet",
         Reason::Trouble,
     ),

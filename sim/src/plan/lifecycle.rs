@@ -133,6 +133,7 @@ impl Plan {
     pub(super) fn add_lifecycle(&mut self) {
         let mut operator = Operator {
             stream: self.stream("lifecycle"),
+            election_ms: self.cluster.election_ms,
             at_ms: WARM_UP_MS + self.cluster.election_ms,
             founders: self.cluster.members,
             voters: self.cluster.members,
@@ -167,6 +168,7 @@ impl Plan {
 /// Generates the steps, and tracks their effects if all of them succeed.
 struct Operator {
     stream: Stream,
+    election_ms: u64,
     /// Time of the next step.
     at_ms: u64,
     /// Number of founders of the newest cluster, and of its voters.
@@ -201,7 +203,11 @@ impl Operator {
     }
 
     fn target(&mut self) -> Target {
-        mix::target(&mut self.stream, self.voters.max(1))
+        self.target_among(self.voters)
+    }
+
+    fn target_among(&mut self, members: u64) -> Target {
+        mix::target(&mut self.stream, members.clamp(1, MACHINES))
     }
 
     fn machine(&mut self) -> Option<u64> {
@@ -249,13 +255,13 @@ impl Operator {
             false => self.target(),
         };
         if self.stream.chance(30) {
-            // The others are down when the member comes back.
+            // The others are out of reach when the founder comes back.
             let down_ms = self.stream.between(200, 2_000);
-            let group = Fault::Split {
+            let split = Fault::Split {
                 group: vec![1],
                 for_ms: down_ms,
             };
-            self.steps.push((self.at_ms + 50, group));
+            self.steps.push((self.at_ms + 50, split));
             self.push(Step::Wipe {
                 target,
                 for_ms: None,
@@ -336,19 +342,20 @@ impl Operator {
         let Some(member) = self.join(false, 0) else {
             return;
         };
-        let for_ms = self.stream.between(STABLE_MS + 2_000, STABLE_MS + 6_000);
-        let slow = Fault::SlowFsync {
+        // The member answers in time, but is behind as long as clients write.
+        let for_ms = 2 * STABLE_MS + 3 * self.election_ms;
+        let slow = Fault::SlowLink {
             target: Target::Member(member),
-            fsync_us: Span(100_000, 300_000),
+            delay_ms: self.stream.between(100, 200),
             for_ms,
         };
         let over_ms = self.at_ms + for_ms;
         self.steps.push((self.at_ms, slow));
-        self.wait(2_000, STABLE_MS);
-        let target = self.target();
+        self.wait(STABLE_MS, STABLE_MS + 3_000);
+        let target = self.target_among(self.voters - 1);
         self.push(Step::Lose { target });
-        self.at_ms = self.stream.between(self.at_ms, over_ms);
-        let target = self.target();
+        self.wait(0, 1_000);
+        let target = self.target_among(self.voters - 1);
         self.push(Step::Remove { target });
         self.at_ms = over_ms;
     }

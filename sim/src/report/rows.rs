@@ -130,10 +130,7 @@ impl Rows {
             What::Committed {
                 revision, leases, ..
             } => {
-                if *revision > self.revisions.last().map_or(1, |last| last[1]) {
-                    self.revisions.push([at, *revision]);
-                }
-                leases.iter().for_each(|change| self.lease(record, *change));
+                self.commit(record, *revision, leases);
                 ("log", 0, 0)
             }
             What::AuthChanged { .. } | What::Disputed { .. } => ("log", 0, 0),
@@ -165,6 +162,13 @@ impl Rows {
             | What::Members { .. } => ("run", 0, 0),
             What::Told { member, .. } | What::Crossed { member, .. } => ("told", 0, *member),
         }
+    }
+
+    fn commit(&mut self, record: usize, revision: i64, leases: &[LeaseChange]) {
+        if revision > self.revisions.last().map_or(1, |last| last[1]) {
+            self.revisions.push([record as i64, revision]);
+        }
+        leases.iter().for_each(|change| self.lease(record, *change));
     }
 
     fn open_watch(&mut self, at: i64, open: &WatchOpen) {

@@ -181,6 +181,10 @@ fn keeps_the_time_to_recover_if_the_cluster_exceeds_it() {
 fn faults_of_removed_members_affect_the_remaining_ones() {
     for seed in 0..100 {
         let mut plan = Plan::generate(seed, Focus::Everything);
+        if plan.cluster.spares > 0 {
+            // Such plans keep their members.
+            continue;
+        }
         plan.schedule
             .faults
             .retain(|timed| !timed.fault.is_damage());

@@ -17,7 +17,7 @@ const CORE: &str = "core/src/lib.rs";
 /// The crates of the copy have another profile than those of the tree. Otherwise Cargo would confuse
 /// them, because both share a target directory. They are also built faster without line numbers.
 const MANIFEST: &str = "Cargo.toml";
-const PROFILE: [&str; 2] = [r#"debug = "line-tables-only" }"#, "debug = false }"];
+const PROFILE: [&str; 2] = [r#"debug = "line-tables-only","#, "debug = false,"];
 
 /// Selects the active bug by an environment variable.
 const SWITCH: &str = r#"

@@ -4,23 +4,28 @@ use std::{future::Future, net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::Stream;
+use quorate_core::{Import, StateMachine, members::Role};
 use quorate_net::{Channel, ChannelOptions};
 use quorate_proto::etcdserverpb::{
     cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
     maintenance_client::MaintenanceClient, watch_client::WatchClient, *,
 };
+use quorate_replication::raft;
 use quorate_runtime::{clock, disk::memory::MemoryDisk};
 use quorate_storage::{Directory, LogOptions, Owner, StorageError};
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
 use crate::{
-    config::Config,
+    config::{Config, InitialMember},
     server::{self, Hooks, Server, Tuning},
 };
 
 /// Time limit for a scenario.
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The instance of the data directory.
+const INSTANCE: u64 = 1;
 
 /// The member under test.
 pub(super) struct Member {
@@ -96,17 +101,28 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
         cluster_id: cluster.cluster_id,
         name: config.name.clone(),
     };
-    let mut directory = Directory::claim(disk, &owner, 1)
+    let mut directory = Directory::claim(disk, &owner, INSTANCE)
         .await
         .expect("a new directory");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
     let storage = directory.open(LogOptions::new(1), on_fatal).await;
-    storage
-        .expect("a new directory")
-        .log
-        .close()
-        .await
-        .expect("it closes");
+    let storage = storage.expect("a new directory");
+    // A member serves without a leader only if it has once caught up with one.
+    if cluster.members.len() > 1 {
+        let member = |member: &InitialMember| quorate_core::members::Member {
+            id: member.id,
+            role: Role::Voter,
+            peer_urls: member.peer_urls.iter().map(ToString::to_string).collect(),
+            name: member.name.clone(),
+            client_urls: Vec::new(),
+            instance: INSTANCE,
+        };
+        let members = cluster.members.iter().map(member).collect();
+        let state = Import::of(&StateMachine::new()).finish(members);
+        let founded = raft::found_with(&storage, cluster.member_id, state.expect("valid"));
+        founded.await.expect("a checkpoint");
+    }
+    storage.log.close().await.expect("it closes");
 }
 
 /// Runs a scenario against a cluster of one member, once it is the leader.

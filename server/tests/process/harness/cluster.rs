@@ -5,7 +5,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::{Command, ExitStatus},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use quorate_client::CallOptions;
@@ -86,6 +86,10 @@ impl Member {
 
     pub(crate) fn client_url(&self) -> String {
         self.client_port.url()
+    }
+
+    pub(crate) fn peer_url(&self) -> String {
+        self.peer_port.url()
     }
 
     pub(crate) fn client_port(&self) -> u16 {
@@ -206,6 +210,16 @@ impl Member {
         is_ready
     }
 
+    /// Starts the process with `--join`, again and again until the cluster's connections are stable
+    /// enough to add it.
+    pub(crate) async fn join(&mut self, peer_url: &str) {
+        self.add_flags(&["--initial-cluster=", &format!("--join={peer_url}")]);
+        let deadline = Instant::now() + CATCH_UP_LIMIT;
+        while !self.starts_serving(CATCH_UP_LIMIT).await {
+            assert!(Instant::now() < deadline, "{}", self.log());
+        }
+    }
+
     /// Starts the process, which must exit with 1. Returns the last line of its log.
     pub(crate) async fn fails_to_start(&mut self) -> String {
         self.start();
@@ -303,6 +317,26 @@ impl Cluster {
     ) -> Self {
         let mut cluster = Self::new(program, directory, ports, flags);
         cluster.members.iter_mut().for_each(Member::start);
+        cluster.serves().await;
+        cluster
+    }
+
+    /// Starts one member, and adds the others with `--join`.
+    pub(crate) async fn grow(
+        program: &Path,
+        directory: &Path,
+        count: usize,
+        flags: &[&str],
+    ) -> Self {
+        let mut cluster = Self::new(program, directory, Port::pairs(count), flags);
+        let founder = &mut cluster.members[0];
+        let url = founder.peer_url();
+        founder.add_flags(&[&format!("--initial-cluster={}={url}", founder.name())]);
+        founder.start();
+        founder.serves().await;
+        for member in &mut cluster.members[1..] {
+            member.join(&url).await;
+        }
         cluster.serves().await;
         cluster
     }

@@ -14,13 +14,13 @@ const LIMIT: Duration = Duration::from_secs(20);
 const STABLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Creates a cluster of `count` running members, and one more member that has not started.
-async fn with_spare(directory: &std::path::Path, count: usize) -> Cluster {
+pub(super) async fn with_spare(directory: &std::path::Path, count: usize) -> Cluster {
     let ports = Port::pairs(count + 1);
     let mut cluster = Cluster::new(QUORATE.as_ref(), directory, ports, FAST);
     let founders = &cluster.members[..count];
     let founders = founders
         .iter()
-        .map(|member| format!("{}={}", member.name(), peer_url(member)));
+        .map(|member| format!("{}={}", member.name(), member.peer_url()));
     let initial = format!(
         "--initial-cluster={}",
         founders.collect::<Vec<_>>().join(",")
@@ -35,10 +35,6 @@ async fn with_spare(directory: &std::path::Path, count: usize) -> Cluster {
     cluster
 }
 
-fn peer_url(member: &Member) -> String {
-    format!("http://127.0.0.1:{}", member.peer_port())
-}
-
 /// The names of all members that have started, in alphabetical order.
 async fn names(member: &Member) -> Option<Vec<String>> {
     let list = member.client().member_list().await.ok()?;
@@ -51,7 +47,7 @@ async fn names(member: &Member) -> Option<Vec<String>> {
 fn a_failed_member_is_replaced_in_one_step() {
     run(async |directory| {
         let mut cluster = with_spare(&directory, 3).await;
-        let join = format!("--join={}", peer_url(&cluster.members[0]));
+        let join = format!("--join={}", cluster.members[0].peer_url());
         cluster.members[3].add_flags(&["--initial-cluster=", &join, "--replace=m3"]);
         let refused = cluster.members[3].fails_to_start().await;
         assert!(
@@ -131,7 +127,7 @@ fn one_member_continues_after_the_majority_is_lost() {
         let ended = cluster.members[2].ends(LIMIT).await;
         assert_eq!(ended.code(), Some(0), "{}", cluster.members[2].log());
         // The flag has no effect on members that are added later.
-        let join = format!("--join={}", peer_url(&cluster.members[0]));
+        let join = format!("--join={}", cluster.members[0].peer_url());
         cluster.members[1].add_flags(&["--initial-cluster=", &join]);
         cluster.members[1].start();
         cluster.members[1].serves().await;
@@ -155,7 +151,7 @@ fn a_majority_is_not_removed_by_force() {
 }
 
 /// Adds the second member to the first one with this URL. Returns its ID.
-async fn add_second(cluster: &mut Cluster, url: String, is_learner: bool) -> u64 {
+pub(super) async fn add_second(cluster: &mut Cluster, url: String, is_learner: bool) -> u64 {
     let client = cluster.members[0].client().clone();
     let add = MemberAddRequest {
         peer_ur_ls: vec![url.clone()],
@@ -163,7 +159,7 @@ async fn add_second(cluster: &mut Cluster, url: String, is_learner: bool) -> u64
     };
     let added = client.call(add).await.expect("added");
     let (first, second) = (&cluster.members[0], &cluster.members[1]);
-    let (first_url, names) = (peer_url(first), [first.name(), second.name()]);
+    let (first_url, names) = (first.peer_url(), [first.name(), second.name()]);
     let initial = format!(
         "--initial-cluster={}={first_url},{}={url}",
         names[0], names[1]
@@ -176,7 +172,7 @@ async fn add_second(cluster: &mut Cluster, url: String, is_learner: bool) -> u64
 fn a_removed_learner_stops() {
     run(async |directory| {
         let mut cluster = with_spare(&directory, 1).await;
-        let url = peer_url(&cluster.members[1]);
+        let url = cluster.members[1].peer_url();
         let id = add_second(&mut cluster, url, true).await;
         let learner = &mut cluster.members[1];
         learner.start();
@@ -208,7 +204,7 @@ fn a_member_that_was_not_reached_yet_does_not_form_a_cluster() {
         member.kill();
         member.add_flags(&["--initial-cluster-state=new"]);
         member.start();
-        let peer_ur_ls = vec![peer_url(member)];
+        let peer_ur_ls = vec![member.peer_url()];
         let update = MemberUpdateRequest { id, peer_ur_ls };
         let updated = cluster.members[0].client().call(update).await;
         updated.expect("updated");

@@ -3,10 +3,12 @@
 mod backups;
 mod contents;
 mod migration;
+mod mistakes;
 mod round_trip;
 mod shapes;
 
 use std::{
+    ffi::OsStr,
     fs,
     path::{Path, PathBuf},
     process::Command,
@@ -76,9 +78,10 @@ async fn save(client: &Client, file: &Path) {
 /// Returns a command that creates the data directory of a member, which was not started yet.
 fn creating(program: &[&str], member: &Member) -> Command {
     let start = member.command();
-    let own = start.get_args().filter(|argument| {
-        let argument = argument.to_str().expect("valid UTF-8");
-        FLAGS.iter().any(|flag| argument.starts_with(flag))
+    // Later flags override earlier ones.
+    let own = FLAGS.iter().filter_map(|flag| {
+        let is_it = |argument: &&OsStr| argument.to_string_lossy().starts_with(flag);
+        start.get_args().filter(is_it).last()
     });
     let mut command = Command::new(program[0]);
     command.args(&program[1..]).args(own);

@@ -49,11 +49,12 @@ fn malformed_tokens_are_refused() {
     });
 }
 
-/// Corner case 128. A token contains the log index at which it was issued; the server waits until
-/// it has applied that index.
+/// Corner case 128. A token contains the log index at which it was issued; etcd waits until it has
+/// applied that index. Quorate waits only for the entries that are committed, because a restored
+/// cluster may never reach it.
 #[test]
 fn request_waits_for_the_log_index_of_its_token() {
-    on_both(&[], async |client, _| {
+    on_both(&[], async |client, program| {
         turn_on(client).await;
         let request = RangeRequest {
             key: "a".into(),
@@ -64,6 +65,10 @@ fn request_waits_for_the_log_index_of_its_token() {
         // The deadline is longer than the client waits, so that the server does not end the call at
         // the same time.
         let client = client.with_token(Some("abcdefghijklmnop.999999999"));
+        if matches!(program, Program::Quorate) {
+            assert_eq!(refusal(client.call(request).await), no_token());
+            return;
+        }
         let began = Instant::now();
         let answer = timeout(Duration::from_secs(1), client.call(request)).await;
         let no_answer = |_| Err(Status::deadline_exceeded("no answer"));

@@ -96,7 +96,8 @@ impl Injector {
         if view.revision() < self.cluster.lineage().recorder.inherited_revision() {
             return None;
         }
-        let file: Vec<u8> = Export::new(&view).flatten().collect();
+        let export = Export::new(&view).expect("names of users and roles are short");
+        let file: Vec<u8> = export.flatten().collect();
         let snapshot = Snapshot::read(Cursor::new(file));
         Some(snapshot.expect("a snapshot can be read").data)
     }

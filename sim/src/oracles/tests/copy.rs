@@ -68,7 +68,7 @@ impl Copy {
             stream: Stream::new(seed, "copy"),
             history: History::new(),
             agenda: BTreeMap::new(),
-            states: vec![State::for_requests(&[with_lease])],
+            states: vec![State::at(1, &[]).with_leases_of(&[with_lease])],
             changes: Vec::new(),
             requests: BTreeMap::new(),
             answers: BTreeMap::new(),

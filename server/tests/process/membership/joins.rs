@@ -1,0 +1,104 @@
+//! New members that meet obstacles.
+
+use std::time::Duration;
+
+use quorate_proto::etcdserverpb::{
+    MemberAddRequest, MemberPromoteRequest, MemberUpdateRequest, WatchCreateRequest, WatchRequest,
+};
+
+use super::machines::{add_second, with_spare};
+use crate::{
+    harness::{Member, eventually, run},
+    tokens::{PASSWORD, enable},
+};
+
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// Longer than a member that has data waits for a leader before it serves.
+const UNREACHABLE_TIME: Duration = Duration::from_secs(7);
+
+const NOWHERE: &str = "http://127.0.0.1:1";
+
+#[test]
+fn a_new_member_serves_nothing_before_it_has_the_users() {
+    run(async |directory| {
+        let mut cluster = with_spare(&directory, 1).await;
+        let id = add_second(&mut cluster, NOWHERE.to_owned(), false).await;
+        let founder = cluster.members[0].client().clone();
+        founder.put("secret", "1").await.expect("written");
+        enable(&founder).await;
+        let member = &mut cluster.members[1];
+        member.add_flags(&[&format!("--initial-advertise-peer-urls={NOWHERE}")]);
+        member.start();
+        member.wait_for_log("starting").await;
+        let anonymous = member.client().with_timeout(LIMIT);
+        let watch = async {
+            let create = WatchRequest::from(WatchCreateRequest {
+                key: "secret".into(),
+                start_revision: 1,
+                ..Default::default()
+            });
+            let open = async || anonymous.call(create.clone()).await.ok();
+            eventually("a stream", LIMIT, open).await.message().await
+        };
+        let update = MemberUpdateRequest {
+            id,
+            peer_ur_ls: vec![member.peer_url()],
+        };
+        let impatient = member.client().with_timeout(UNREACHABLE_TIME);
+        let repair = async {
+            eventually("the request is not answered", LIMIT, async || {
+                let refused = impatient.call(update.clone()).await.expect_err("no token");
+                (refused.code() != tonic::Code::Unavailable).then_some(())
+            })
+            .await;
+            let token = founder.log_in("root", PASSWORD).await.expect("log in");
+            let updated = founder.with_token(Some(&token)).call(update.clone()).await;
+            updated.expect("root may change the URL");
+        };
+        let (response, ()) = tokio::join!(watch, repair);
+        let response = response.expect("a response");
+        assert!(response.canceled, "{response:?}");
+        assert!(response.cancel_reason.contains("user name is empty"));
+    });
+}
+
+#[test]
+fn a_member_joins_although_a_learner_does_not_run() {
+    run(async |directory| {
+        let mut cluster = with_spare(&directory, 1).await;
+        let add = MemberAddRequest {
+            peer_ur_ls: vec![NOWHERE.to_owned()],
+            is_learner: true,
+        };
+        let client = cluster.members[0].client().clone();
+        client.call(add).await.expect("added");
+        let url = cluster.members[0].peer_url();
+        cluster.members[1].join(&url).await;
+        assert_eq!(client.member_list().await.expect("a majority").len(), 3);
+    });
+}
+
+#[test]
+fn a_learner_that_has_stopped_is_not_promoted() {
+    run(async |directory| {
+        let mut cluster = with_spare(&directory, 1).await;
+        let url = cluster.members[1].peer_url();
+        let id = add_second(&mut cluster, url, true).await;
+        cluster.members[1].start();
+        cluster.wait_until_caught_up().await;
+        let outages = |leader: &Member| leader.log().matches("cannot connect to").count();
+        let before = outages(&cluster.members[0]);
+        cluster.members[1].kill();
+        let noticed = async || (outages(&cluster.members[0]) > before).then_some(());
+        eventually("the leader misses the learner", LIMIT, noticed).await;
+        let client = cluster.members[0].client();
+        let promoted = client.call(MemberPromoteRequest { id }).await;
+        let refused = promoted.expect_err("one of two voters is no majority");
+        assert!(
+            refused.message().contains("in sync with leader"),
+            "{refused}"
+        );
+        client.put("a", "1").await.expect("one voter is enough");
+    });
+}
