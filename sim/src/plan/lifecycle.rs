@@ -343,10 +343,10 @@ impl Operator {
             return;
         };
         // The member answers in time, but is behind as long as clients write.
-        let for_ms = 2 * STABLE_MS + 3 * self.election_ms;
+        let for_ms = 3 * STABLE_MS + 2 * self.election_ms;
         let slow = Fault::SlowLink {
             target: Target::Member(member),
-            delay_ms: self.stream.between(100, 200),
+            delay_ms: self.stream.between(150, 250),
             for_ms,
         };
         let over_ms = self.at_ms + for_ms;

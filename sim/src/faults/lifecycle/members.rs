@@ -25,6 +25,10 @@ const STRICT: Rules = Rules {
 /// Pause before a supervisor starts a member again that could not join.
 const SUPERVISOR_PAUSE: Duration = Duration::from_millis(500);
 
+/// The operator repeats a refused removal, because connections may just not be stable yet.
+const REMOVAL_ATTEMPTS: usize = 8;
+const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
+
 impl Injector {
     /// Does nothing if the machine was used in this lineage: the oracles identify members by it.
     pub(super) fn join(&self, members: &Members, number: u64, replaces: bool, closed_ms: u64) {
@@ -113,16 +117,22 @@ impl Injector {
         let (Some(number), Some(id)) = (member, id) else {
             return;
         };
-        // No check can know of a failure in the last moment.
-        while !self.has_noticed_the_dead(members) {
-            if TimeHandle::current().elapsed() > self.patience {
+        for _ in 0..REMOVAL_ATTEMPTS {
+            // No check can know of a failure in the last moment.
+            while !self.has_noticed_the_dead(members) {
+                if TimeHandle::current().elapsed() > self.patience {
+                    return;
+                }
+                sleep(POLL).await;
+            }
+            if self.has_waiting_founder() || TimeHandle::current().elapsed() > self.patience {
                 return;
             }
-            sleep(POLL).await;
-        }
-        if !self.has_waiting_founder() {
             self.recorder.note(format!("n{number} is removed"));
-            self.change_strictly(MemberChange::Remove { id }).await;
+            if self.change_strictly(MemberChange::Remove { id }).await {
+                return;
+            }
+            sleep(REMOVAL_PAUSE).await;
         }
     }
 
@@ -144,21 +154,23 @@ impl Injector {
         })
     }
 
-    /// Sends a change to the leader, and records a refusal.
-    async fn change_strictly(&self, change: MemberChange) {
+    /// Sends a change to the leader, and records a refusal. Returns whether it is known to be made.
+    async fn change_strictly(&self, change: MemberChange) -> bool {
         let Some(leader) = self.leading().map(|number| self.cluster.member(number)) else {
-            return;
+            return false;
         };
         let (Some(node), Some(server)) =
             (Handle::current().get_node(leader.node()), leader.server())
         else {
-            return;
+            return false;
         };
         let changed = node.spawn(async move { server.change_members(&change, STRICT).await });
         // Fails if the member stops.
-        if let Ok(Err(error)) = changed.await {
+        let changed = changed.await;
+        if let Ok(Err(error)) = &changed {
             let reason = error.to_string();
             self.recorder.fault(Incident::ChangeRefused { reason });
         }
+        matches!(changed, Ok(Ok(_)))
     }
 }
