@@ -33,6 +33,9 @@ const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another h
                                this member was restored, founded again or started with \
                                --force-new-cluster; stop the members of the cluster that is no longer \
                                wanted, and empty their data directories before they are added again";
+const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earlier release, which cannot \
+                               take part in this cluster; upgrade it, or stop it if it belongs to a \
+                               cluster that is no longer wanted";
 
 /// Message of the error for callers with another history.
 const OTHER_ORIGIN: &str = "origin mismatch";
@@ -68,7 +71,7 @@ impl PeerService {
             self.warn_of_mismatch(claim, CLUSTER_ID_MISMATCH);
             return Err(Status::failed_precondition("cluster ID mismatch"));
         }
-        let relation = self.admission.relation(claim.provenance);
+        let relation = self.admission.relation(claim);
         let may_be_removed = matches!(
             relation,
             Relation::Same | Relation::Predecessor | Relation::Newcomer(InitialData::Empty)
@@ -87,7 +90,10 @@ impl PeerService {
             Relation::Same | Relation::Newcomer(_) => Ok(relation),
             Relation::Elder => Err(Status::unavailable(NOT_JOINED)),
             Relation::Predecessor | Relation::Stranger => {
-                self.warn_of_mismatch(claim, ORIGIN_MISMATCH);
+                let warning = claim
+                    .provenance
+                    .map_or(EARLIER_RELEASE, |_| ORIGIN_MISMATCH);
+                self.warn_of_mismatch(claim, warning);
                 Err(Status::failed_precondition(OTHER_ORIGIN))
             }
         }

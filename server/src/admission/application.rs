@@ -41,7 +41,8 @@ impl Application {
         let has_others = answers.len() < all.len();
         if !self.voters.is_empty() {
             // A member without a vote can refuse this one, but is no part of a majority.
-            answers.retain(|it| self.voters.contains(&it.peer_id) || it.known_instance != 0);
+            let refuses = |it: &Answer| it.knows_another_than(self.instance);
+            answers.retain(|it| self.voters.contains(&it.peer_id) || refuses(it));
         }
         let decision = match decide(self.instance, self.voters.len(), self.may_found, &answers) {
             Decision::Wait(_) if has_others => Decision::Wait(OTHERS_DIFFER),

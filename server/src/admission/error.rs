@@ -30,6 +30,13 @@ pub enum AdmissionError {
          recommends"
     )]
     NothingToForce,
+    /// The member has left its history, but may not have removed the other members yet.
+    #[error(
+        "a start with --force-new-cluster was interrupted, and this member has already left its cluster; \
+         start it with that flag again, or, if the other members go on, empty its directory and use \
+         `quorate member replace`"
+    )]
+    ForceInterrupted,
     /// The member has founded a second cluster after the loss of its data directory.
     #[error(
         "this member began with an empty data directory and founded a cluster, but the leader of an \

@@ -15,7 +15,7 @@ use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
 ///
 /// # Errors
 /// The system provides no random numbers.
-pub(crate) fn forced_origin(previous: Provenance, has_others: bool) -> io::Result<Provenance> {
+fn forced_origin(previous: Provenance, has_others: bool) -> io::Result<Provenance> {
     let data = match previous {
         Provenance::Known(Origin {
             data: data @ InitialData::Forced(_),
@@ -34,7 +34,11 @@ impl Admission {
     /// # Errors
     /// Another member takes part in the cluster, or knows that this one was removed.
     pub(crate) async fn removes_others(&self) -> Result<bool, AdmissionError> {
-        if self.directory.lock().await.identity().was_forced {
+        let identity = self.directory.lock().await.identity().clone();
+        if identity.is_forcing {
+            return Ok(true);
+        }
+        if identity.was_forced {
             tracing::warn!(
                 "--force-new-cluster has no effect, because it was also set at the last start; remove \
                  the flag"
@@ -49,6 +53,32 @@ impl Admission {
                 peer_id: answer.peer_id,
             }),
             None => Ok(true),
+        }
+    }
+
+    /// Stores a new origin, unless an interrupted start has done so.
+    ///
+    /// # Errors
+    /// The system provides no random numbers, or the directory cannot be written.
+    pub(crate) async fn leave_history(&self, has_others: bool) -> io::Result<()> {
+        let mut directory = self.directory.lock().await;
+        if !directory.identity().is_forcing {
+            let origin = forced_origin(self.provenance(), has_others)?;
+            let stored = directory.begin_forcing(origin).await;
+            stored.map_err(io::Error::other)?;
+            self.peers.set_provenance(origin);
+        }
+        Ok(())
+    }
+
+    /// Checks that a start with the flag was not interrupted. The member then has no way back.
+    ///
+    /// # Errors
+    /// [`AdmissionError::ForceInterrupted`].
+    pub(crate) async fn check_not_forcing(&self) -> Result<(), AdmissionError> {
+        match self.directory.lock().await.identity().is_forcing {
+            true => Err(AdmissionError::ForceInterrupted),
+            false => Ok(()),
         }
     }
 

@@ -32,9 +32,9 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use quorate_core::command::MemberAttributes;
+use quorate_core::{command::MemberAttributes, members::Members};
 use quorate_proto::peer;
-use quorate_replication::peers::Peers;
+use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{
     Directory, InitialData, LogOptions, LogPosition, OnFatal, Origin, Progress, Provenance,
@@ -56,7 +56,6 @@ mod origin;
 mod restart_check;
 
 pub(crate) use error::AdmissionError;
-pub(crate) use forced::forced_origin;
 pub(crate) use origin::{Relation, judge as judge_origin};
 pub(crate) use restart_check::PendingPeers;
 
@@ -142,16 +141,28 @@ impl Admission {
         self.peers.provenance()
     }
 
-    /// Compares the provenance of a caller with that of this member. Releases without origins send
-    /// none. They cannot be part of a history that has one.
-    pub(crate) fn relation(&self, caller: Option<Provenance>) -> Relation {
-        match (self.provenance(), caller) {
-            (own @ Provenance::Known(_), None) => match origin::judge(own, Provenance::Missing) {
-                Relation::Same => Relation::Stranger,
-                relation => relation,
-            },
-            (own, caller) => origin::judge(own, caller.unwrap_or(Provenance::Missing)),
+    /// Compares the provenance of a caller with that of this member. After an upgrade, only members of
+    /// this cluster may lack its origin, and only if their release is able to store it.
+    pub(crate) fn relation(&self, claim: Claim) -> Relation {
+        let own = self.provenance();
+        let caller = claim.provenance.unwrap_or(Provenance::Missing);
+        let relation = origin::judge(own, caller);
+        let is_excused = || claim.provenance.is_some() && self.may_know(claim.member_id);
+        match (relation, own, caller) {
+            (Relation::Same, Provenance::Known(_), Provenance::Missing) if !is_excused() => {
+                Relation::Stranger
+            }
+            _ => relation,
         }
+    }
+
+    /// Whether this ID can be that of a present or former member. One that asks to be added has 0.
+    fn may_know(&self, member_id: Option<u64>) -> bool {
+        let (Some(id), Some(node)) = (member_id, self.node.get()) else {
+            return member_id.is_some();
+        };
+        let is_listed = |members: &Members| members.get(id).is_some() || members.is_removed(id);
+        id == 0 || node.with_state(|state| is_listed(state.members()))
     }
 
     /// Stores the provenance of this member, and uses it from then on.

@@ -30,8 +30,9 @@
 //!
 //! * Members without a history may introduce themselves to any cluster, to learn its origin.
 //! * A missing origin is accepted by members that have none, and by those that got theirs through an
-//!   upgrade, because a member that was down has not stored it yet. No other history accepts it.
-//!   Histories that are both older than origins cannot be told apart until they have one.
+//!   upgrade if they list the caller, because a member that was down has not stored it yet. No other
+//!   history accepts it. So two histories that are older than origins and have the same members
+//!   cannot be told apart until both have one.
 //! * Members that `--force-new-cluster` has removed are told so, and stop.
 //! * A founder that never had contact with a leader cannot know that another founder has lost its
 //!   directory, unless that one had introduced itself to it. If such founders and empty ones are a

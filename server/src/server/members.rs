@@ -18,7 +18,7 @@ use super::{
     joining::{self, Joined},
 };
 use crate::{
-    admission::{Admission, AdmissionError, forced_origin},
+    admission::{Admission, AdmissionError},
     cli::ClusterState,
     config::{Config, Discovery, InitialCluster, InitialMember},
 };
@@ -78,6 +78,11 @@ impl KnownCluster {
         if may_force && admission.removes_others().await? {
             self.force(peers, admission).await?;
         }
+        if !config.force_new_cluster {
+            admission.check_not_forcing().await?;
+            // Even if this start fails, the flag has an effect again.
+            admission.record_forced(false).await?;
+        }
         admission.check_not_displaced().await?;
         if matches!(peers.provenance(), Provenance::Undecided(_)) {
             self.admit(peers, admission).await?;
@@ -94,8 +99,8 @@ impl KnownCluster {
         };
         let has_others = self.members.len() > 1;
         // The origin comes first: the entry that removes the others must never be in the old history.
-        let origin = forced_origin(peers.provenance(), has_others).map_err(StartError::System)?;
-        admission.record_provenance(origin).await?;
+        let left = admission.leave_history(has_others).await;
+        left.map_err(StartError::System)?;
         if has_others {
             tracing::warn!(
                 members = self.members.len(),

@@ -31,6 +31,9 @@ const RETIRED: &str = "retired";
 /// Line for a member that was started with `--force-new-cluster`.
 const FORCED: &str = "forced";
 
+/// Line for a member that has left its history with this flag, but may not have removed the others yet.
+const FORCING: &str = "forcing";
+
 /// Line for a founder that has given way to the cluster that it was a member of.
 const DISPLACED: &str = "displaced";
 
@@ -71,6 +74,8 @@ pub struct Identity {
     pub is_retired: bool,
     /// Whether the member was last started with `--force-new-cluster`.
     pub was_forced: bool,
+    /// Whether such a start has stored its origin, but has not finished.
+    pub is_forcing: bool,
     /// The `origin` line; see [`Self::provenance`].
     pub(super) origin: Option<Provenance>,
     /// What the member has promised to other founders, until it has an origin.
@@ -139,6 +144,7 @@ impl Identity {
             refused: None,
             is_retired: false,
             was_forced: false,
+            is_forcing: false,
             origin: None,
             pledge: Pledge::default(),
             is_displaced: false,
@@ -235,6 +241,7 @@ impl<'a> Lines<'a> {
             match line.split_once(' ').unwrap_or((line, "")) {
                 (RETIRED, "") => identity.is_retired = true,
                 (FORCED, "") => identity.was_forced = true,
+                (FORCING, "") => identity.is_forcing = true,
                 (DISPLACED, "") => identity.is_displaced = true,
                 ("refused", reason) => identity.refused = Some(reason.to_owned()),
                 ("origin", origin) => identity.origin = Some(origin.parse().ok()?),
@@ -284,6 +291,9 @@ impl fmt::Display for Identity {
         }
         if self.was_forced {
             writeln!(out, "{FORCED}")?;
+        }
+        if self.is_forcing {
+            writeln!(out, "{FORCING}")?;
         }
         if self.is_displaced {
             writeln!(out, "{DISPLACED}")?;

@@ -144,17 +144,29 @@ impl Directory {
         })
     }
 
+    /// Records the origin that `--force-new-cluster` has made, which ends a displacement.
+    /// [`Self::record_forced`] finishes this. Durable on return.
+    pub fn begin_forcing(&mut self, origin: Provenance) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(self.write(Identity {
+            origin: Some(origin),
+            pledge: Pledge::default(),
+            is_forcing: true,
+            is_displaced: false,
+            ..self.identity.clone()
+        }))
+    }
+
     /// Records whether the member was started with `--force-new-cluster`. OnDurable on return.
     pub fn record_forced(&mut self, was_forced: bool) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(async move {
             let mut identity = self.identity.clone();
-            identity.was_forced = was_forced;
+            (identity.was_forced, identity.is_forcing) = (was_forced, false);
             self.write(identity).await
         })
     }
 
-    /// Records the origin of the member's history, which replaces what it has pledged and ends a
-    /// displacement. Durable on return.
+    /// Records the origin of the member's history, which replaces what it has pledged. Durable on
+    /// return.
     pub fn record_provenance(
         &mut self,
         provenance: Provenance,
@@ -162,7 +174,6 @@ impl Directory {
         Box::pin(self.write(Identity {
             origin: Some(provenance).filter(|it| *it != Provenance::Missing),
             pledge: Pledge::default(),
-            is_displaced: false,
             ..self.identity.clone()
         }))
     }

@@ -12,6 +12,7 @@ use tonic::{Code, Status};
 use crate::{
     harness::{Cluster, FAST, Member, QUORATE, Writers, assert_kept, eventually, run},
     second_founding::assert_second_founding_is_refused,
+    snapshots::mistakes::assert_restored_founder_stays_alone,
 };
 
 /// Environment variable with the path of the previous release.
@@ -69,7 +70,7 @@ async fn upgrade(cluster: &mut Cluster, old: &Path, while_mixed: impl AsyncFn(&C
 }
 
 /// The line with the origin in the identity file of a member.
-fn origin(member: &Member) -> Option<String> {
+pub(crate) fn origin(member: &Member) -> Option<String> {
     let identity = fs::read_to_string(member.data_dir().join("identity")).expect("readable");
     let line = identity.lines().find(|line| line.starts_with("origin "));
     line.map(str::to_owned)
@@ -88,6 +89,13 @@ fn members_of_the_previous_release_are_upgraded_one_by_one() {
         .await;
         assert_second_founding_is_refused(&mut cluster).await;
     });
+}
+
+#[test]
+fn a_member_that_the_previous_release_restored_refuses_the_old_members() {
+    if let Some(previous) = program(PREVIOUS) {
+        run(async |directory| assert_restored_founder_stays_alone(&previous, &directory).await);
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
-use quorate_storage::Provenance;
+use quorate_storage::{InitialData, Provenance};
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataMap, MetadataValue},
@@ -12,8 +12,8 @@ use tonic::{
 /// Metadata key with the caller's cluster ID, in hexadecimal.
 const CLUSTER_ID_KEY: &str = "x-quorate-cluster-id";
 
-/// Follows the cluster ID of a caller that has an origin. Releases without origins compare the whole
-/// text, so they refuse the call, as they must.
+/// Follows the cluster ID of a caller that has an origin or restored data. Releases without origins
+/// compare the whole text, so they refuse the call, as they must.
 const HAS_ORIGIN: &str = "+";
 
 /// Metadata key with the caller's member ID, in hexadecimal.
@@ -62,8 +62,8 @@ impl Claim {
 impl Current {
     fn new(cluster_id: u64, member_id: u64, provenance: Provenance) -> Self {
         let mark = match provenance {
-            Provenance::Known(_) => HAS_ORIGIN,
-            Provenance::Undecided(_) | Provenance::Missing => "",
+            Provenance::Undecided(InitialData::Empty) | Provenance::Missing => "",
+            Provenance::Known(_) | Provenance::Undecided(_) => HAS_ORIGIN,
         };
         let texts = [
             (CLUSTER_ID_KEY, format!("{cluster_id:x}{mark}")),

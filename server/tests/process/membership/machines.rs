@@ -1,9 +1,10 @@
 //! Machines that fail, are replaced, or are removed.
 
-use std::{fs, time::Duration};
+use std::{fs, sync::Arc, time::Duration};
 
 use quorate_proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, MemberUpdateRequest};
-use quorate_runtime::clock;
+use quorate_runtime::{clock, disk::RealDisk};
+use quorate_storage::{Directory, Provenance};
 
 use crate::harness::{Client, Cluster, FAST, Member, Port, QUORATE, eventually, put, run};
 
@@ -134,6 +135,36 @@ fn one_member_continues_after_the_majority_is_lost() {
         cluster.members[0].crash().await;
         assert_eq!(value(&client).await, "2");
         assert_eq!(client.member_list().await.expect("a majority").len(), 2);
+    });
+}
+
+#[test]
+fn an_interrupted_forced_start_must_be_finished() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        cluster.wait_until_caught_up().await;
+        cluster.members.iter_mut().for_each(Member::kill);
+        let member = &mut cluster.members[0];
+        let disk = Arc::new(RealDisk::open(&member.data_dir()).expect("not in use"));
+        let opened = Directory::open_joined(disk).await.expect("readable");
+        let mut data = opened.expect("a member");
+        let Provenance::Known(previous) = data.identity().provenance() else {
+            panic!("no origin");
+        };
+        let origin = format!("forced:{:x}/1", previous.nonce).parse();
+        let begun = data.begin_forcing(origin.expect("an origin")).await;
+        begun.expect("written");
+        drop(data);
+
+        let refused = member.fails_to_start().await;
+        assert!(refused.contains("was interrupted"), "{refused}");
+        member.add_flags(&["--force-new-cluster"]);
+        member.start();
+        member.serves().await;
+        member.client().put("a", "1").await.expect("written");
+        let removed = &mut cluster.members[1];
+        removed.start();
+        assert_eq!(removed.ends(LIMIT).await.code(), Some(0));
     });
 }
 

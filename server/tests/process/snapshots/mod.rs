@@ -3,7 +3,7 @@
 mod backups;
 mod contents;
 mod migration;
-mod mistakes;
+pub(crate) mod mistakes;
 mod round_trip;
 mod shapes;
 
