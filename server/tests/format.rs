@@ -16,7 +16,7 @@ use std::{
 };
 
 use quorate_core::{
-    Command, StateMachine, Valid,
+    Command, StateMachine, Valid, Version,
     alarm::{Alarm, AlarmAction, AlarmKind},
     auth::{AuthRequest, Author, Credential},
     kv::{Event, KeyRange, LeaseId},
@@ -159,6 +159,16 @@ fn describe(state: &StateMachine) -> String {
     out
 }
 
+/// Returns the description after the member has raised the cluster version, which it does at some time
+/// after its start.
+fn with_latest_version(description: &str) -> String {
+    let raised = |line: &str| match line.starts_with("version ") {
+        true => format!("version Some(\"{}\")\n", Version::LATEST),
+        false => format!("{line}\n"),
+    };
+    description.lines().map(raised).collect()
+}
+
 #[test]
 fn samples_of_supported_versions_are_read() {
     for version in SUPPORTED {
@@ -175,7 +185,9 @@ fn samples_of_supported_versions_are_read() {
                 found
             });
             let found = found.expect("start the server");
-            assert_eq!(found, expected, "{start} start of {version}");
+            if found != with_latest_version(&expected) {
+                assert_eq!(found, expected, "{start} start of {version}");
+            }
         }
         fs::remove_dir_all(scratch).expect("remove the directory");
     }
