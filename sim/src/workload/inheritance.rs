@@ -41,10 +41,12 @@ impl Users {
         if state.auth_enabled() {
             inherit(AuthRequest::Enable);
         }
-        // No simple token survives. A signed one must not if it is older than the password.
+        // No token may survive that is older than the password. Simple ones are made by log entries, so
+        // they can survive only if the log does, as with `--force-new-cluster`.
+        let may_survive = self.signs_tokens() || state.applied_index() > 0;
         let invalid = before.issued.iter().rev().filter(|(user, count, _)| {
             let now = passwords.ever.get(user).and_then(|all| all.last());
-            !self.signs_tokens() || now.is_some_and(|number| number > count)
+            !may_survive || now.is_some_and(|number| number > count)
         });
         let invalid = invalid.take(TOKENS_MAX).map(|(.., token)| token.clone());
         passwords.invalid = invalid.collect();
