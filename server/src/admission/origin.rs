@@ -64,7 +64,7 @@ pub(crate) enum Relation {
     Newcomer(InitialData),
     /// The caller has a history, but this member has none yet.
     Elder,
-    /// The caller has the history that this member has left with `--force-new-cluster`.
+    /// The caller belongs to the old cluster, which this member left with `--force-new-cluster`.
     Predecessor,
     /// The caller has another history.
     Stranger,

@@ -22,7 +22,7 @@ pub enum InitialData {
     /// The log of a member that was started with `--force-new-cluster`. The number is the nonce of its
     /// previous origin, or 0 if it had none.
     Forced(u64),
-    /// Not known, because the history is older than its origin.
+    /// Unknown: an earlier release founded the cluster, and an upgrade added the origin.
     Upgraded,
 }
 

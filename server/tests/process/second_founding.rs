@@ -11,8 +11,8 @@ const LIMIT: Duration = Duration::from_secs(30);
 
 const REMEDY: &str = "quorate member replace";
 
-/// Kills the founder of three members, and removes its directory. Returns the term in which the other
-/// two go on.
+/// Kills the member that founded the cluster, and removes its directory. Returns the Raft term of the
+/// other two members afterwards.
 async fn lose_founder(cluster: &mut Cluster) -> u64 {
     // A member that has caught up gets its vote a moment later. Only voters can lead.
     let id = cluster.members[2].id().await;

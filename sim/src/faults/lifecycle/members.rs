@@ -25,7 +25,7 @@ const STRICT: Rules = Rules {
 /// Pause before a supervisor starts a member again that could not join.
 const SUPERVISOR_PAUSE: Duration = Duration::from_millis(500);
 
-/// The operator repeats a refused removal, because connections may just not be stable yet.
+/// The operator retries a refused removal, because members count as connected only after 5 s.
 const REMOVAL_ATTEMPTS: usize = 8;
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 
