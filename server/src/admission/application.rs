@@ -15,6 +15,9 @@ use super::{
 /// Pause between two rounds of requests to the peers.
 const ASK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// After a failed attempt to agree, a founder pauses for a multiple of the attempt's duration, at most this one.
+const PAUSE_FACTOR_MAX: u32 = 2;
+
 /// Founders that start together interrupt each other's first attempts to agree. Only further failures
 /// are logged.
 const USUAL_ATTEMPTS_MAX: u32 = 5;
@@ -85,6 +88,7 @@ impl Admission {
         let (others, own) = (self.others(), self.peers.provenance());
         let (mut said, mut round, mut attempts) = ("", 0, 0);
         loop {
+            let mut pause = ASK_INTERVAL;
             let all = self.introduce(&others, &request, ANSWER_TIMEOUT).await;
             self.check_not_removed()?;
             let (decision, provenance, answers) = application.decide(own, &all);
@@ -105,7 +109,11 @@ impl Admission {
                     let founders_count = application.voters.len() + 1;
                     let majority = founders_count / 2 + 1;
                     attempts += 1;
-                    match self.agree(data, &knowing, majority, &mut round).await {
+                    let started = clock::now();
+                    let agreed = self.agree(data, &knowing, majority, &mut round).await;
+                    // With slow disks, another founder's attempt takes as long as this one.
+                    pause = pause.max(started.elapsed() * attempts.min(PAUSE_FACTOR_MAX));
+                    match agreed {
                         Some(nonce) => return Ok(Provenance::Known(Origin { data, nonce })),
                         None if attempts <= USUAL_ATTEMPTS_MAX => said,
                         None => NO_AGREEMENT,
@@ -130,7 +138,7 @@ impl Admission {
             }
             // With a random part, founders do not interrupt each other's attempts again and again.
             let random = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
-            clock::sleep(ASK_INTERVAL.mul_f64(0.5 + random)).await;
+            clock::sleep(pause.mul_f64(0.5 + random)).await;
         }
     }
 }
