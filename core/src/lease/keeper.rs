@@ -289,13 +289,15 @@ impl LeaseKeeper {
     }
 
     /// Reports that the expiry of these leases, returned by [`Self::poll_expired`], may not have
-    /// been replicated. They are offered again after [`LEASE_GRACE_MS`].
+    /// been replicated. The first poll after `now_ms` offers them again. A leader whose majority
+    /// answers slowly accepts proposals only part of the time, so a pause could miss every chance.
     pub fn expiries_failed(&mut self, ids: &[LeaseId], now_ms: u64) {
+        let again_ms = now_ms.saturating_add(1).saturating_sub(LEASE_GRACE_MS);
         for &id in ids {
             let lease = self.leases.get_mut(id).filter(|lease| lease.is_offered());
             let Some(lease) = lease else { continue };
             self.offered.remove(&(lease.listed_ms, id));
-            lease.offer_again(now_ms);
+            lease.offer_again(again_ms);
             self.offered.insert((lease.listed_ms, id));
         }
     }

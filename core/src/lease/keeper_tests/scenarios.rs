@@ -105,9 +105,9 @@ fn offers_a_lease_again_soon_after_a_failed_expiry() {
     assert_eq!(expired(&mut keeper, 10_000, 10), [id(1)]);
     keeper.expiries_failed(&[id(1), id(7)], 10_500);
     assert_eq!(keeper.invariant_lists(), Ok(()));
-    assert_eq!(expired(&mut keeper, 10_499, 10), []);
-    assert_eq!(expired(&mut keeper, 10_500, 10), [id(1)]);
-    assert_eq!(keeper.keep_alive(id(1), 10_501), KeepAlive::NotFound);
+    assert_eq!(keeper.poll_expired(10_500, 10), []);
+    assert_eq!(keeper.poll_expired(10_501, 10), [id(1)]);
+    assert_eq!(keeper.keep_alive(id(1), 10_502), KeepAlive::NotFound);
 }
 
 #[test]
