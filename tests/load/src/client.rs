@@ -35,6 +35,8 @@ pub(crate) struct Shared {
     value: Bytes,
     /// Number of the next key in ascending order.
     next: AtomicU64,
+    /// Number of operations that were begun. Counted only if the load limits it.
+    begun: AtomicU64,
 }
 
 impl Shared {
@@ -42,8 +44,15 @@ impl Shared {
         Self {
             value: data::value(load.value_bytes),
             next: AtomicU64::new(0),
+            begun: AtomicU64::new(0),
             load,
         }
+    }
+
+    /// Counts an operation. Returns `false` if the load has had all of its operations.
+    fn begin(&self) -> bool {
+        let limit = self.load.operations;
+        limit.is_none_or(|limit| self.begun.fetch_add(1, Relaxed) < limit)
     }
 
     fn key(&self, number: u64) -> Bytes {
@@ -101,6 +110,9 @@ impl Client {
     /// Runs one operation. Returns the number of keys it read or wrote, or `None` if the load is
     /// complete.
     pub(crate) async fn operation(&mut self) -> Result<Option<u64>, Status> {
+        if !self.shared.begin() {
+            return Ok(None);
+        }
         match self.shared.load.workload {
             Workload::Load => return self.load().await,
             Workload::Put => self.put_random().await?,

@@ -57,6 +57,10 @@ pub struct Load {
     /// Warm-up time in seconds
     #[arg(long, default_value_t = 1.0)]
     pub warmup: f64,
+    /// End after this many operations of all clients together, instead of after a time; there is no
+    /// warm-up
+    #[arg(long)]
+    pub operations: Option<u64>,
     /// Number of keys
     #[arg(long, default_value_t = 100_000)]
     pub keys: u64,
@@ -111,6 +115,6 @@ impl Load {
 
     /// Whether the load ends after a fixed amount of work instead of a fixed time.
     pub(crate) fn ends_by_itself(&self) -> bool {
-        self.workload == Workload::Load
+        self.workload == Workload::Load || self.operations.is_some()
     }
 }

@@ -60,7 +60,7 @@ impl Outcome {
     }
 }
 
-/// Runs a load for its duration, or until all keys are written.
+/// Runs a load for its duration, or until its fixed amount of work is done.
 ///
 /// # Errors
 /// Fails if there is no connection or if a client cannot get its lease. Later errors are counted.

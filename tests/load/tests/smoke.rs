@@ -49,6 +49,21 @@ fn every_workload_runs_without_errors() {
 }
 
 #[test]
+fn a_load_ends_after_its_number_of_operations() {
+    let (target, _member) = start();
+    let load = Load {
+        operations: Some(101),
+        threads: 2,
+        ..short(Workload::Put)
+    };
+    let outcome = run(&target, &load).expect("it runs");
+    assert_eq!((outcome.quiet.operations(), outcome.quiet.errors), (101, 0));
+    let status = call::status(&target.endpoints[0]).expect("it serves");
+    // An empty store has revision 1.
+    assert_eq!(status.header.map(|header| header.revision), Some(102));
+}
+
+#[test]
 fn calls_succeed_during_a_load() {
     let (target, _member) = start();
     let endpoint = &target.endpoints[0];

@@ -55,6 +55,7 @@ pub(super) fn cells(only: &[Attack]) -> Vec<Cell> {
         Cell {
             title: title(attack).to_owned(),
             measure: Box::new(move |trial| measure(trial, attack)),
+            shape: None,
         }
     });
     cells.collect()

@@ -1,15 +1,14 @@
 //! Measures what old versions cost: memory, and the time to restart after a crash.
 
 use super::{
-    results::{BYTES_EACH, OPERATIONS, RESIDENT, RESIDENT_AFTER_RESTART, RESTART, Section},
+    results::{BYTES_EACH, OPERATIONS, PUTS, RESIDENT, RESIDENT_AFTER_RESTART, RESTART, Section},
     trial::{Trial, load_keys, megabytes},
 };
 use crate::{Load, LoadError, Workload, run};
 
 pub(super) const CRASH: &str = "killed after all keys were written twice";
-pub(super) const SUSTAINED: &str = "30 s of puts";
+pub(super) const SUSTAINED: &str = "an equal number of puts";
 
-const SUSTAINED_SECONDS: f64 = 30.0;
 const SUSTAINED_CLIENTS: usize = 64;
 
 /// Writes the keys twice, kills the server at once, and starts it again.
@@ -27,22 +26,28 @@ pub(super) fn crash(trial: &mut Trial<'_>) -> Result<(), LoadError> {
     Ok(())
 }
 
-/// Puts at full speed, without compaction. A faster server has more versions at the end, so the
-/// memory is also divided by their number.
+/// Puts at full speed, without compaction. Both servers get the same number of puts, because each
+/// one leaves a version in memory: after the same time, the faster server would hold more.
 pub(super) fn sustained(trial: &mut Trial<'_>) -> Result<(), LoadError> {
     let cluster = trial.start(1)?;
+    let puts = trial.options.puts;
     let load = Load {
-        seconds: SUSTAINED_SECONDS,
-        warmup: 0.0,
+        operations: Some(puts),
         ..Load::new(Workload::Put, SUSTAINED_CLIENTS)
     };
     let outcome = run(&cluster.target(), &load)?;
     trial.check(SUSTAINED, &outcome);
-    let (resident, puts) = (outcome.usage.resident_bytes, outcome.quiet.operations());
+    let stored = outcome.quiet.operations();
+    if stored != puts {
+        let text = format!("only {stored} of {puts} puts succeeded, so memory is not compared");
+        return Err(LoadError(text));
+    }
+    let resident = outcome.usage.resident_bytes;
     let sample = [
+        (PUTS, puts as f64),
         (OPERATIONS, outcome.operations_per_s()),
         (RESIDENT, megabytes(resident)),
-        (BYTES_EACH, resident as f64 / puts.max(1) as f64),
+        (BYTES_EACH, resident as f64 / puts as f64),
     ];
     trial.add(Section::History, SUSTAINED, &sample);
     Ok(())

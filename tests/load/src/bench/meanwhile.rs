@@ -11,7 +11,7 @@ use std::{
 
 use super::{
     cluster::Cluster,
-    results::{DISTURBED_MAX, DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, QUIET_P99, Section},
+    results::{DISTURBED_MAX, DISTURBED_P99, DURATION, QUIET_P99, Section},
     trial::{SETTLE, Trial, load_keys},
 };
 use crate::{
@@ -120,12 +120,9 @@ fn disturb(
 /// Adds the latencies of a load that was disturbed for this time.
 pub(super) fn record(trial: &mut Trial<'_>, title: &str, outcome: &Outcome, duration: Duration) {
     trial.check(title, outcome);
-    let quiet = outcome.quiet.quantile_us(0.99);
-    let disturbed = outcome.disturbed.quantile_us(0.99);
     let sample = [
-        (QUIET_P99, quiet),
-        (DISTURBED_P99, disturbed),
-        (DISTURBED_OVER_QUIET, disturbed / quiet.max(1e-9)),
+        (QUIET_P99, outcome.quiet.quantile_us(0.99)),
+        (DISTURBED_P99, outcome.disturbed.quantile_us(0.99)),
         (DISTURBED_MAX, outcome.disturbed.max_us()),
         (DURATION, duration.as_secs_f64()),
     ];

@@ -5,6 +5,7 @@
 
 mod attacks;
 mod certs;
+mod chart;
 mod cluster;
 mod crowd;
 mod failover;
@@ -16,13 +17,14 @@ mod process;
 mod results;
 mod snapshot;
 mod suite;
+mod svg;
 mod table;
 mod targets;
 mod trial;
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{Args, value_parser};
 
 use self::{
     cluster::Program,
@@ -54,9 +56,12 @@ pub struct Options {
     /// Numbers of clients, instead of the defaults of each workload
     #[arg(long, value_delimiter = ',')]
     clients: Vec<usize>,
-    /// Number of keys for `million`, `crash`, `meanwhile` and `wide-read`
+    /// Number of keys for `million`, `crash`, `meanwhile`, `snapshot` and `wide-read`
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
+    /// Number of puts in `sustained`
+    #[arg(long, default_value_t = 300_000, value_parser = value_parser!(u64).range(1..))]
+    puts: u64,
     /// Requests per second in `meanwhile` and `members`
     #[arg(long, default_value_t = 1000.0)]
     rate: f64,
@@ -66,6 +71,9 @@ pub struct Options {
     /// Use TLS for all connections; both servers use the same certificates
     #[arg(long)]
     tls: bool,
+    /// Also draw the throughput of `put` and `range` as an SVG chart in this file
+    #[arg(long, value_name = "FILE")]
+    chart: Option<PathBuf>,
     /// The Quorate binary
     #[arg(long, value_name = "PATH")]
     quorate: PathBuf,
@@ -85,8 +93,13 @@ pub struct Options {
 /// removes their data and exits.
 ///
 /// # Errors
-/// Fails if the signal handlers cannot be installed or the directory cannot be created.
+/// Fails if the signal handlers cannot be installed, the directory cannot be created, or it is clear
+/// from the start that there can be no chart.
 pub fn bench(options: &Options) -> Result<String, LoadError> {
+    let cells = options.cells();
+    if let Some(path) = &options.chart {
+        chart::check(path, &cells)?;
+    }
     let name = format!("bench-{}", std::process::id());
     let scratch = Scratch::create(options.dir.join(name))?;
     let _signals = clean_up_on_signals(&scratch)?;
@@ -95,7 +108,6 @@ pub fn bench(options: &Options) -> Result<String, LoadError> {
         false => Vec::new(),
     };
     let programs = options.programs(&tls_flags);
-    let cells = options.cells();
     let mut results = Results::default();
     for (index, cell) in cells.iter().enumerate() {
         eprintln!("== {} of {}: {}", index + 1, cells.len(), cell.title);
@@ -115,6 +127,11 @@ pub fn bench(options: &Options) -> Result<String, LoadError> {
                 }
             }
         }
+    }
+    if let Some(path) = &options.chart
+        && let Err(error) = chart::write(path, options, &cells, &results)
+    {
+        results.notes.push(format!("no chart: {error}"));
     }
     Ok(table::render(options, &results))
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 pub(super) type Metric = &'static str;
 
 pub(super) const OPERATIONS: Metric = "ops/s";
+pub(super) const PUTS: Metric = "puts";
 pub(super) const P50: Metric = "p50 µs";
 pub(super) const P99: Metric = "p99 µs";
 pub(super) const CPU: Metric = "CPU µs/op";

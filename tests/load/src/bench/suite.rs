@@ -37,7 +37,7 @@ pub(super) enum Suite {
     Million,
     /// Restart time after a million keys were written twice and the server was killed
     Crash,
-    /// Memory after 30 seconds of puts
+    /// Memory after an equal number of puts
     Sustained,
     /// Latency while a million keys are read, counted, compacted or deleted, or a checkpoint is
     /// written
@@ -75,6 +75,16 @@ type Measure = dyn Fn(&mut Trial<'_>) -> Result<(), LoadError>;
 pub(super) struct Cell {
     pub(super) title: String,
     pub(super) measure: Box<Measure>,
+    /// `None` unless the cell is a load at full speed.
+    pub(super) shape: Option<Shape>,
+}
+
+/// What distinguishes the loads at full speed.
+#[derive(Clone, Copy)]
+pub(super) struct Shape {
+    pub(super) suite: Suite,
+    pub(super) members: usize,
+    pub(super) clients: usize,
 }
 
 impl Suite {
@@ -127,6 +137,11 @@ impl Suite {
             Cell {
                 title: self.title(*clients, members),
                 measure: Box::new(move |trial| steady(trial, members, &load)),
+                shape: Some(Shape {
+                    suite: self,
+                    members,
+                    clients: *clients,
+                }),
             }
         };
         clients.iter().map(cell).collect()
@@ -147,6 +162,7 @@ fn single(title: &str, measure: fn(&mut Trial<'_>) -> Result<(), LoadError>) -> 
     vec![Cell {
         title: title.to_owned(),
         measure: Box::new(measure),
+        shape: None,
     }]
 }
 

@@ -5,8 +5,8 @@ use std::{fmt::Write as _, thread};
 use super::{
     Options,
     results::{
-        CPU, DISTURBED_MAX, DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, Metric, OPERATIONS, P50,
-        P99, QUIET_P99, RESIDENT, Results, Row, Section, Side, Spread, WRITTEN,
+        CPU, DISTURBED_MAX, DISTURBED_P99, DURATION, Metric, OPERATIONS, P50, P99, QUIET_P99,
+        RESIDENT, Results, Row, Section, Side, Spread, WRITTEN,
     },
     targets,
 };
@@ -26,19 +26,13 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
     let latency = format!("Latency at {rate} requests per second while …");
     let speed = [OPERATIONS, P50, P99];
     let cost = [CPU, WRITTEN, RESIDENT];
-    let delays = [
-        QUIET_P99,
-        DISTURBED_P99,
-        DISTURBED_OVER_QUIET,
-        DISTURBED_MAX,
-        DURATION,
-    ];
+    let delays = [QUIET_P99, DISTURBED_P99, DISTURBED_MAX, DURATION];
     let mut out = head(options, results);
-    out += &table.wide("Speed", Section::Steady, &speed, true);
-    out += &table.wide("Server resources", Section::Steady, &cost, true);
+    out += &table.wide("Speed", Section::Steady, &speed);
+    out += &table.wide("Server resources", Section::Steady, &cost);
     out += &table.by_metric(&keys, Section::Million);
     out += &table.by_metric("Old versions", Section::History);
-    out += &table.wide(&latency, Section::Meanwhile, &delays, false);
+    out += &table.wide(&latency, Section::Meanwhile, &delays);
     out += &table.by_metric("Many clients and large responses", Section::Crowd);
     out += &table.by_metric("Failover with three members", Section::Failover);
     let titles = [
@@ -100,18 +94,17 @@ impl Table<'_> {
         rows.filter(move |row| row.section == section)
     }
 
-    /// Returns a table with a line for each row of the section and a column for each metric and
-    /// server.
-    fn wide(&self, heading: &str, section: Section, metrics: &[Metric], ratios: bool) -> String {
-        let columns = if ratios { 3 } else { 2 };
+    /// Returns a table with a line for each row of the section and three columns for each metric:
+    /// both servers and their ratio.
+    fn wide(&self, heading: &str, section: Section, metrics: &[Metric]) -> String {
         let mut titles = vec![String::new()];
         for metric in metrics {
             let [quorate, peer] = self.names.each_ref().map(|name| format!("{name} {metric}"));
-            titles.extend([quorate, peer, "×".to_owned()].into_iter().take(columns));
+            titles.extend([quorate, peer, "×".to_owned()]);
         }
         let lines = self.rows(section).map(|row| {
             let cells = metrics.iter();
-            let cells = cells.flat_map(|metric| self.cells(row, metric).into_iter().take(columns));
+            let cells = cells.flat_map(|metric| self.cells(row, metric));
             [row.title.clone()].into_iter().chain(cells).collect()
         });
         markdown(heading, &titles, lines.collect())
@@ -180,7 +173,7 @@ fn number(value: f64) -> String {
 }
 
 /// Formats an integer with commas between thousands.
-fn grouped(value: f64) -> String {
+pub(super) fn grouped(value: f64) -> String {
     let digits = format!("{value:.0}");
     let mut out = String::new();
     for (index, digit) in digits.chars().enumerate() {

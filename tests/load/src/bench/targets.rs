@@ -46,20 +46,12 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
     (million::TITLE, RESIDENT, AtMost(0.75)),
     (million::TITLE, RESTART, AtMost(0.4)),
     (million::TITLE, DISK, AtMost(1.0)),
-    (meanwhile::RANGE, DISTURBED_OVER_QUIET, OwnAtMost(1.5, "×")),
-    (meanwhile::COUNT, DISTURBED_OVER_QUIET, OwnAtMost(1.5, "×")),
-    (
-        meanwhile::COMPACTION,
-        DISTURBED_OVER_QUIET,
-        OwnAtMost(1.5, "×"),
-    ),
-    (
-        meanwhile::CHECKPOINT,
-        DISTURBED_OVER_QUIET,
-        OwnAtMost(1.5, "×"),
-    ),
+    (meanwhile::RANGE, DISTURBED_P99, AtMost(0.2)),
+    (meanwhile::COUNT, DISTURBED_P99, AtMost(0.2)),
+    (meanwhile::COMPACTION, DISTURBED_P99, AtMost(0.2)),
+    (meanwhile::CHECKPOINT, DISTURBED_P99, AtMost(0.2)),
     (snapshot::SAVE, DURATION, AtMost(0.7)),
-    (snapshot::SAVE, DISTURBED_OVER_QUIET, OwnAtMost(1.5, "×")),
+    (snapshot::SAVE, DISTURBED_P99, AtMost(0.2)),
     (snapshot::RESTORE, DURATION, AtMost(0.5)),
     (crowd::FAN_OUT, EVENT_AFTER_PUT, AtMost(0.5)),
     (crowd::MANY, BYTES_EACH, AtMost(0.7)),
@@ -160,6 +152,23 @@ mod tests {
 
     use super::*;
     use crate::bench::suite::{ON_THREE, Suite};
+
+    /// Returns the measured value and the verdict of a target, given the values of both servers.
+    fn judge(title: &str, metric: Metric, values: [f64; 2]) -> [String; 2] {
+        let mut results = Results::default();
+        *results.round(Section::Meanwhile, title, 0) = values.map(|value| vec![(metric, value)]);
+        let target = format!("{title}: {metric}");
+        let line = judged(&results).into_iter().find(|line| line[0] == target);
+        let line = line.expect("a target");
+        [line[2].clone(), line[4].clone()]
+    }
+
+    #[test]
+    fn disturbed_latency_is_compared_with_that_of_the_peer() {
+        let judge = |values| judge(meanwhile::RANGE, DISTURBED_P99, values);
+        assert_eq!(judge([5e3, 25e3]), ["0.20×", "met"]);
+        assert_eq!(judge([5e3, 20e3]), ["0.25×", "**missed**"]);
+    }
 
     #[test]
     fn a_bar_is_full_only_if_the_target_is_met() {
