@@ -297,19 +297,18 @@ def election(stage: Stage) -> None:
     stage.until("the old leader stops, and is a candidate again", lambda: settled() == [second, first])
 
     # A candidate whose lease ends while it waits must not lead when its turn comes.
-    candidates[first].pause()
-    terms = len(candidates[first].said(".* leads"))
+    steps = f"{first} (is a candidate|leads)"
+    before = len(candidates[first].said(steps))
     for kv in reversed(stage.keys(prefix)):
         stage.revoke(kv["lease"])
-    stage.until("a leader whose lease was revoked is elected again", lambda: queue() == [second] and leads(second))
-    candidates[first].resume()
-    stage.until("the candidate without a lease queues again", lambda: settled() == [second, first])
-    expect(len(candidates[first].said(".* leads")) == terms, "a candidate has led without a lease")
+    step = stage.until("the candidate notices its lost lease", lambda: candidates[first].said(steps)[before:])[0]
+    expect(step != "leads", "a candidate has led without a lease")
+    first, second = stage.until("exactly one candidate leads with a new lease", settled)
 
-    candidates[second].end(signal.SIGTERM)
-    stage.until("the leader exits", lambda: candidates[second].process.poll() is not None)
-    expect(not leads(second) and second not in queue(), "a leader that was stopped has not resigned")
-    stage.until("the last candidate leads", lambda: leads(first))
+    candidates[first].end(signal.SIGTERM)
+    stage.until("the leader exits", lambda: candidates[first].process.poll() is not None)
+    expect(not leads(first) and first not in queue(), "a leader that was stopped has not resigned")
+    stage.until("the last candidate leads", lambda: leads(second))
 
 
 def lock(stage: Stage) -> None:

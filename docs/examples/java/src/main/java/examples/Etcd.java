@@ -9,6 +9,8 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.logging.Level;
+import java.util.logging.Logger;
 
 /** What all examples share: a client, timeouts and retries. */
 final class Etcd {
@@ -23,6 +25,7 @@ final class Etcd {
 
   /** Returns a client for the members in ETCD_ENDPOINTS. */
   static Client connect() {
+    Logger.getLogger("").setLevel(Level.WARNING); // Hides the notices of gRPC.
     String endpoints = System.getenv().getOrDefault("ETCD_ENDPOINTS", "http://127.0.0.1:2379");
     // By default, requests that have timed out here would queue up until a member is reachable.
     return Client.builder().endpoints(endpoints.split(",")).waitForReady(false).build();
