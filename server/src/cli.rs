@@ -11,12 +11,12 @@ mod error;
 mod feature_gates;
 mod gateway;
 mod installed;
-mod member;
 mod migrate;
 mod parse;
 mod reference;
 mod restore;
 mod show;
+mod subcommand;
 mod tls;
 mod unneeded;
 mod values;
@@ -28,12 +28,12 @@ pub use error::UsageError;
 pub(crate) use feature_gates::is_enabled as is_feature_enabled;
 pub use gateway::{GatewayAction, GatewayCommand};
 pub use installed::{completions, manual};
-pub use member::MemberCommand;
 pub use migrate::MigrateCommand;
-pub use parse::{Invocation, Sources, parse};
+pub use parse::{Invocation, Sources, help, parse};
 pub use reference::reference;
 pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
 pub use show::{check, show};
+pub use subcommand::{ConfigCommand, Ignored, MemberCommand, MemberFlags, Subcommand};
 pub use tls::TlsFlags;
 pub use values::{ClusterState, CompactionMode, MetricsLevel, UrlList};
 
@@ -50,17 +50,7 @@ const DEFAULT_MAX_TXN_KEYS: u64 = 1_000_000;
 
 /// Values of the flags. `None` if the default depends on other flags.
 #[derive(Clone, Debug, Parser)]
-#[command(
-    name = "quorate",
-    about = "A replicated key-value store with etcd's API. Without flags: a single member on localhost.",
-    override_usage = "quorate [FLAGS]",
-    help_template = "{about}\n\n{usage-heading} {usage}\n\n{all-args}{after-help}",
-    after_help = AFTER_HELP,
-    disable_help_flag = true,
-    max_term_width = 100,
-    next_line_help = true,
-    args_override_self = true
-)]
+#[command(name = "quorate", disable_help_flag = true, args_override_self = true)]
 pub struct Options {
     /// Name of this member, as in --initial-cluster
     #[arg(long, value_name = "NAME", help_heading = MEMBER, default_value = "default")]
@@ -301,29 +291,6 @@ const AUTH: &str = "Authentication";
 const LOGGING: &str = "Logging";
 const TRACES: &str = "Traces";
 const OTHER: &str = "Other";
-
-const AFTER_HELP: &str = "\
-`quorate cert` creates certificates for TLS; see quorate cert --help.
-`quorate gateway start` runs a TCP proxy in front of a cluster; see quorate gateway --help.
-`quorate migrate --from URL` copies a running etcd to a new data directory; see quorate migrate --help.
-`quorate restore FILE` creates a data directory from a snapshot, or from a data directory of etcd.
-`quorate backup list|verify|restore` works with the backups of --backup-to.
-`quorate config show [FLAGS]` prints the value and the origin of each flag; `quorate config check
-[FLAGS]` only reports errors. Flags of etcd that are not listed are accepted if they are not needed.
-`quorate member replace MEMBER --join URL [FLAGS]` runs a new member in place of a failed one.
-`quorate member compare DIRECTORY…` shows which of several stopped members has the newest data.
-`quorate completions SHELL` prints completions for bash, fish or zsh, and `quorate man` the manual
-page.
-
-Several URLs are separated by commas. Flags can start with one dash or two. Each flag can also be
-set with the environment variable in [env: …]; setting both is an error.
-
-Example: the first of three members on one machine. For b and c, change the name and the ports:
-  quorate --name a \\
-    --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 \\
-    --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380 \\
-    --initial-cluster a=http://127.0.0.1:2380,b=http://127.0.0.1:22380,c=http://127.0.0.1:32380
-";
 
 #[cfg(test)]
 mod tests;

@@ -8,22 +8,20 @@ mod tcp_proxy;
 mod tools;
 
 use std::{
-    collections::BTreeMap,
     env,
-    ffi::OsStr,
+    ffi::OsString,
     fmt, fs,
     io::{self, IsTerminal as _, Write as _},
+    iter,
     process::ExitCode,
 };
 
-use clap::Parser;
 use quorate_server::{
-    cli::{self, GatewayCommand, Invocation, MemberCommand, Sources},
+    cli::{self, ConfigCommand, Invocation, MemberCommand, Sources, Subcommand},
     config::Config,
     logging::{self, LogLevel},
     version,
 };
-use quorate_tls::cert::CertCommand;
 
 use log_outputs::LogOutputs;
 
@@ -31,39 +29,42 @@ const NO_GRPC_PROXY: &str = "there is no grpc-proxy; etcd's works with Quorate, 
                              start --endpoints=ADDRESSES";
 
 fn main() -> ExitCode {
-    let command = env::args_os().nth(1);
-    match command.as_deref().and_then(OsStr::to_str) {
-        Some("cert") => return create_certificates(),
-        Some("gateway") => return gateway(),
-        Some("backup") => return run_tool(tools::backup::run),
-        Some("migrate") => return run_tool(tools::migrate::run),
-        Some("restore") => return run_tool(tools::restore::run),
-        Some("grpc-proxy") => return refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
-        Some("completions") => return completions(),
-        Some("man") => return print(&cli::manual()),
-        _ => {}
+    let arguments: Vec<_> = env::args_os().collect();
+    match Subcommand::select(&arguments) {
+        Ok(None) => run_member(arguments.into_iter().skip(1)),
+        Ok(Some(subcommand)) => run_subcommand(subcommand),
+        Err(error) => error.exit(),
     }
-    let arguments = match MemberCommand::parse(env::args_os()) {
-        Ok(MemberCommand::Run(arguments)) => arguments,
-        Ok(MemberCommand::Compare(directories)) => {
-            return match process::compare(&directories) {
-                Ok(text) => print(&text),
-                Err(error) => refuse(&error, ExitCode::FAILURE),
-            };
+}
+
+fn run_subcommand(subcommand: Subcommand) -> ExitCode {
+    match subcommand {
+        Subcommand::Backup(command) => finish(tools::run(tools::backup::run(command))),
+        Subcommand::Cert(command) => finish(command.run().map(print)),
+        Subcommand::Completions { shell, .. } => success(cli::completions(shell)),
+        Subcommand::Config(command) => configuration(command),
+        Subcommand::Gateway(command) => {
+            logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
+            finish(process::run_gateway(&command))
         }
-        Err(usage) => return refuse(&usage, ExitCode::from(2)),
-    };
-    let environment = environment();
-    let sources = Sources {
-        environment: &environment,
-        read_file: &|path| fs::read_to_string(path),
-    };
-    if command.as_deref() == Some("config".as_ref()) {
-        return configuration(&sources);
+        Subcommand::GrpcProxy(_) => refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
+        Subcommand::Man(_) => success(cli::manual()),
+        Subcommand::Member(MemberCommand::Compare { directories }) => {
+            finish(process::compare(&directories).map(print))
+        }
+        Subcommand::Member(MemberCommand::Replace { member, flags }) => {
+            run_member(iter::once(format!("--replace={member}").into()).chain(flags.flags))
+        }
+        Subcommand::Migrate(command) => finish(tools::run(tools::migrate::run(*command))),
+        Subcommand::Restore(command) => finish(tools::run(tools::restore::run(command))),
     }
-    let (options, warnings) = match cli::parse(arguments, &sources) {
+}
+
+fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
+    let arguments = iter::once("quorate".into()).chain(flags);
+    let (options, warnings) = match with_sources(|sources| cli::parse(arguments, sources)) {
         Ok(Invocation::Run { options, warnings }) => (options, warnings),
-        Ok(Invocation::Print(text)) => return print(&text),
+        Ok(Invocation::Print(text)) => return success(text),
         Err(error) => return refuse(&error, error.exit_code()),
     };
     let (log_level, log_format) = (options.log_level, options.log_format);
@@ -111,77 +112,52 @@ fn log_start(config: &Config, warnings: &[String]) {
     );
 }
 
-fn create_certificates() -> ExitCode {
-    match CertCommand::parse_from(env::args_os().skip(1)).run() {
-        Ok(text) => print(&text),
-        Err(error) => refuse(&error, ExitCode::FAILURE),
-    }
-}
-
-/// Runs `quorate gateway`.
-fn gateway() -> ExitCode {
-    let command = GatewayCommand::parse_from(env::args_os().skip(1));
-    let is_terminal = io::stderr().is_terminal();
-    logging::init(LogLevel::Info, None, is_terminal, io::stderr);
-    match process::run_gateway(&command) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => refuse(&error, ExitCode::FAILURE),
-    }
-}
-
-/// Parses the arguments of a subcommand, and runs it.
-fn run_tool<A: Parser>(tool: impl AsyncFnOnce(A) -> tools::Result) -> ExitCode {
-    match tools::run(tool(A::parse_from(env::args_os().skip(1)))) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => refuse(&error, ExitCode::FAILURE),
-    }
-}
-
-fn completions() -> ExitCode {
-    let shell = env::args_os().nth(2).unwrap_or_default();
-    match cli::completions(&shell.to_string_lossy()) {
-        Some(script) => print(&script),
-        None => refuse(
-            &"usage: quorate completions bash|fish|zsh",
-            ExitCode::from(2),
-        ),
-    }
-}
-
 /// Runs `quorate config show` or `quorate config check`.
-fn configuration(sources: &Sources<'_>) -> ExitCode {
-    let flags: Vec<_> = env::args_os().skip(3).collect();
-    let usage = "usage: quorate config show|check [FLAGS]; see quorate --help for the flags";
-    if flags.iter().any(|flag| flag == "--help" || flag == "-h") {
-        return print(&format!("{usage}\n"));
+fn configuration(command: ConfigCommand) -> ExitCode {
+    let (ConfigCommand::Show(given) | ConfigCommand::Check(given)) = &command;
+    if given.flags.iter().any(|it| it == "--help" || it == "-h") {
+        return success(cli::help());
     }
-    match env::args_os().nth(2).as_deref().and_then(OsStr::to_str) {
-        Some("show") => match cli::show(flags, sources) {
-            Ok(text) => print(&text),
+    with_sources(|sources| match command {
+        ConfigCommand::Show(given) => match cli::show(given.flags, sources) {
+            Ok(text) => success(text),
             Err(error) => refuse(&error, error.exit_code()),
         },
-        Some("check") => {
+        ConfigCommand::Check(given) => {
             let config = |options| Config::new(options).map_err(|error| error.to_string());
-            match cli::check(flags, sources).and_then(config) {
-                Ok(_) => print("the configuration is valid\n"),
-                Err(errors) => refuse(&errors, ExitCode::FAILURE),
-            }
+            let checked = cli::check(given.flags, sources).and_then(config);
+            finish(checked.map(|_| print("the configuration is valid\n")))
         }
-        _ => refuse(&usage, ExitCode::from(2)),
-    }
+    })
 }
 
-/// Returns the environment variables, without those that are not valid Unicode.
-fn environment() -> BTreeMap<String, String> {
-    env::vars_os()
+/// Calls `parse` with the files and the environment of this process. Variables that are not valid
+/// Unicode are left out.
+fn with_sources<T>(parse: impl FnOnce(&Sources<'_>) -> T) -> T {
+    let environment = env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect()
+        .collect();
+    parse(&Sources {
+        environment: &environment,
+        read_file: &|path| fs::read_to_string(path),
+    })
 }
 
 /// Prints to stdout. Errors are ignored, for example a closed pipe after `--help`.
-fn print(text: &str) -> ExitCode {
-    let _ = io::stdout().write_all(text.as_bytes());
+fn print(text: impl AsRef<str>) {
+    let _ = io::stdout().write_all(text.as_ref().as_bytes());
+}
+
+fn success(output: String) -> ExitCode {
+    print(output);
     ExitCode::SUCCESS
+}
+
+fn finish(result: Result<(), impl fmt::Display>) -> ExitCode {
+    match result {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => refuse(&error, ExitCode::FAILURE),
+    }
 }
 
 /// Prints an error as a single line. Used before logging is initialized.

@@ -47,7 +47,46 @@ fn prints_completions_and_the_manual_page() {
         assert!(!text.contains("unsafe"), "{arguments:?} printed\n{text}");
     }
     let output = quorate(&["completions", "cobol"], &[]);
-    assert_refused(&output, 2, "usage: quorate completions bash|fish|zsh");
+    assert_eq!(output.status.code(), Some(2));
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(error.contains("possible values: bash"), "{error}");
+}
+
+#[test]
+fn help_completions_and_manual_list_the_subcommands() {
+    let names = "backup cert completions config gateway man member migrate restore";
+    for (arguments, before) in [
+        (["--help"].as_slice(), "\n  "),
+        (&["help"], "\n  "),
+        (&["completions", "bash"], "quorate,"),
+        (&["man"], ".SS \"quorate "),
+    ] {
+        let output = quorate(arguments, &[]);
+        assert!(output.status.success(), "{arguments:?}");
+        let text = String::from_utf8_lossy(&output.stdout);
+        for name in names.split(' ') {
+            assert!(
+                text.contains(&format!("{before}{name}")),
+                "{arguments:?}: {name}"
+            );
+        }
+    }
+}
+
+#[test]
+fn subcommands_accept_the_flags_of_a_member_in_all_spellings() {
+    let output = quorate(&["config", "show", "-name", "a", "--data-dir=b"], &[]);
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(
+        text.starts_with("name: a  # command line\ndata-dir: b "),
+        "{text}"
+    );
+    for arguments in [
+        ["config", "check", "--name=a", "-h"].as_slice(),
+        &["man", "quorate"],
+    ] {
+        assert!(quorate(arguments, &[]).status.success(), "{arguments:?}");
+    }
 }
 
 #[test]

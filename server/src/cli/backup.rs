@@ -2,7 +2,7 @@
 
 use std::time::SystemTime;
 
-use clap::{Args, Parser};
+use clap::{Args, Subcommand};
 use quorate_backup::BackupId;
 
 use super::{BACKUPS, GoDuration, NewMemberFlags, restore::BumpFlags};
@@ -25,14 +25,7 @@ pub struct BackupFlags {
 }
 
 /// Arguments of `quorate backup`.
-#[derive(Clone, Debug, Parser)]
-#[command(
-    name = "quorate backup",
-    bin_name = "quorate backup",
-    about = "Lists, verifies and restores the backups of --backup-to. For S3, set the usual AWS_… \
-             environment variables.",
-    max_term_width = 100
-)]
+#[derive(Clone, Debug, Subcommand)]
 pub enum BackupCommand {
     /// Print a line for each series: a full backup and the incremental ones after it
     List {

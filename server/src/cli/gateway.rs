@@ -1,17 +1,11 @@
 //! Arguments of `quorate gateway`.
 
-use clap::{ArgAction, Parser, ValueEnum, builder::BoolishValueParser};
+use clap::{ArgAction, Args, ValueEnum, builder::BoolishValueParser};
 
 use super::GoDuration;
 
 /// Arguments of `quorate gateway`, with the names and defaults of `etcd gateway`.
-#[derive(Clone, Debug, Parser)]
-#[command(
-    name = "quorate gateway",
-    bin_name = "quorate gateway",
-    about = "A TCP proxy that distributes connections over the members of a cluster.",
-    max_term_width = 100
-)]
+#[derive(Clone, Debug, Args)]
 pub struct GatewayCommand {
     /// What to do
     pub action: GatewayAction,

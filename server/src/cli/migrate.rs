@@ -2,19 +2,15 @@
 
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::Args;
 
 use super::{NewMemberFlags, UrlList};
 
 /// Arguments of `quorate migrate`.
-#[derive(Clone, Debug, Parser)]
+#[derive(Clone, Debug, Args)]
 #[command(
-    name = "quorate migrate",
-    bin_name = "quorate migrate",
-    about = "Copies a running etcd to the data directory of a new member, with all revisions. Copies a \
-             snapshot and follows the changes while clients write. When it has caught up, it stops all \
-             writes to etcd, and verifies the copy.",
-    max_term_width = 100
+    after_help = "Copies a snapshot and follows the changes while clients write. When it has caught up, \
+                  it stops all writes to etcd, and verifies the copy."
 )]
 pub struct MigrateCommand {
     /// Client URLs of etcd; the first member that answers is copied

@@ -16,7 +16,7 @@ use clap::{
 use super::{
     GoDuration, Options, UsageError,
     config_file::{self, Accepts},
-    unneeded,
+    subcommand, unneeded,
 };
 use crate::version;
 
@@ -79,7 +79,7 @@ pub fn parse<A: Into<OsString>>(
     let matches = match matches_of(&arguments) {
         Ok(matches) => matches,
         Err(error) if error.kind() == ErrorKind::DisplayHelp => {
-            return Ok(Invocation::Print(error.to_string()));
+            return Ok(Invocation::Print(help()));
         }
         Err(error) => return Err(refusal(&error)),
     };
@@ -99,6 +99,11 @@ pub fn parse<A: Into<OsString>>(
             .chain(notes)
             .collect(),
     })
+}
+
+/// Returns the help of the whole program.
+pub fn help() -> String {
+    subcommand::program().render_help().to_string()
 }
 
 /// Parses flags without the name of the program.

@@ -2,21 +2,15 @@
 
 use std::path::PathBuf;
 
-use clap::{Args, Parser};
+use clap::Args;
 
 /// How much the revision increases. Kubernetes recommends this number: no cluster makes so many writes
 /// between two backups.
 const DEFAULT_BUMP_REVISION: i64 = 1_000_000_000;
 
 /// Arguments of `quorate restore`, with the names of `etcdutl snapshot restore`.
-#[derive(Clone, Debug, Parser)]
-#[command(
-    name = "quorate restore",
-    bin_name = "quorate restore",
-    about = "Creates the data directory of a member from a snapshot of Quorate or etcd, or from a data \
-             directory of etcd. All members of the new cluster need the same data.",
-    max_term_width = 100
-)]
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "All members of the new cluster need the same data.")]
 pub struct RestoreCommand {
     /// The snapshot, for example from `etcdctl snapshot save`, or the data directory of a stopped etcd
     #[arg(value_name = "FILE")]

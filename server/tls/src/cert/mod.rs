@@ -15,12 +15,6 @@ pub use self::{error::CertError, hosts::MemberHosts};
 
 /// Arguments of `quorate cert`.
 #[derive(Clone, Debug, Parser)]
-#[command(
-    name = "quorate cert",
-    bin_name = "quorate cert",
-    about = "Create a private certificate authority (CA) and certificates signed by it.",
-    max_term_width = 100
-)]
 pub struct CertCommand {
     #[command(subcommand)]
     action: Action,

@@ -1,0 +1,205 @@
+//! The subcommands, and the description of the whole program for help, completions and manual.
+
+use std::{ffi::OsString, path::PathBuf};
+
+use clap::{Arg, Args, Command, CommandFactory as _, FromArgMatches as _, Parser};
+use clap_complete::Shell;
+use quorate_tls::cert::CertCommand;
+
+use super::{BackupCommand, GatewayCommand, MigrateCommand, RestoreCommand, parse};
+
+/// Follows the flags in the help and in the manual page.
+pub(super) const NOTES: &str = "\
+Several URLs are separated by commas. Flags can start with one dash or two. Each flag can also be
+set with the environment variable in [env: …]; setting both is an error. Flags of etcd that are not
+listed are accepted if they are not needed.
+
+Example: the first of three members on one machine. For b and c, change the name and the ports:
+  quorate --name a \\
+    --listen-client-urls http://127.0.0.1:2379 --advertise-client-urls http://127.0.0.1:2379 \\
+    --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380 \\
+    --initial-cluster a=http://127.0.0.1:2380,b=http://127.0.0.1:22380,c=http://127.0.0.1:32380
+";
+
+/// What the program does instead of running a member.
+#[derive(Clone, Debug, Parser)]
+#[command(
+    name = "quorate",
+    bin_name = "quorate",
+    about = "A replicated key-value store with etcd's API. Without flags: a single member on localhost.",
+    override_usage = "quorate [FLAGS]\n       quorate <COMMAND> [ARGUMENTS]",
+    after_help = NOTES,
+    max_term_width = 100
+)]
+pub enum Subcommand {
+    /// List, verify and restore the backups of --backup-to
+    #[command(
+        subcommand,
+        after_help = "For S3, set the usual AWS_… environment variables."
+    )]
+    Backup(BackupCommand),
+    /// Create a private certificate authority (CA) and certificates signed by it
+    Cert(CertCommand),
+    /// Print completions for a shell
+    Completions {
+        /// The shell
+        shell: Shell,
+        /// Further arguments
+        #[command(flatten)]
+        ignored: Ignored,
+    },
+    /// Show or check the flags without starting a member
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Run a TCP proxy that distributes connections over the members of a cluster
+    Gateway(GatewayCommand),
+    /// A subcommand of etcd, which is refused with advice
+    #[command(hide = true, disable_help_flag = true)]
+    GrpcProxy(Ignored),
+    /// Print the manual page
+    Man(Ignored),
+    /// Replace a failed member, or compare stopped ones
+    #[command(subcommand, after_help = "For other changes, use etcdctl member.")]
+    Member(MemberCommand),
+    /// Copy a running etcd to the data directory of a new member, with all revisions
+    Migrate(Box<MigrateCommand>),
+    /// Create a data directory from a snapshot of Quorate or etcd, or from etcd's directory
+    Restore(RestoreCommand),
+}
+
+/// Arguments of `quorate config`.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum ConfigCommand {
+    /// Print the value and the origin of each flag
+    Show(MemberFlags),
+    /// Report errors in the flags
+    Check(MemberFlags),
+}
+
+/// Arguments of `quorate member`.
+#[derive(Clone, Debug, clap::Subcommand)]
+pub enum MemberCommand {
+    /// Run a new member in place of a failed one
+    #[command(override_usage = "quorate member replace <MEMBER> --join <URLS> [FLAGS]...")]
+    Replace {
+        /// Name or ID of the failed member
+        #[arg(allow_hyphen_values = true, value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        member: String,
+        /// The new member
+        #[command(flatten)]
+        flags: MemberFlags,
+    },
+    /// Show which of several stopped members has the newest data
+    Compare {
+        /// Their data directories
+        #[arg(value_name = "DIRECTORY", required = true, allow_hyphen_values = true)]
+        directories: Vec<PathBuf>,
+    },
+}
+
+/// The flags of a member. They are parsed later, together with the environment and the
+/// configuration file.
+#[derive(Clone, Debug, Args)]
+pub struct MemberFlags {
+    /// Flags of the member; see quorate --help
+    #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+    pub flags: Vec<OsString>,
+}
+
+/// Arguments that are accepted and have no effect.
+#[derive(Clone, Debug, Args)]
+pub struct Ignored {
+    #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
+    arguments: Vec<OsString>,
+}
+
+impl Subcommand {
+    /// Parses the arguments, starting with the name of the program. Returns `None` if the first one
+    /// is not a subcommand: they are then the flags of a member.
+    ///
+    /// # Errors
+    /// The arguments of the subcommand are invalid, or ask for its help.
+    pub fn select(arguments: &[OsString]) -> Result<Option<Self>, clap::Error> {
+        let first = arguments.get(1).and_then(|first| first.to_str());
+        let is_known = |name| name == "help" || <Self as clap::Subcommand>::has_subcommand(name);
+        if !first.is_some_and(is_known) {
+            return Ok(None);
+        }
+        let matches = program().try_get_matches_from(arguments)?;
+        Self::from_arg_matches(&matches).map(Some)
+    }
+}
+
+/// The subcommands and the flags of a member.
+pub(super) fn program() -> Command {
+    let flags = listed_flags().map(|flag| flag.next_line_help(true));
+    Subcommand::command().args(flags)
+}
+
+/// The flags of a member that are shown to users, without `--help`.
+pub(super) fn listed_flags() -> impl Iterator<Item = Arg> {
+    let flags: Vec<_> = parse::command().get_arguments().cloned().collect();
+    let is_listed = |flag: &Arg| !flag.is_hide_set() && flag.get_id() != "help";
+    flags.into_iter().filter(is_listed)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::error::ErrorKind;
+
+    use super::*;
+
+    fn select(line: &str) -> Result<Option<Subcommand>, ErrorKind> {
+        let arguments: Vec<_> = line.split(' ').map(OsString::from).collect();
+        Subcommand::select(&arguments).map_err(|error| error.kind())
+    }
+
+    #[test]
+    fn the_description_is_consistent() {
+        program().debug_assert();
+    }
+
+    #[test]
+    fn only_the_first_argument_selects_a_subcommand() {
+        for line in [
+            "quorate",
+            "quorate --name backup",
+            "quorate -name=a man",
+            "quorate x",
+        ] {
+            assert!(matches!(select(line), Ok(None)), "{line}");
+        }
+    }
+
+    #[test]
+    fn passes_the_flags_of_a_member_on_unchanged() {
+        let expected = ["-name", "show", "--join=a"];
+        let Ok(Some(Subcommand::Member(MemberCommand::Replace { member, flags }))) =
+            select("quorate member replace b -name show --join=a")
+        else {
+            panic!("not a replacement");
+        };
+        assert_eq!(member, "b");
+        assert_eq!(flags.flags, expected);
+        let Ok(Some(Subcommand::Config(ConfigCommand::Check(flags)))) =
+            select("quorate config check -name show --join=a")
+        else {
+            panic!("not a check");
+        };
+        assert_eq!(flags.flags, expected);
+    }
+
+    #[test]
+    fn refuses_incomplete_commands() {
+        for wrong in [
+            "member",
+            "member replace",
+            "member compare",
+            "member add a",
+            "config",
+        ] {
+            let kind = select(&format!("quorate {wrong}")).expect_err(wrong);
+            assert_ne!(kind, ErrorKind::DisplayHelp, "{wrong}");
+        }
+    }
+}
