@@ -7,6 +7,7 @@ pub mod cli;
 pub mod config;
 mod http;
 pub mod ids;
+pub mod import;
 pub mod logging;
 mod memory;
 mod metrics;

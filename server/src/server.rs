@@ -28,10 +28,7 @@ mod recovery;
 mod restore;
 mod serving;
 
-pub use crate::{
-    api::etcd_log::{ReplayError, replay as replay_etcd_log},
-    metrics::Metrics,
-};
+pub use crate::metrics::Metrics;
 pub use error::StartError;
 pub use inspection::{Survivor, compare, inspect, stored_state};
 pub use options::{Hooks, Tuning};

@@ -69,7 +69,7 @@ fn list(state: &View) -> impl Iterator<Item = Alarm> + use<> {
     state.alarms().collect::<Vec<_>>().into_iter()
 }
 
-pub(super) fn kind(wire: AlarmType) -> Option<AlarmKind> {
+pub(crate) fn kind(wire: AlarmType) -> Option<AlarmKind> {
     match wire {
         AlarmType::None => None,
         AlarmType::Nospace => Some(AlarmKind::NoSpace),

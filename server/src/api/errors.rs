@@ -8,7 +8,7 @@ use crate::node::NodeError;
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum ApiError {
+pub(crate) enum ApiError {
     /// The node or the core rejected the request.
     Node(NodeError),
     /// An undefined sort order or sort target.

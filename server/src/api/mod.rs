@@ -7,11 +7,10 @@ mod auth;
 mod caller;
 mod cluster;
 mod context;
-mod convert;
+pub(crate) mod convert;
 mod downgrade;
 mod election;
 mod errors;
-pub(crate) mod etcd_log;
 mod health;
 mod kv;
 mod lease;
@@ -40,7 +39,9 @@ use tonic_reflection::pb::{
 
 use self::context::Context;
 pub(crate) use self::{
-    alarm::kind_name as alarm_kind_name, errors::status, maintenance::shown_size,
+    alarm::{kind as alarm_kind, kind_name as alarm_kind_name},
+    errors::status,
+    maintenance::shown_size,
 };
 use prost::Message as _;
 use prost_types::FileDescriptorSet;

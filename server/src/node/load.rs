@@ -3,8 +3,10 @@
 use quorate_replication::replica::Replica;
 
 use super::{
-    Node, forward::FORWARD_QUEUE_MAX, keep_alives, leases::Leases, proposer::PROPOSALS_MAX,
-    proposer::Proposer, reads::Reads,
+    Node, leader_streams,
+    leases::{KEEP_ALIVES_MAX, Leases},
+    proposals::{PROPOSALS_MAX, Proposer},
+    reads::Reads,
 };
 
 /// Size of a queue or collection.
@@ -51,8 +53,8 @@ fn queues(replica: &Replica, proposer: &Proposer, reads: &Reads, leases: &Leases
     };
     vec![
         limited("proposals", replica.proposals.len(), PROPOSALS_MAX),
-        limited("forwarded", proposer.forwarded(), FORWARD_QUEUE_MAX),
-        limited("keep-alives", leases.forwarded(), keep_alives::WAITING_MAX),
+        limited("forwarded", proposer.forwarded(), leader_streams::QUEUE_MAX),
+        limited("keep-alives", leases.forwarded(), KEEP_ALIVES_MAX),
         unlimited("reads", reads.waiting()),
         unlimited("waiting-for-index", replica.applied_index.len()),
     ]

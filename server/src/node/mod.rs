@@ -2,44 +2,24 @@
 //!
 //! [`Node`] passes each call on to the part that is responsible for it:
 //!
-//! * `proposer`: proposes commands. `forward` sends them to the leader, `leader_log` appends them.
-//!   `heavy_commands`: those that take long, one by one.
-//! * `reads`: waits until a linearizable read is possible. `catch_up`: the same after a start.
-//! * `leases`: renews leases. `keep_alives` forwards renewals to the leader, `lease_upkeep`
-//!   replicates them.
-//! * `space`: refuses writes while there is no space. `quota`: what counts as space.
-//! * `members`: the members of the cluster. `member_changes`: requests to change them, and
-//!   `reconfiguration` the leader's part of that. `contacts`: the leader's connections to them.
-//!   `transfer`: makes another one the leader.
-//! * `corruption`: compares the members' keys.
-//! * `upkeep`, `checkpoints`, `compaction`, `cluster_version`: regular tasks.
+//! * `proposals`: proposes commands, sends them to the leader, and appends them there.
+//! * `reads`: waits until a linearizable read is possible, also after a start.
+//! * `leases`: renews leases, and replicates their renewals and expiries.
+//! * `members`: the members of the cluster, their changes, and transfers of leadership.
+//! * `space`: refuses writes while the disk is full or the state has reached its quota.
+//! * `upkeep`: regular tasks, such as checkpoints, compactions and the check for corruption.
+//! * `leader_streams`: requests to the leader. `peer_calls`: requests from other members.
 //! * `load`: the sizes of queues. `metrics`: counts failed requests.
-//! * `peer_calls`: requests from other members.
 
-mod auto_compaction;
-mod catch_up;
-mod checkpoints;
-mod cluster_version;
-mod compaction;
-mod contacts;
-mod corruption;
-mod forward;
-mod heavy_commands;
-mod keep_alives;
-mod leader_log;
-mod lease_upkeep;
+mod leader_streams;
 mod leases;
 mod load;
-mod member_changes;
 mod members;
 mod metrics;
 mod peer_calls;
-mod proposer;
-mod quota;
+mod proposals;
 mod reads;
-mod reconfiguration;
 mod space;
-mod transfer;
 mod types;
 mod upkeep;
 
@@ -57,24 +37,27 @@ use quorate_storage::{Provenance, Space};
 use tokio::sync::OwnedSemaphorePermit;
 
 use self::{
-    auto_compaction::AutoCompaction, catch_up::CatchUp, checkpoints::Checkpoints,
-    cluster_version::ClusterVersion, compaction::Compaction, corruption::CorruptionCheck,
-    heavy_commands::HeavyCommands, leader_log::LeaderLog, lease_upkeep::LeaseUpkeep,
-    leases::Leases, proposer::Proposer, reads::Reads, reconfiguration::Reconfiguration,
-    space::SpaceGuard, upkeep::Upkeep,
+    leases::{LeaseUpkeep, Leases},
+    members::Reconfiguration,
+    proposals::{HeavyCommands, LeaderLog, Proposer},
+    reads::{CatchUp, Reads},
+    space::SpaceGuard,
+    upkeep::{AutoCompaction, Checkpoints, ClusterVersion, Compaction, CorruptionCheck, Upkeep},
 };
 pub use self::{
-    auto_compaction::Retention,
-    catch_up::KnownUsers,
     load::Load,
     metrics::NodeMetrics,
+    reads::KnownUsers,
     types::{NodeError, NodeOptions, RequestLimits, Status},
+    upkeep::Retention,
 };
 pub(crate) use self::{
-    member_changes::{members_from_wire, request as member_request, result as member_result},
+    members::{
+        Changed,
+        changes::{members_from_wire, request as member_request, result as member_result},
+    },
     peer_calls::PeerCalls,
-    quota::{lease_cost, put_cost},
-    reconfiguration::Changed,
+    space::{lease_cost, put_cost},
 };
 use crate::memory::{Memory, Reservation};
 

@@ -14,8 +14,11 @@ use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 
 use super::{
-    corruption::CorruptionCheck, keep_alives, leader_log::LeaderLog, leases::Leases,
-    member_changes, reads::Reads, reconfiguration::Reconfiguration,
+    leases::{KEEP_ALIVES_MAX, Leases},
+    members::{Reconfiguration, changes},
+    proposals::LeaderLog,
+    reads::Reads,
+    upkeep::CorruptionCheck,
 };
 
 /// Answers requests that followers have forwarded to this member, their leader.
@@ -102,9 +105,7 @@ impl PeerCalls {
                 Ok(KeepAliveResponse { number, answer })
             }
         };
-        requests
-            .map(answer)
-            .buffer_unordered(keep_alives::WAITING_MAX)
+        requests.map(answer).buffer_unordered(KEEP_ALIVES_MAX)
     }
 
     /// Changes the members.
@@ -112,14 +113,14 @@ impl PeerCalls {
         &self,
         request: peer::ChangeMembersRequest,
     ) -> Result<peer::ChangeMembersResponse, Status> {
-        member_changes::answer(&self.reconfiguration, self.cluster_id, request).await
+        changes::answer(&self.reconfiguration, self.cluster_id, request).await
     }
 
     /// Returns the members of the cluster.
     pub(crate) async fn members(&self) -> Result<peer::MembersResponse, Status> {
         let members = self.reconfiguration.members(&self.reads).await;
         let members = members.map_err(|error| Status::unavailable(error.to_string()))?;
-        Ok(member_changes::to_wire(self.cluster_id, &members))
+        Ok(changes::to_wire(self.cluster_id, &members))
     }
 
     /// Returns the hash of the keys at a revision, to be compared with that of another member.

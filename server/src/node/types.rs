@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_core::Error;
 
-use super::auto_compaction::Retention;
+use super::upkeep::Retention;
 
 /// Why a request failed, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

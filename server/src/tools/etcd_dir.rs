@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_core::Import;
-use quorate_server::server::replay_etcd_log;
+use quorate_server::import::replay_etcd_log;
 use quorate_snapshot::{Snapshot, Wal};
 
 use super::{Result, at, say};

@@ -1,10 +1,7 @@
-//! Lease state that only the leader has: the cluster clock and the lease keeper.
+//! The deadlines of leases, which only the leader keeps.
 
 use std::{
-    sync::{
-        Mutex, MutexGuard,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -19,6 +16,8 @@ use quorate_runtime::{
     clock::{self, Instant},
 };
 
+use super::ClusterClock;
+
 /// Maximum number of polls of the keeper at each check for expired leases. Each poll examines a
 /// limited number of leases; together they suffice for a million leases that are kept alive for ten
 /// seconds each.
@@ -31,52 +30,18 @@ const RENEWAL_BATCH_INTERVAL: Duration = Duration::from_millis(500);
 /// that is missing in the log extends the leases when the leader changes.
 const STAMP_INTERVAL_MS: u64 = 1_000;
 
-/// Cluster time on a leader. It continues from the last timestamp that was applied when the member
-/// became leader, at the rate of the member's own monotonic clock.
-#[derive(Clone, Copy)]
-struct ClusterClock {
-    term: u64,
-    base_ms: u64,
-    since: Instant,
-}
-
-impl ClusterClock {
-    fn start(term: u64, applied_ms: u64) -> Self {
-        Self {
-            term,
-            base_ms: applied_ms,
-            since: clock::now(),
-        }
-    }
-
-    /// Returns the current cluster time. `applied_ms` is the newest timestamp in the state; the
-    /// clock never falls behind it.
-    fn now_ms(&mut self, applied_ms: u64) -> u64 {
-        let elapsed_ms = u64::try_from(self.since.elapsed().as_millis()).unwrap_or(u64::MAX);
-        let now_ms = self.base_ms.saturating_add(elapsed_ms);
-        if applied_ms > now_ms {
-            *self = Self::start(self.term, applied_ms);
-            return applied_ms;
-        }
-        now_ms
-    }
-}
-
 /// Lease state of the leader. A follower also records the leases of applied entries, but clears
 /// them at its next check.
 pub struct LeaderLeases {
     inner: Mutex<Inner>,
-    /// Timestamp of the last applied entry, cluster time. It may lag slightly behind the state.
-    applied_ms: AtomicU64,
+    /// Read and stopped only while `inner` is locked, so that the time of a keeper never decreases.
+    clock: Arc<ClusterClock>,
     replicated: Changes,
 }
 
 #[derive(Default)]
 struct Inner {
-    clock: Option<ClusterClock>,
     keeper: Option<TermKeeper>,
-    /// Timestamp of the last proposed entry, cluster time.
-    stamped_ms: u64,
     last_batch: Option<Instant>,
 }
 
@@ -113,21 +78,16 @@ pub enum LeaseAnswer {
 }
 
 impl LeaderLeases {
-    /// `applied_ms` is the newest timestamp in the state.
-    pub(super) fn new(applied_ms: u64) -> Self {
+    pub(super) fn new(clock: Arc<ClusterClock>) -> Self {
         Self {
             inner: Mutex::default(),
-            applied_ms: AtomicU64::new(applied_ms),
+            clock,
             replicated: Changes::default(),
         }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
         self.inner.lock().expect("no holder of this lock panics")
-    }
-
-    fn applied_ms(&self) -> u64 {
-        self.applied_ms.load(Ordering::Acquire)
     }
 
     /// See [`Replica::validate`](super::Replica::validate).
@@ -145,22 +105,14 @@ impl LeaderLeases {
         keeper.map_or((0, 0), |held| held.keeper.load())
     }
 
-    /// Returns the timestamp for an entry that the leader of `term` proposes now.
-    pub fn stamp_ms(&self, term: u64) -> u64 {
-        let mut inner = self.inner();
-        inner.stamped_ms = inner.now_ms(term, self.applied_ms());
-        inner.stamped_ms
-    }
-
     /// Updates the keeper after an entry of `term` was applied.
     pub(super) fn applied(&self, term: u64, applied: &Applied) {
-        self.applied_ms.store(applied.time_ms, Ordering::Release);
         let is_batch = matches!(applied.result, Ok(Response::LeaseRenew));
         if applied.lease_changes.is_empty() && !is_batch {
             return;
         }
         let mut inner = self.inner();
-        let now_ms = inner.now_ms(term, applied.time_ms);
+        let now_ms = self.clock.now_ms(term);
         let keeper = inner.keeper_of(term);
         for change in &applied.lease_changes {
             keeper.apply(change, now_ms);
@@ -191,21 +143,17 @@ impl LeaderLeases {
     /// Schedules expiries again because their proposal was refused.
     pub fn expiries_failed(&self, term: u64, ids: &[LeaseId]) {
         let mut inner = self.inner();
-        let now_ms = inner.now_ms(term, self.applied_ms());
+        let now_ms = self.clock.now_ms(term);
         if let Some(keeper) = inner.keeper_in(term) {
             keeper.expiries_failed(ids, now_ms);
         }
     }
 
-    /// Clears everything, because this member does not lead.
+    /// Clears everything, because this member does not lead, or its state was replaced.
     pub fn forget(&self) {
-        *self.inner() = Inner::default();
-    }
-
-    /// Clears everything, because the state was replaced. Its newest timestamp is `applied_ms`.
-    pub(super) fn restored(&self, applied_ms: u64) {
-        self.applied_ms.store(applied_ms, Ordering::Release);
-        self.forget();
+        let mut inner = self.inner();
+        *inner = Inner::default();
+        self.clock.stop();
     }
 
     /// Takes over the leases of the state for `term`, unless this has already happened. `leases`
@@ -215,7 +163,7 @@ impl LeaderLeases {
         if inner.keeper_in(term).is_some() {
             return;
         }
-        let now_ms = inner.now_ms(term, self.applied_ms());
+        let now_ms = self.clock.now_ms(term);
         let (leases, are_settled) = leases();
         let keeper = inner.keeper_of(term);
         keeper.take_over(leases.into_iter(), are_settled, now_ms);
@@ -228,7 +176,7 @@ impl LeaderLeases {
     /// confirmed, later than this call, that this member still leads in `term`.
     pub fn keep_alive(&self, term: u64, id: LeaseId) -> LeaseAnswer {
         let mut inner = self.inner();
-        let now_ms = inner.now_ms(term, self.applied_ms());
+        let now_ms = self.clock.now_ms(term);
         let Some(keeper) = inner.keeper_in(term) else {
             return LeaseAnswer::Unavailable;
         };
@@ -245,7 +193,7 @@ impl LeaderLeases {
 
     pub fn time_to_live(&self, term: u64, id: LeaseId) -> LeaseAnswer {
         let mut inner = self.inner();
-        let now_ms = inner.now_ms(term, self.applied_ms());
+        let now_ms = self.clock.now_ms(term);
         let Some(keeper) = inner.keeper_in(term) else {
             return LeaseAnswer::Unavailable;
         };
@@ -265,7 +213,7 @@ impl LeaderLeases {
         // between polls.
         for _ in 0..EXPIRY_POLLS_MAX {
             let mut inner = self.inner();
-            let now_ms = inner.now_ms(term, self.applied_ms());
+            let now_ms = self.clock.now_ms(term);
             let Some(keeper) = inner.keeper_in(term) else {
                 break;
             };
@@ -299,8 +247,7 @@ impl LeaderLeases {
     /// Whether there are leases, and no entry has had a timestamp for [`STAMP_INTERVAL_MS`].
     pub fn stamp_due(&self, term: u64) -> bool {
         let mut inner = self.inner();
-        let applied_ms = self.applied_ms();
-        let silent_ms = inner.now_ms(term, applied_ms) - inner.stamped_ms.max(applied_ms);
+        let silent_ms = self.clock.unstamped_ms(term);
         let keeper = inner.keeper_in(term);
         keeper.is_some_and(|keeper| keeper.load().0 > 0) && silent_ms >= STAMP_INTERVAL_MS
     }
@@ -310,7 +257,7 @@ impl LeaderLeases {
     /// `None` if this member has not taken over the leases.
     pub fn close(&self, term: u64, most: usize) -> Option<Vec<Renewal>> {
         let mut inner = self.inner();
-        let now_ms = inner.now_ms(term, self.applied_ms());
+        let now_ms = self.clock.now_ms(term);
         let keeper = inner.keeper_in(term)?;
         keeper.close(now_ms);
         Some(keeper.poll_unsettled(most))
@@ -318,16 +265,6 @@ impl LeaderLeases {
 }
 
 impl Inner {
-    fn now_ms(&mut self, term: u64, applied_ms: u64) -> u64 {
-        match &mut self.clock {
-            Some(clock) if clock.term == term => clock.now_ms(applied_ms),
-            _ => {
-                self.clock = Some(ClusterClock::start(term, applied_ms));
-                applied_ms
-            }
-        }
-    }
-
     /// Returns the keeper if this member has taken over the leases in `term`.
     fn keeper_in(&mut self, term: u64) -> Option<&mut LeaseKeeper> {
         let held = self.keeper.as_mut()?;

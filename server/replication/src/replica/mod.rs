@@ -4,12 +4,13 @@
 //! * `proposals`: requests that wait for the outcome of their proposals.
 //! * `applied_index`: readers that wait until an entry is applied.
 //! * `watches`: delivers changes to watchers. `event_size`: the size of these changes.
-//! * `leases`: the deadlines of leases, which the leader keeps.
+//! * `leases`: the deadlines of leases, which the leader keeps. `cluster_clock`: the leader's time.
 //! * `apart`: commands that take long. `restore`: the state of a checkpoint.
 //! * `log_growth`: the entries since the last checkpoint. `metrics`: counts what was applied.
 
 mod apart;
 mod applied_index;
+mod cluster_clock;
 mod decoded;
 mod event_size;
 mod leases;
@@ -34,12 +35,13 @@ use self::{
     applied_index::AppliedIndex, leases::LeaderLeases, log_growth::LogGrowth, proposals::Proposals,
     watches::Watches,
 };
-pub(crate) use self::{decoded::DecodedProposal, restore::restore};
 pub use self::{
+    cluster_clock::ClusterClock,
     leases::LeaseAnswer,
     metrics::{ApplyMetrics, KeyMetrics},
     proposals::{Lost, Outcome},
 };
+pub(crate) use self::{decoded::DecodedProposal, restore::restore};
 pub use self::{leases::LeaseTimes, watches::WatchStream};
 
 /// Observes every applied entry, in order. The simulator uses this to compare replicas with each
@@ -71,6 +73,8 @@ pub struct Replica {
     pub watches: Arc<Watches>,
     /// Tokens and passwords.
     pub auth: Auth,
+    /// Cluster time, if this member is the leader.
+    pub clock: Arc<ClusterClock>,
     /// Deadlines of leases, if this member is the leader.
     pub leases: LeaderLeases,
     /// What was applied.
@@ -95,13 +99,15 @@ impl Replica {
         checkpoint_bytes: u64,
         observer: Option<Arc<dyn Observer>>,
     ) -> Self {
+        let clock = Arc::new(ClusterClock::new(state.time_ms()));
         Self {
             proposals: Proposals::new(state.applied_term()),
             applied_index: AppliedIndex::new(state.applied_index()),
             watches: Arc::new(Watches::new(watch_limits, state.revision())),
             auth,
             metrics: ApplyMetrics::default(),
-            leases: LeaderLeases::new(state.time_ms()),
+            leases: LeaderLeases::new(clock.clone()),
+            clock,
             size_bytes: AtomicU64::new(state.size_bytes()),
             log_growth: LogGrowth::new(checkpoint_bytes, state.applied_index()),
             state: RwLock::new(state),
@@ -143,6 +149,7 @@ impl Replica {
         self.metrics.applied(operation, &applied, begun.elapsed());
         probe::proposal(proposal.request_id, ProposalStep::Applied);
         self.log_growth.add(proposal.bytes);
+        self.clock.applied(applied.time_ms);
         self.leases.applied(term, &applied);
         if let Some(effect) = token_effect.and_then(|effect| effect.after(&applied.result)) {
             self.auth.applied(index, effect);
@@ -214,7 +221,8 @@ impl Replica {
             std::mem::replace(&mut *state, machine)
         };
         task::drop_in_background(replaced);
-        self.leases.restored(time_ms);
+        self.clock.applied(time_ms);
+        self.leases.forget();
         self.auth.restored();
         self.watches.restored(revision);
         self.proposals.skipped(term);

@@ -9,7 +9,8 @@ mod from_wire;
 mod to_wire;
 
 pub(super) use encoding::{Encoding, STEP_BYTES};
-pub(super) use from_wire::{create, delete_range, is_serializable, put, range, txn};
+pub(super) use from_wire::{create, is_serializable, range};
+pub(crate) use from_wire::{delete_range, put, txn};
 pub(super) use to_wire::{
     delete_range_response, key_value, member, put_response, range_response, txn_response,
     watch_response,

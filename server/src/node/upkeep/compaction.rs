@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_replication::replica::Replica;
 use quorate_runtime::{Signal, clock, task};
 
-use super::Setup;
+use crate::node::Setup;
 
 /// How often this member checks for compacted history.
 const COMPACT_TICK: Duration = Duration::from_millis(200);
@@ -26,7 +26,7 @@ const TURN_STEPS_MAX: usize = 256;
 const COMPACT_POLL: Duration = Duration::from_millis(10);
 
 /// Removes compacted history in the background.
-pub(super) struct Compaction {
+pub(in crate::node) struct Compaction {
     replica: Arc<Replica>,
     /// Maximum number of keys that one step examines.
     step_keys: usize,
@@ -34,7 +34,7 @@ pub(super) struct Compaction {
 }
 
 impl Compaction {
-    pub(super) fn new(setup: &Setup) -> Self {
+    pub(in crate::node) fn new(setup: &Setup) -> Self {
         Self {
             replica: setup.replica.clone(),
             step_keys: setup.options.compact_step_keys,
@@ -43,7 +43,7 @@ impl Compaction {
     }
 
     /// Runs physical compaction in steps, between which entries are appended and applied.
-    pub(super) async fn run(self: Arc<Self>) {
+    pub(in crate::node) async fn run(self: Arc<Self>) {
         loop {
             clock::sleep(COMPACT_TICK).await;
             self.hash().await;
@@ -84,7 +84,7 @@ impl Compaction {
     }
 
     /// Waits until the history that was compacted before this call is removed.
-    pub(super) async fn finished(&self) {
+    pub(in crate::node) async fn finished(&self) {
         while self.replica.with_state(|state| state.is_compacting()) && !self.stopping.is_raised() {
             clock::sleep(COMPACT_POLL).await;
         }

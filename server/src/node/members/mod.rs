@@ -1,10 +1,17 @@
 //! The members of the cluster, and the attributes that they publish.
 
+pub(super) mod changes;
+mod contacts;
+mod reconfiguration;
+mod transfer;
+
 use std::{sync::Arc, time::Duration};
 
 use quorate_core::{Command, auth::Author, command::MemberAttributes, members::Members};
 use quorate_runtime::clock;
 
+pub(crate) use self::reconfiguration::Changed;
+pub(super) use self::reconfiguration::Reconfiguration;
 use super::{Node, NodeError};
 
 /// Pause before attributes are proposed again.

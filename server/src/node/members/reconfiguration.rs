@@ -12,9 +12,9 @@ use quorate_replication::{
 };
 use quorate_runtime::{Signal, clock, task};
 
-use super::{
-    NodeError, RETRY_INTERVAL, Setup, contacts::Contacts, leader_log::LeaderLog,
-    lease_upkeep::LeaseUpkeep, reads::Reads,
+use super::contacts::Contacts;
+use crate::node::{
+    NodeError, RETRY_INTERVAL, Setup, leases::LeaseUpkeep, proposals::LeaderLog, reads::Reads,
 };
 
 /// A learner can be promoted if it has this part of the leader's log, in percent, as in etcd.
@@ -24,7 +24,7 @@ const READY_PERCENT: u64 = 90;
 const JOINING_TICK: Duration = Duration::from_millis(100);
 
 /// Checks changes of the members, and appends them to the log.
-pub(super) struct Reconfiguration {
+pub(in crate::node) struct Reconfiguration {
     replica: Arc<Replica>,
     consensus: Consensus,
     log: Arc<LeaderLog>,
@@ -42,7 +42,7 @@ pub(crate) struct Changed {
 
 impl Reconfiguration {
     /// Also starts the background tasks.
-    pub(super) fn start(
+    pub(in crate::node) fn start(
         setup: &Setup,
         log: Arc<LeaderLog>,
         lease_upkeep: Arc<LeaseUpkeep>,
@@ -62,7 +62,7 @@ impl Reconfiguration {
     }
 
     /// Returns the members, including all changes that were acknowledged before the call.
-    pub(super) async fn members(&self, reads: &Reads) -> Result<Changed, NodeError> {
+    pub(in crate::node) async fn members(&self, reads: &Reads) -> Result<Changed, NodeError> {
         reads.barrier().await?;
         let index = self.consensus.last_member_change().index();
         let members = self.replica.with_state(|state| state.members().clone());
@@ -74,7 +74,7 @@ impl Reconfiguration {
     /// # Errors
     /// [`NodeError::NotLeader`] if this member does not lead. A leader that is to be removed
     /// transfers its leadership first, and returns this error, too.
-    pub(super) async fn change(
+    pub(in crate::node) async fn change(
         &self,
         change: &MemberChange,
         rules: Rules,

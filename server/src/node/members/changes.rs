@@ -17,10 +17,8 @@ use quorate_proto::peer::{
 use quorate_runtime::clock;
 use tonic::{Code, Status};
 
-use super::{
-    Node, NodeError, RETRY_INTERVAL,
-    reconfiguration::{Changed, Reconfiguration},
-};
+use super::reconfiguration::{Changed, Reconfiguration};
+use crate::node::{Node, NodeError, RETRY_INTERVAL};
 
 impl Node {
     /// Changes the members, and returns them after this member has applied the change.
@@ -117,7 +115,7 @@ pub(crate) fn result(answer: Option<Answer>) -> Result<Changed, NodeError> {
 }
 
 /// Answers a request that another member has forwarded.
-pub(super) async fn answer(
+pub(in crate::node) async fn answer(
     reconfiguration: &Arc<Reconfiguration>,
     cluster_id: u64,
     request: ChangeMembersRequest,
@@ -164,7 +162,7 @@ fn is_request(change: &MemberChange) -> bool {
 }
 
 /// Encodes the members as the change that would create them.
-pub(super) fn to_wire(cluster_id: u64, changed: &Changed) -> MembersResponse {
+pub(in crate::node) fn to_wire(cluster_id: u64, changed: &Changed) -> MembersResponse {
     let members = changed.members.iter().cloned().collect();
     MembersResponse {
         cluster_id,

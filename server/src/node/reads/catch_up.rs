@@ -5,7 +5,8 @@ use std::{sync::Arc, time::Duration};
 use quorate_replication::raft::Consensus;
 use quorate_runtime::{Signal, clock};
 
-use super::{NodeError, RETRY_INTERVAL, Setup, reads::Reads};
+use super::Reads;
+use crate::node::{NodeError, RETRY_INTERVAL, Setup};
 
 /// How long clients wait for a leader after startup before they are served without one. etcd 3.5
 /// would let them wait longer.
@@ -24,7 +25,7 @@ pub enum KnownUsers {
 }
 
 /// Whether this member has caught up with the cluster since its start.
-pub(super) struct CatchUp {
+pub(in crate::node) struct CatchUp {
     consensus: Consensus,
     reads: Arc<Reads>,
     users: KnownUsers,
@@ -33,7 +34,7 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
-    pub(super) fn new(setup: &Setup, reads: Arc<Reads>, users: KnownUsers) -> Self {
+    pub(in crate::node) fn new(setup: &Setup, reads: Arc<Reads>, users: KnownUsers) -> Self {
         let done = Signal::new();
         if users == KnownUsers::Applied {
             done.raise();
@@ -47,13 +48,13 @@ impl CatchUp {
         }
     }
 
-    /// See [`Node::is_caught_up`](super::Node::is_caught_up).
-    pub(super) fn is_done(&self) -> bool {
+    /// See [`Node::is_caught_up`](crate::node::Node::is_caught_up).
+    pub(in crate::node) fn is_done(&self) -> bool {
         self.done.is_raised()
     }
 
-    /// See [`Node::caught_up`](super::Node::caught_up).
-    pub(super) async fn done(&self) -> Result<(), NodeError> {
+    /// See [`Node::caught_up`](crate::node::Node::caught_up).
+    pub(in crate::node) async fn done(&self) -> Result<(), NodeError> {
         if !self.is_done() {
             // Boxed, because it is rare and would enlarge the future of each request.
             Box::pin(self.reads.barrier()).await?;
@@ -62,8 +63,8 @@ impl CatchUp {
         Ok(())
     }
 
-    /// See [`Node::ready`](super::Node::ready).
-    pub(super) async fn ready(&self) {
+    /// See [`Node::ready`](crate::node::Node::ready).
+    pub(in crate::node) async fn ready(&self) {
         let found = || {
             self.stopping
                 .unless_raised(self.consensus.wait_for_leader())

@@ -8,20 +8,20 @@ use quorate_replication::replica::Replica;
 use quorate_runtime::clock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::{NodeError, Setup};
+use crate::node::{NodeError, Setup};
 
 /// Number of keys that a command may visit without being heavy: about a millisecond of work.
 const LIGHT_KEYS_MAX: usize = 10_000;
 
 /// Lets the clients of this member propose one heavy command at a time.
-pub(super) struct HeavyCommands {
+pub(in crate::node) struct HeavyCommands {
     replica: Arc<Replica>,
     turn: Arc<Semaphore>,
     request_timeout: Duration,
 }
 
 impl HeavyCommands {
-    pub(super) fn new(setup: &Setup) -> Self {
+    pub(in crate::node) fn new(setup: &Setup) -> Self {
         Self {
             replica: setup.replica.clone(),
             turn: Arc::new(Semaphore::new(1)),
@@ -34,7 +34,7 @@ impl HeavyCommands {
     ///
     /// # Errors
     /// [`NodeError::TooManyRequests`] after the request timeout.
-    pub(super) async fn turn(
+    pub(in crate::node) async fn turn(
         &self,
         command: &Command,
     ) -> Result<Option<OwnedSemaphorePermit>, NodeError> {

@@ -7,7 +7,7 @@ use quorate_core::{Command, probe};
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
 
-use super::{Setup, leader_log::LeaderLog};
+use crate::node::{Setup, proposals::LeaderLog};
 
 /// How often the leader checks for expired leases and for renewals to replicate.
 const LEASE_TICK: Duration = Duration::from_millis(100);
@@ -21,7 +21,7 @@ const EXPIRY_BATCHES_MAX: usize = 20;
 const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Replicates the renewals and expiries of leases while this member leads.
-pub(super) struct LeaseUpkeep {
+pub(in crate::node) struct LeaseUpkeep {
     replica: Arc<Replica>,
     consensus: Consensus,
     log: Arc<LeaderLog>,
@@ -30,7 +30,7 @@ pub(super) struct LeaseUpkeep {
 }
 
 impl LeaseUpkeep {
-    pub(super) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
+    pub(in crate::node) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
@@ -40,7 +40,7 @@ impl LeaseUpkeep {
     }
 
     /// Maintains the leases while this member leads. Runs as long as the server.
-    pub(super) async fn run(self: Arc<Self>) {
+    pub(in crate::node) async fn run(self: Arc<Self>) {
         let leases = &self.replica.leases;
         loop {
             clock::sleep(LEASE_TICK).await;
@@ -98,7 +98,7 @@ impl LeaseUpkeep {
     }
 
     /// Proposes all renewals that are not replicated yet.
-    pub(super) async fn propose_renewals(&self, term: u64) {
+    pub(in crate::node) async fn propose_renewals(&self, term: u64) {
         // Refused renewals are queued again. Without the check of the term, this loop would not end
         // after a loss of leadership.
         while self.consensus.leading_term() == Some(term)
@@ -115,8 +115,8 @@ impl LeaseUpkeep {
         }
     }
 
-    /// See [`Node::flush_lease_renewals`](super::Node::flush_lease_renewals).
-    pub(super) async fn flush_renewals(&self) {
+    /// See [`Node::flush_lease_renewals`](crate::node::Node::flush_lease_renewals).
+    pub(in crate::node) async fn flush_renewals(&self) {
         let Some(term) = self.consensus.leading_term() else {
             return;
         };

@@ -1,12 +1,23 @@
 //! Regular tasks of a member: it logs changes of leadership, starts checkpoints, and sets the cluster
 //! version.
 
+mod auto_compaction;
+mod checkpoints;
+mod cluster_version;
+mod compaction;
+mod corruption;
+
 use std::{sync::Arc, time::Duration};
 
 use quorate_replication::raft::{Consensus, Leadership};
 use quorate_runtime::clock;
 
-use super::{Setup, checkpoints::Checkpoints, cluster_version::ClusterVersion};
+pub use self::auto_compaction::Retention;
+pub(super) use self::{
+    auto_compaction::AutoCompaction, checkpoints::Checkpoints, cluster_version::ClusterVersion,
+    compaction::Compaction, corruption::CorruptionCheck,
+};
+use super::Setup;
 
 /// How often the conditions below are checked.
 const UPKEEP_TICK: Duration = Duration::from_millis(200);

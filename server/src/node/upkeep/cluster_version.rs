@@ -9,13 +9,13 @@ use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
 use tonic::Code;
 
-use super::{Setup, leader_log::LeaderLog};
+use crate::node::{Setup, proposals::LeaderLog};
 
 /// Time limit for the answers of all members.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Raises the cluster version after all members were upgraded.
-pub(super) struct ClusterVersion {
+pub(in crate::node) struct ClusterVersion {
     replica: Arc<Replica>,
     consensus: Consensus,
     peers: Arc<Peers>,
@@ -23,7 +23,7 @@ pub(super) struct ClusterVersion {
 }
 
 impl ClusterVersion {
-    pub(super) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
+    pub(in crate::node) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
@@ -34,7 +34,7 @@ impl ClusterVersion {
 
     /// If this member leads, sets the version that all members support. Asks them only if it would be
     /// higher than now.
-    pub(super) async fn update(&self) {
+    pub(in crate::node) async fn update(&self) {
         let Some(term) = self.consensus.leading_term() else {
             return;
         };

@@ -7,7 +7,7 @@ use quorate_core::Command;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
 
-use super::{Setup, leader_log::LeaderLog};
+use crate::node::{Setup, proposals::LeaderLog};
 
 /// Maximum time between two compactions by time.
 const PERIOD_MAX: Duration = Duration::from_secs(3600);
@@ -31,14 +31,14 @@ pub enum Retention {
 }
 
 /// Proposes compactions while this member leads.
-pub(super) struct AutoCompaction {
+pub(in crate::node) struct AutoCompaction {
     replica: Arc<Replica>,
     consensus: Consensus,
     log: Arc<LeaderLog>,
 }
 
 impl AutoCompaction {
-    pub(super) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
+    pub(in crate::node) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
@@ -47,7 +47,7 @@ impl AutoCompaction {
     }
 
     /// Runs as long as the server. All members record the revisions, so that a new leader can go on.
-    pub(super) async fn run(self, retention: Retention) {
+    pub(in crate::node) async fn run(self, retention: Retention) {
         let revision = || self.replica.with_state(|state| state.revision());
         let mut schedule = Schedule::new(retention, revision());
         let started = clock::now();

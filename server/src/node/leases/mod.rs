@@ -1,5 +1,8 @@
 //! Lease requests that only the leader can answer. Other members forward them to it.
 
+mod keep_alives;
+mod upkeep;
+
 use std::{future::Future, sync::Arc, time::Duration};
 
 use quorate_core::kv::LeaseId;
@@ -11,12 +14,9 @@ use quorate_replication::{
 };
 use quorate_runtime::{Signal, clock};
 
-use super::{
-    NodeError, NodeMetrics, RETRY_INTERVAL, Setup,
-    keep_alives::{KeepAliveStreams, from_wire},
-    lease_upkeep::LeaseUpkeep,
-    reads::Reads,
-};
+use self::keep_alives::{KeepAliveStreams, from_wire};
+pub(super) use self::{keep_alives::KEEP_ALIVES_MAX, upkeep::LeaseUpkeep};
+use super::{NodeError, NodeMetrics, RETRY_INTERVAL, Setup, reads::Reads};
 
 /// Renews leases and tells their remaining time.
 pub(super) struct Leases {

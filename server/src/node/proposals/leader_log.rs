@@ -16,10 +16,10 @@ use quorate_replication::{
 };
 use quorate_runtime::clock;
 
-use super::Setup;
+use crate::node::Setup;
 
 /// The log of this member, for commands of its own and of its followers.
-pub(super) struct LeaderLog {
+pub(in crate::node) struct LeaderLog {
     replica: Arc<Replica>,
     consensus: Consensus,
     next_request: AtomicU64,
@@ -28,7 +28,7 @@ pub(super) struct LeaderLog {
 
 impl LeaderLog {
     /// `first_request` is the first request id.
-    pub(super) fn new(setup: &Setup, first_request: u64) -> Self {
+    pub(in crate::node) fn new(setup: &Setup, first_request: u64) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
@@ -38,13 +38,13 @@ impl LeaderLog {
     }
 
     /// Returns a request id that no other proposal has.
-    pub(super) fn new_request_id(&self) -> u64 {
+    pub(in crate::node) fn new_request_id(&self) -> u64 {
         self.next_request.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Appends an encoded command if this member leads in `term`. Calls `refused` if it was not
     /// accepted.
-    pub(super) async fn append(
+    pub(in crate::node) async fn append(
         &self,
         request_id: u64,
         term: u64,
@@ -61,7 +61,7 @@ impl LeaderLog {
 
     /// Proposes a command of the leader itself, without waiting until it is applied. Calls
     /// `refused` if it was not accepted.
-    pub(super) async fn propose(
+    pub(in crate::node) async fn propose(
         &self,
         term: u64,
         command: &Command,
@@ -73,7 +73,7 @@ impl LeaderLog {
 
     /// Like [`Self::propose`], but waits until this member has applied the command. Returns `None`
     /// if it was refused or its outcome is unknown.
-    pub(super) async fn apply(&self, term: u64, command: &Command) -> Option<()> {
+    pub(in crate::node) async fn apply(&self, term: u64, command: &Command) -> Option<()> {
         let request_id = self.new_request_id();
         let deadline = clock::now() + self.request_timeout;
         let heard = self.replica.proposals.wait(request_id, term, deadline);
@@ -97,14 +97,14 @@ impl LeaderLog {
     }
 
     /// Returns a proposal of the leader itself, which the caller appends.
-    pub(super) fn proposal(&self, term: u64, command: &Command) -> Proposal {
+    pub(in crate::node) fn proposal(&self, term: u64, command: &Command) -> Proposal {
         self.stamped(self.new_request_id(), term, self.encode(command))
     }
 
     fn stamped(&self, request_id: u64, term: u64, command: Bytes) -> Proposal {
         Proposal {
             request_id,
-            time_ms: self.replica.leases.stamp_ms(term),
+            time_ms: self.replica.clock.stamp_ms(term),
             command,
         }
     }

@@ -2,7 +2,7 @@
 
 use quorate_runtime::clock;
 
-use super::{Node, NodeError};
+use crate::node::{Node, NodeError};
 
 impl Node {
     /// Transfers leadership to another member, and waits until that member is the leader.

@@ -16,7 +16,7 @@ use quorate_proto::peer::HashKvRequest;
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock, task};
 
-use super::{Node, NodeError, Setup, proposer::Proposer, reads::Reads};
+use crate::node::{Node, NodeError, Setup, proposals::Proposer, reads::Reads};
 
 /// How long a member waits for the hash of another one. Computing it takes about a second for a
 /// million keys.
@@ -26,7 +26,7 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(60);
 const ALL_MEMBERS: u64 = 0;
 
 /// Compares the keys of the members.
-pub(super) struct CorruptionCheck {
+pub(in crate::node) struct CorruptionCheck {
     replica: Arc<Replica>,
     consensus: Consensus,
     peers: Arc<Peers>,
@@ -37,7 +37,11 @@ pub(super) struct CorruptionCheck {
 
 impl CorruptionCheck {
     /// Starts the regular comparison, if it is enabled.
-    pub(super) fn start(setup: &Setup, proposer: Arc<Proposer>, reads: Arc<Reads>) -> Arc<Self> {
+    pub(in crate::node) fn start(
+        setup: &Setup,
+        proposer: Arc<Proposer>,
+        reads: Arc<Reads>,
+    ) -> Arc<Self> {
         let check = Arc::new(Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
@@ -74,7 +78,7 @@ impl CorruptionCheck {
     }
 
     /// Returns a member whose keys differ from those of this one.
-    pub(super) async fn find_difference(&self) -> Result<Option<u64>, NodeError> {
+    pub(in crate::node) async fn find_difference(&self) -> Result<Option<u64>, NodeError> {
         let hashes = self.hashes().await?;
         let own = hashes.first().map(|(_, hash)| *hash);
         let other = hashes.iter().find(|(_, hash)| Some(*hash) != own);
@@ -106,7 +110,7 @@ impl CorruptionCheck {
 
     /// Computes the hash of this member's keys at a revision that any member has acknowledged. 0 means
     /// the newest one.
-    pub(super) async fn hash(&self, revision: i64) -> Result<HashKv, NodeError> {
+    pub(in crate::node) async fn hash(&self, revision: i64) -> Result<HashKv, NodeError> {
         self.reads.barrier().await?;
         let view = self.replica.view();
         let hash = task::run_blocking(move || view.hash_kv(revision)).await;

@@ -1,5 +1,9 @@
 //! Proposes commands and waits for their outcomes.
 
+mod forward;
+mod heavy_commands;
+mod leader_log;
+
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
@@ -13,7 +17,9 @@ use quorate_replication::{
 };
 use quorate_runtime::{Signal, clock, stages};
 
-use super::{NodeError, NodeMetrics, Setup, forward::Forwarder, leader_log::LeaderLog};
+use self::forward::Forwarder;
+pub(super) use self::{heavy_commands::HeavyCommands, leader_log::LeaderLog};
+use super::{NodeError, NodeMetrics, Setup};
 use crate::slow_requests::APPLYING;
 
 /// What etcd counts against `--max-request-bytes` in addition to an encoded command. With it, a put

@@ -21,7 +21,7 @@ use quorate_proto::{
 };
 use quorate_snapshot::{Snapshot, WalEntry};
 
-use super::{alarm, convert};
+use crate::api::{alarm_kind, convert};
 
 /// The shortest time to live that etcd grants with its default election timeout, seconds.
 const LEASE_TTL_MIN_S: i64 = 2;
@@ -148,7 +148,7 @@ fn command(change: Change) -> Result<Option<Command>, Unsupported> {
 }
 
 fn alarm(action: AlarmAction, kind: AlarmType, member_id: u64) -> Option<Command> {
-    let alarm = alarm::kind(kind).map(|kind| Alarm { kind, member_id })?;
+    let alarm = alarm_kind(kind).map(|kind| Alarm { kind, member_id })?;
     Some(Command::Alarm { action, alarm })
 }
 

@@ -8,6 +8,8 @@
 //! a member with enough space must be raised again after that member restarts. Alarms for other
 //! members are never changed.
 
+mod quota;
+
 use std::{
     sync::{
         Arc,
@@ -25,7 +27,9 @@ use quorate_replication::replica::Replica;
 use quorate_runtime::{Changes, Signal, clock};
 use quorate_storage::Space;
 
-use super::{NodeError, Setup, proposer::Proposer, quota, quota::Quota, reads::Reads};
+use self::quota::Quota;
+pub(crate) use self::quota::{lease_cost, put_cost};
+use super::{NodeError, Setup, proposals::Proposer, reads::Reads};
 
 /// How often the available space is checked.
 const SPACE_TICK: Duration = Duration::from_millis(100);

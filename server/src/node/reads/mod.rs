@@ -1,5 +1,7 @@
 //! Linearizable reads. One confirmation of leadership serves all reads that were queued before it.
 
+mod catch_up;
+
 use std::{
     mem,
     sync::{Arc, Mutex, MutexGuard},
@@ -16,6 +18,8 @@ use quorate_replication::{
 use quorate_runtime::{Signal, clock, stages};
 use tokio::sync::{Notify, oneshot};
 
+pub(super) use self::catch_up::CatchUp;
+pub use self::catch_up::KnownUsers;
 use super::{NodeError, NodeMetrics, RETRY_INTERVAL, Setup};
 
 /// How often canceled reads are removed while there is no leader.

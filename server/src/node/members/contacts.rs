@@ -16,7 +16,7 @@ use quorate_runtime::{
     clock::{self, Instant},
 };
 
-use super::Setup;
+use crate::node::Setup;
 
 /// A connection counts as stable after this time, as in etcd.
 const STABLE_AFTER: Duration = Duration::from_secs(5);

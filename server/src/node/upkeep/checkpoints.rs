@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock};
 
-use super::{NodeError, Setup};
+use crate::node::{NodeError, Setup};
 
 /// Interval between checks whether a requested checkpoint is complete.
 const POLL: Duration = Duration::from_millis(10);
@@ -19,18 +19,18 @@ const SENDING_LOG_FACTOR: u64 = 4;
 const COUNTED_STATE_BYTES_MAX: u64 = 64 << 20;
 
 /// Decides when checkpoints are written.
-pub(super) struct Checkpoints {
+pub(in crate::node) struct Checkpoints {
     replica: Arc<Replica>,
     consensus: Consensus,
-    /// See [`NodeOptions::checkpoint_log_bytes`](super::NodeOptions::checkpoint_log_bytes).
+    /// See [`NodeOptions::checkpoint_log_bytes`](crate::node::NodeOptions::checkpoint_log_bytes).
     log_bytes: u64,
-    /// See [`NodeOptions::checkpoint_entries`](super::NodeOptions::checkpoint_entries).
+    /// See [`NodeOptions::checkpoint_entries`](crate::node::NodeOptions::checkpoint_entries).
     entries: Option<u64>,
     stopping: Signal,
 }
 
 impl Checkpoints {
-    pub(super) fn new(setup: &Setup) -> Self {
+    pub(in crate::node) fn new(setup: &Setup) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
@@ -41,7 +41,7 @@ impl Checkpoints {
     }
 
     /// Starts a checkpoint if the log has grown enough, or if the last one cannot be sent.
-    pub(super) async fn start_if_due(&self) {
+    pub(in crate::node) async fn start_if_due(&self) {
         let growth = self.replica.log_growth();
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
         let applied_index = self.replica.applied_index.get();
@@ -61,8 +61,8 @@ impl Checkpoints {
         }
     }
 
-    /// See [`Node::defragment`](super::Node::defragment).
-    pub(super) async fn defragment(&self) -> Result<(), NodeError> {
+    /// See [`Node::defragment`](crate::node::Node::defragment).
+    pub(in crate::node) async fn defragment(&self) -> Result<(), NodeError> {
         let growth = self.replica.log_growth();
         let index = self.replica.applied_index.get();
         let mut began = false;
