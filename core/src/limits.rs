@@ -46,7 +46,7 @@ pub const TXN_OPS_MAX_DEFAULT: usize = 128;
 pub const WATCH_REPLAY_REVISIONS_MAX: usize = 1000;
 
 /// Maximum size in bytes of the events in one watch response with replayed events; a single
-/// revision may exceed it.
+/// revision may exceed it. A lower limit would split more responses that etcd sends whole.
 pub const WATCH_REPLAY_BYTES_MAX: usize = 2 << 20;
 
 /// Maximum size in bytes of the events queued for one watcher. A watcher that exceeds it no longer

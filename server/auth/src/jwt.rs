@@ -104,7 +104,7 @@ impl JwtTokens {
     }
 }
 
-/// Returns the wall-clock time. Only tokens depend on it, because they can be signed elsewhere.
+/// Returns the wall-clock time. Tokens depend on it, because they can be signed elsewhere.
 fn now_s() -> u64 {
     clock::wall_ms() / 1000
 }

@@ -47,7 +47,7 @@ struct Literal<'a> {
 }
 
 /// Finds the first literal value of `:authority`. References to the dynamic table need no
-/// correction, because the referenced field was authority_fix when it arrived.
+/// correction, because the referenced field was corrected when it arrived.
 fn find(fields: &mut [u8]) -> Option<Literal<'_>> {
     let mut rest = fields;
     while let Some(&first) = rest.first() {

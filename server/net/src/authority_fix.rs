@@ -17,7 +17,7 @@ use super::{
 /// Longer HEADERS frames are passed on unchanged: h2 refuses them.
 const HEADERS_BYTES_MAX: usize = 16 << 10;
 
-/// A stream whose HEADERS frames are authority_fix while they are read.
+/// A stream whose HEADERS frames are corrected while they are read.
 pub(super) struct AuthorityFix<S> {
     io: S,
     reading: Reading,

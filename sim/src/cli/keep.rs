@@ -24,7 +24,7 @@ pub(super) struct KeepArgs {
     /// Name in lowercase letters, digits and hyphens that describes the failure.
     #[arg(long, value_name = "NAME", value_parser = id)]
     id: String,
-    /// What went wrong, which seed found it, and what fixed it. Markdown.
+    /// The situation that the plan creates, and what must hold. Markdown.
     #[arg(long, value_name = "TEXT", value_parser = why)]
     why: String,
     /// Directory of the kept plans.

@@ -237,6 +237,7 @@ impl DiskFile for RealFile {
     fn write_at(&self, offset: u64, data: Bytes, sync: bool) -> DiskFuture<'_, ()> {
         Box::pin(async move {
             self.0.write_all_at(&data, offset)?;
+            // O_DSYNC, with or without O_DIRECT, is not faster than a write and fdatasync.
             if sync { self.0.sync_data() } else { Ok(()) }
         })
     }

@@ -41,6 +41,7 @@ impl Flusher {
             Err(error) => return queue.fail(&error),
         };
         let closed = loop {
+            // Does not wait for more entries: the next batch fills during the sync anyway.
             let batch = queue.next_batch().await;
             match flush(&queue, &mut writer, batch).await {
                 Ok(Some(closed)) => break closed,

@@ -5,7 +5,7 @@ use quorate_runtime::disk::DiskFile;
 
 use super::super::error::{Context, StorageError};
 
-/// Maximum size of a single write.
+/// Maximum size of a single write. Smaller pieces make syncs no faster, and large puts slower.
 const PIECE_BYTES: u64 = 1 << 20;
 
 /// Writes zeros from offset `start` to `end`. With `sync`, they are durable on return.
