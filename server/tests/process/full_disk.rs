@@ -2,16 +2,14 @@
 //! images of common file systems. Without the permission to mount, they print that they were
 //! skipped.
 
-use std::{
-    collections::BTreeMap, fs, io::Write as _, path::Path, process::Command, time::Duration,
-};
+use std::{collections::BTreeMap, fs, path::Path, process::Command, time::Duration};
 
 use quorate_proto::etcdserverpb::{
     AlarmType, CompactionRequest, DeleteRangeRequest, LeaseRevokeRequest,
 };
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, ERROR, FAST_ALONE, eventually, lease_id, run};
+use crate::harness::{Client, Cluster, ERROR, FAST_ALONE, eventually, lease_id, run, skip};
 
 mod images;
 
@@ -60,12 +58,8 @@ impl Drop for Mounted<'_> {
     }
 }
 
-/// Prints to stderr directly, because the test harness hides the output of successful tests.
 fn skipped(reason: &str) {
-    let _ = writeln!(
-        std::io::stderr(),
-        "skipped: test with a full file system: {reason}"
-    );
+    skip("test with a full file system", reason);
 }
 
 fn mount(options: &[&str], place: &Path) -> bool {

@@ -3,7 +3,6 @@
 
 use std::{
     fs,
-    io::{self, Write as _},
     net::{Ipv4Addr, SocketAddr},
     path::Path,
     process::{self, Command},
@@ -17,7 +16,7 @@ use simple_dns::{
 };
 use tokio::net::UdpSocket;
 
-use crate::harness::{Cluster, FAST, Member, Port, Process, QUORATE, run};
+use crate::harness::{Cluster, FAST, Member, Port, Process, QUORATE, run, skip};
 
 /// Time limit for a request through the proxy.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -41,11 +40,7 @@ impl NameServer {
         if let (Ok(socket), Ok(true)) = (socket, probed.map(|status| status.success())) {
             return Some(Self { socket, addr });
         }
-        // The test harness does not capture this, so it is also visible if the test passes.
-        let _ = writeln!(
-            io::stderr(),
-            "skipped: test with a name server: not permitted"
-        );
+        skip("test with a name server", "not permitted");
         None
     }
 

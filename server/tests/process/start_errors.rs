@@ -1,14 +1,14 @@
-//! Errors that prevent a start: the exit code is not 0, and one line wait_for_log how to fix the problem.
+//! Errors that prevent a start: the exit code is not 0, and one line says how to fix the problem.
 
 use std::{
     fs,
-    io::Write as _,
     os::unix::fs::PermissionsExt as _,
     path::{Path, PathBuf},
+    process::Command,
     time::Duration,
 };
 
-use crate::harness::{Cluster, Member, MemberSpec, Port, Process, QUORATE, run};
+use crate::harness::{Cluster, Member, MemberSpec, Port, Process, QUORATE, run, skip};
 
 /// Time limit for a failed start.
 const REFUSAL_LIMIT: Duration = Duration::from_secs(20);
@@ -31,13 +31,31 @@ fn member(directory: &Path, client_port: Port, peer_port: Port) -> Member {
 /// Starts `member` with additional flags. It must exit with 1 and print one line, which is
 /// returned.
 async fn refusal_of(member: &Member, flags: &[String], directory: &Path) -> String {
+    refusal_by(member.command().args(flags), directory).await
+}
+
+/// Returns the same command without the capability by which root can write everywhere.
+fn without_overriding_permissions(command: &Command) -> Option<Command> {
+    let setpriv = || {
+        let mut setpriv = Command::new("setpriv");
+        setpriv.args(["--bounding-set=-dac_override", "--inh-caps=-dac_override"]);
+        setpriv
+    };
+    let works = setpriv().arg("true").status().ok()?.success();
+    let mut restricted = setpriv();
+    restricted.args(["env", "-i"]).arg(command.get_program());
+    restricted.args(command.get_args());
+    works.then_some(restricted)
+}
+
+async fn refusal_by(command: &mut Command, directory: &Path) -> String {
     let log = directory.join("refusal.log");
     let _ = fs::remove_file(&log);
-    let process = Process::spawn(member.command().args(flags), &log);
+    let process = Process::spawn(command, &log);
     let status = process.end(REFUSAL_LIMIT).await;
     let text = fs::read_to_string(&log).expect("a log");
-    assert_eq!(status.code(), Some(1), "{flags:?}: {text}");
-    assert_eq!(text.lines().count(), 1, "{flags:?}: {text}");
+    assert_eq!(status.code(), Some(1), "{command:?}: {text}");
+    assert_eq!(text.lines().count(), 1, "{command:?}: {text}");
     text.trim_end().to_owned()
 }
 
@@ -113,15 +131,15 @@ fn unwritable_data_directory_is_refused() {
         let sealed = directory.join("sealed");
         fs::create_dir(&sealed).expect("writable");
         fs::set_permissions(&sealed, fs::Permissions::from_mode(0o500)).expect("set permissions");
+        let mut command = member(&directory, Port::free(), Port::free()).command();
+        command.arg(format!("--data-dir={}", sealed.display()));
         if fs::write(sealed.join("probe"), b"").is_ok() {
-            // The test harness does not capture this, so it is also visible if the test passes.
-            let _ = writeln!(
-                std::io::stderr(),
-                "skipped: test with a read-only directory: this user can write everywhere"
-            );
-            return;
+            let Some(restricted) = without_overriding_permissions(&command) else {
+                return skip("test with a read-only directory", "root needs setpriv");
+            };
+            command = restricted;
         }
-        let line = refusal(&directory, &[format!("--data-dir={}", sealed.display())]).await;
+        let line = refusal_by(&mut command, &directory).await;
         let end = "not writable: Permission denied (os error 13); give this user write permission, \
                    or give another --data-dir";
         assert_ends(&line, end);

@@ -27,12 +27,8 @@ const WRITES: usize = 100;
 /// Time limit until the cluster has noticed the upgrade. Its members must have been connected for 5 s.
 const LIMIT: Duration = Duration::from_secs(30);
 
-fn program(variable: &str) -> Option<PathBuf> {
-    let program = env::var_os(variable).map(PathBuf::from);
-    if program.is_none() {
-        println!("skipped: no {variable}; ci/upgrade runs this test");
-    }
-    program
+fn program(variable: &str) -> PathBuf {
+    env::var_os(variable).expect("ci/upgrade sets it").into()
 }
 
 /// Upgrades three members while clients write. `while_mixed` is called before each step while some have
@@ -77,10 +73,9 @@ pub(crate) fn origin(member: &Member) -> Option<String> {
 }
 
 #[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
 fn members_of_the_previous_release_are_upgraded_one_by_one() {
-    let Some(previous) = program(PREVIOUS) else {
-        return;
-    };
+    let previous = program(PREVIOUS);
     run(async |directory| {
         let mut cluster = Cluster::grow(&previous, &directory, 3, FAST).await;
         upgrade(&mut cluster, &previous, async |cluster| {
@@ -92,17 +87,16 @@ fn members_of_the_previous_release_are_upgraded_one_by_one() {
 }
 
 #[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
 fn a_member_that_the_previous_release_restored_refuses_the_old_members() {
-    if let Some(previous) = program(PREVIOUS) {
-        run(async |directory| assert_restored_founder_stays_alone(&previous, &directory).await);
-    }
+    let previous = program(PREVIOUS);
+    run(async |directory| assert_restored_founder_stays_alone(&previous, &directory).await);
 }
 
 #[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
 fn new_commands_are_refused_until_all_members_are_upgraded() {
-    let Some(earlier) = program(EARLIER) else {
-        return;
-    };
+    let earlier = program(EARLIER);
     run(async |directory| {
         let mut cluster = Cluster::start_program(&earlier, &directory, 3, FAST).await;
         upgrade(&mut cluster, &earlier, async |cluster| {

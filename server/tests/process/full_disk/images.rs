@@ -7,6 +7,7 @@ use rustix::fs::{
 };
 
 use super::*;
+use crate::harness::provide;
 
 /// Enough for the log, the ballast and the values of these tests on each file system. This is also
 /// about the smallest size that xfs supports.
@@ -28,14 +29,7 @@ fn mounted<'a>(directory: &Path, place: &'a Path, kind: &str) -> Option<Mounted<
     let image = directory.join("image");
     let made = File::create(&image).and_then(|file| file.set_len(IMAGE_BYTES));
     made.expect("create the image");
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ci/mkfs");
-    let output = Command::new(script).arg(kind).arg(&image).output();
-    let output = output.expect("run ci/mkfs");
-    let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    if !said.is_empty() || !output.status.success() {
-        skipped(&said);
-        return None;
-    }
+    provide("mkfs", &[kind.as_ref(), image.as_ref()])?;
     fs::create_dir_all(place).expect("writable");
     let image = image.to_str().expect("the path is UTF-8");
     let done = mount(&["-o", "loop", "-t", kind, image], place);

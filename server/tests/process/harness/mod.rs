@@ -1,7 +1,13 @@
 //! Shared parts of the tests: processes, directories and ports that are released after the test,
 //! and clients.
 
-use std::{fs, path::Path};
+use std::{
+    ffi::OsStr,
+    fs,
+    io::{self, Write as _},
+    path::Path,
+    process::Command,
+};
 
 mod client;
 mod cluster;
@@ -30,6 +36,29 @@ pub(crate) const FAST: &[&str] = &["--heartbeat-interval=50", "--election-timeou
 /// Shorter ones for a single member, which waits for one election timeout when it starts. With
 /// these, the shortest lease is 1 s.
 pub(crate) const FAST_ALONE: &[&str] = &["--heartbeat-interval=20", "--election-timeout=100"];
+
+/// Reports that a test cannot run on this machine. `ci/test` lists these lines at its end.
+pub(crate) fn skip(what: &str, reason: &str) {
+    // The test harness captures only the printing macros. With one write, the line stays whole.
+    let line = format!("\nskipped: {what}: {reason}\n");
+    let _ = io::stderr().write_all(line.as_bytes());
+}
+
+/// Runs a script of `ci/lib` that provides something, and returns its output. If the script says
+/// that it is skipped, reports that and returns `None`.
+pub(crate) fn provide(script: &str, arguments: &[&OsStr]) -> Option<String> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ci/lib");
+    let output = Command::new(path.join(script)).args(arguments).output();
+    let output = output.expect("the script starts");
+    assert!(output.status.success(), "ci/lib/{script}: {output:?}");
+    let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    let Some(skipped) = said.strip_prefix("skipped: ") else {
+        return Some(said);
+    };
+    let (what, reason) = skipped.split_once(": ").unwrap_or((script, skipped));
+    skip(what, reason);
+    None
+}
 
 /// Copies the files of a data directory that is not in use.
 pub(crate) fn copy_directory(from: &Path, to: &Path) {

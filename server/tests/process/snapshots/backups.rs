@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeSet,
     fs,
-    io::{self, Write as _},
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -12,7 +11,9 @@ use std::{
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
 use super::{contents::Contents, create, creating, execute, fill, text};
-use crate::harness::{Cluster, FAST_ALONE, Member, Port, Process, QUORATE, eventually, peers, run};
+use crate::harness::{
+    Cluster, FAST_ALONE, Member, Port, Process, QUORATE, eventually, peers, provide, run,
+};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -151,14 +152,9 @@ fn backups_in_a_directory_are_restored_and_verified() {
 
 #[test]
 fn backups_in_a_bucket_are_restored() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ci/s3-server");
-    let said = Command::new(script).output().expect("it runs").stdout;
-    let program = String::from_utf8_lossy(&said).trim().to_owned();
-    if program.starts_with("skipped") {
-        // The test harness does not capture this.
-        let _ = writeln!(io::stderr(), "{program}");
+    let Some(program) = provide("s3-server", &[]) else {
         return;
-    }
+    };
     run(async |directory| {
         let (port, buckets) = (Port::free(), create(&directory, "buckets"));
         create(&buckets, "bucket");

@@ -1,0 +1,50 @@
+name: nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+env:
+  CARGO_INCREMENTAL: 0
+
+jobs:
+  all-tests:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # for the earlier releases
+      - uses: mamba-org/setup-micromamba@v2
+      - run: ci/setup --all
+      # Only root can mount the file systems that the tests fill.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/test --all --strict
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: all-tests
+          path: |
+            target/test.log
+            target/sim-out
+
+  new-seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        focus: [everything, crashes, founding, members, backups, lifecycle]
+    steps:
+      - uses: actions/checkout@v4
+      - run: ci/setup
+      - run: ci/sim nightly 30 target/sim-nightly ${{ matrix.focus }}
+      # The summary, and the shrunk plan and the report of each failure.
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: seeds-${{ matrix.focus }}
+          path: target/sim-nightly
