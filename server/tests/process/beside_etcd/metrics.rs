@@ -79,6 +79,9 @@ const ENDED_WATCH: [&str; 2] = [
     "\netcd_debugging_mvcc_watch_stream_total 0\n",
 ];
 
+/// Shows that the member's own proposals, such as its attributes, have been applied.
+const NO_PROPOSALS: &str = "\netcd_server_proposals_pending 0\n";
+
 /// Prefixes of the metrics of libraries, and of Quorate's own.
 const OTHERS: [&str; 4] = ["go_", "process_network_", "promhttp_", "quorate_"];
 
@@ -90,6 +93,7 @@ fn metrics() {
             let response = ask(client.port(), "GET /metrics", 0).await;
             let (_, page) = response.split_once("\r\n\r\n")?;
             let is_complete = page.contains("etcd_cluster_version")
+                && page.contains(NO_PROPOSALS)
                 && ENDED_WATCH.iter().all(|line| page.contains(line));
             is_complete.then(|| page.to_owned())
         };
