@@ -128,6 +128,10 @@ pub(crate) fn compare(directories: &[PathBuf]) -> Result<String, StartError> {
     let compared = runtime.block_on(async {
         let mut found = Vec::new();
         for directory in directories {
+            // Opening it would create it.
+            if !directory.exists() {
+                return Err(StartError::NoData(directory.clone()));
+            }
             let disk = Arc::new(RealDisk::open(directory)?);
             found.push(server::inspect(directory.clone(), disk).await?);
         }

@@ -74,6 +74,18 @@ fn help_completions_and_manual_list_the_subcommands() {
 }
 
 #[test]
+fn comparing_a_missing_directory_does_not_create_it() {
+    let missing = format!(
+        "{}/missing-{}",
+        env!("CARGO_TARGET_TMPDIR"),
+        std::process::id()
+    );
+    let output = quorate(&["member", "compare", &missing], &[]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(!std::path::Path::new(&missing).exists());
+}
+
+#[test]
 fn subcommands_accept_the_flags_of_a_member_in_all_spellings() {
     let output = quorate(&["config", "show", "-name", "a", "--data-dir=b"], &[]);
     let text = String::from_utf8_lossy(&output.stdout);
