@@ -9,7 +9,7 @@ use clap_mangen::{
     roff::{Roff, roman},
 };
 
-use super::subcommand::{NOTES, listed_flags, program};
+use super::subcommand::{NOTES, described, listed_flags, program};
 use crate::version;
 
 /// Returns the completions for a shell.
@@ -33,7 +33,7 @@ pub fn manual() -> String {
 }
 
 fn write_manual(page: &mut dyn io::Write) -> io::Result<()> {
-    let program = program()
+    let program = described()
         .subcommand_required(false)
         .disable_help_subcommand(true);
     let mut program = program.mut_args(|flag| {

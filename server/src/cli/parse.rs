@@ -103,7 +103,7 @@ pub fn parse<A: Into<OsString>>(
 
 /// Returns the help of the whole program.
 pub fn help() -> String {
-    subcommand::program().render_help().to_string()
+    subcommand::described().render_help().to_string()
 }
 
 /// Parses flags without the name of the program.

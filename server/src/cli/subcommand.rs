@@ -136,6 +136,14 @@ pub(super) fn program() -> Command {
     Subcommand::command().args(flags)
 }
 
+/// Like [`program`], for pages that describe `--help` once, among the flags of a member.
+pub(super) fn described() -> Command {
+    let flags = parse::command();
+    let help = flags.get_arguments().filter(|flag| flag.get_id() == "help");
+    let help = help.map(|flag| flag.clone().next_line_help(true));
+    program().disable_help_flag(true).args(help)
+}
+
 /// The flags of a member that are shown to users, without `--help`.
 pub(super) fn listed_flags() -> impl Iterator<Item = Arg> {
     let flags: Vec<_> = parse::command().get_arguments().cloned().collect();
@@ -157,6 +165,7 @@ mod tests {
     #[test]
     fn the_description_is_consistent() {
         program().debug_assert();
+        described().debug_assert();
     }
 
     #[test]
