@@ -33,6 +33,7 @@ const SUITES: &[(&str, &str)] = &[
         "authorization",
         "-p quorate-server --lib permissions_match_the_table",
     ),
+    ("memory", "-p quorate-server --lib memory::"),
     ("unit tests", "-p quorate-core --lib --tests"),
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),
     ("model", "-p quorate-model"),
