@@ -3,7 +3,7 @@
 //! [`Node`] passes each call on to the part that is responsible for it:
 //!
 //! * `proposals`: proposes commands, sends them to the leader, and appends them there.
-//! * `reads`: waits until a linearizable read is possible, also after a start.
+//! * `reads`: waits until a linearizable read is possible, or a restarted member has caught up.
 //! * `leases`: renews leases, and replicates their renewals and expiries.
 //! * `members`: the members of the cluster, their changes, and transfers of leadership.
 //! * `space`: refuses writes while the disk is full or the state has reached its quota.
