@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::{
 
 use super::machines::{add_second, with_spare};
 use crate::{
-    harness::{Member, eventually, run},
+    harness::{Client, eventually, run},
     tokens::{PASSWORD, enable},
 };
 
@@ -87,12 +87,14 @@ fn a_learner_that_has_stopped_is_not_promoted() {
         let id = add_second(&mut cluster, url, true).await;
         cluster.members[1].start();
         cluster.wait_until_caught_up().await;
-        let outages = |leader: &Member| leader.log().matches("cannot connect to").count();
-        let before = outages(&cluster.members[0]);
+        let client = cluster.members[0].client().clone();
+        // The leader looks at its connections for each change, so it now knows the learner's.
+        let unknown = client.call(MemberPromoteRequest { id: 1 }).await;
+        unknown.expect_err("there is no such member");
+        let before = failed_messages(&client).await;
         cluster.members[1].kill();
-        let noticed = async || (outages(&cluster.members[0]) > before).then_some(());
+        let noticed = async || (failed_messages(&client).await > before).then_some(());
         eventually("the leader misses the learner", LIMIT, noticed).await;
-        let client = cluster.members[0].client();
         let promoted = client.call(MemberPromoteRequest { id }).await;
         let refused = promoted.expect_err("one of two voters is no majority");
         assert!(
@@ -101,4 +103,13 @@ fn a_learner_that_has_stopped_is_not_promoted() {
         );
         client.put("a", "1").await.expect("one voter is enough");
     });
+}
+
+/// How many Raft messages of this member were not answered.
+async fn failed_messages(client: &Client) -> u64 {
+    let (_, page) = client.http_get("/metrics").await;
+    let series = page.lines();
+    let series = series.filter(|line| line.starts_with("etcd_network_peer_sent_failures_total{"));
+    let values = series.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
+    values.sum()
 }
