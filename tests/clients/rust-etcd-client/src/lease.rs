@@ -86,11 +86,11 @@ pub(crate) async fn lease_kill(mut c: Client, members: &mut Members) -> Result {
             Ok(())
         })
         .await?;
-    equal(
-        "key of the lease that was kept alive",
-        c.get("kept", None).await?.count(),
-        1,
-    )?;
+    // The client may still report a failed attempt to reach a member while it was down.
+    patiently("key of the lease that was kept alive", async || {
+        equal("keys", c.clone().get("kept", None).await?.count(), 1)
+    })
+    .await?;
     keeper.abort();
     gone(&c, "kept").await
 }
