@@ -28,3 +28,15 @@ jobs:
           path: |
             target/test.log
             target/sim-out
+
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-15, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: ci/setup
+      - run: ci/smoke

@@ -116,6 +116,11 @@ impl StateMachine {
         self.0.store.compact_step(keys_max)
     }
 
+    /// Like [`Self::compact_step`], but returns the number of removed versions.
+    pub fn remove_compacted(&mut self, keys_max: usize) -> usize {
+        self.0.store.remove_compacted(keys_max)
+    }
+
     /// Adds the members that form the cluster, if they are incomplete. Checkpoints up to version 4
     /// contain no peer URLs.
     pub fn complete_members(&mut self, founders: impl IntoIterator<Item = Member>) {

@@ -123,3 +123,17 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.job }}: the alarm {{ $labels.alarm_type }} is raised; writes may be refused."
+      - alert: QuorateBackupsFail
+        expr: increase(quorate_backup_failures_total{job=~".*etcd.*"}[30m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: a backup has failed, or old ones cannot be removed. The log has the cause."
+      - alert: QuorateBackupIsOld
+        expr: |
+          time() - max without (instance, pod) (quorate_backup_last_success_timestamp_seconds{job=~".*etcd.*"})
+            > 600 + 2 * max without (instance, pod) (quorate_backup_interval_seconds{job=~".*etcd.*"} > 0)
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.job }}: the newest backup is much older than --backup-interval."

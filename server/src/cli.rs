@@ -1,6 +1,8 @@
 //! Command line: the flags of etcd, which can also be set with `ETCD_…` environment variables.
 //! Only single values are parsed here; `config` validates them as a whole.
 
+use std::path::PathBuf;
+
 use clap::{ArgAction, Parser, builder::BoolishValueParser};
 
 mod backup;
@@ -12,6 +14,7 @@ mod feature_gates;
 mod gateway;
 mod installed;
 mod migrate;
+mod overrides;
 mod parse;
 mod reference;
 mod restore;
@@ -20,6 +23,7 @@ mod subcommand;
 mod tls;
 mod unneeded;
 mod values;
+mod yaml;
 
 pub use backup::{BackupCommand, BackupFlags, RestoreBackup};
 pub use discovery::DiscoveryFlags;
@@ -36,8 +40,12 @@ pub use show::{check, show};
 pub use subcommand::{ConfigCommand, Ignored, MemberCommand, MemberFlags, Subcommand};
 pub use tls::TlsFlags;
 pub use values::{ClusterState, CompactionMode, MetricsLevel, UrlList};
+pub use yaml::FILE_BYTES_MAX;
 
 use crate::logging::{LogFormat, LogLevel};
+
+/// Default of `--listen-client-urls` and `--advertise-client-urls`.
+pub(crate) const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 
 /// Default limit for the size of a client request, in bytes.
 const DEFAULT_MAX_REQUEST_BYTES: usize = 1536 * 1024;
@@ -195,7 +203,7 @@ pub struct Options {
     /// Token type: simple or jwt,sign-method=METHOD,priv-key=FILE,pub-key=FILE,ttl=TIME
     #[arg(long, value_name = "KIND", help_heading = AUTH, default_value = "simple")]
     pub auth_token: String,
-    /// Lifetime of unused simple tokens, in seconds
+    /// Lifetime of unused simple tokens, in seconds; 0 means the default
     #[arg(long, value_name = "SECONDS", help_heading = AUTH, default_value_t = 300)]
     pub auth_token_ttl: u64,
     /// Cost of password hashes, from 4 to 31; other values mean 10
@@ -203,7 +211,8 @@ pub struct Options {
     pub bcrypt_cost: u32,
 
     /// Minimum level of logged messages; panic and fatal mean error
-    #[arg(long, value_name = "LEVEL", help_heading = LOGGING, default_value = "info")]
+    #[arg(long, value_name = "LEVEL", help_heading = LOGGING, default_value = "info",
+          ignore_case = true)]
     pub log_level: LogLevel,
     /// Format of the log [default: console on a terminal, otherwise json]
     #[arg(long, value_name = "FORMAT", help_heading = LOGGING)]
@@ -216,7 +225,7 @@ pub struct Options {
     #[arg(long, value_name = "TIME", help_heading = LOGGING, default_value = "300ms",
           alias = "experimental-warning-unary-request-duration")]
     pub warning_unary_request_duration: GoDuration,
-    /// Where to write the log: stderr, stdout, or paths of files; several are separated by commas
+    /// Where to write the log: stderr, stdout, paths or file:// URLs, separated by commas
     #[arg(long, value_name = "OUTPUTS", help_heading = LOGGING, default_value = "default")]
     pub log_outputs: String,
     /// Replace the log file when it is full
@@ -280,6 +289,16 @@ pub struct Options {
     /// Print version numbers and exit
     #[arg(long, help_heading = OTHER)]
     version: bool,
+}
+
+impl Options {
+    /// The data directory, given or by default.
+    pub fn data_dir(&self) -> PathBuf {
+        let given = self.data_dir.clone().filter(|path| !path.is_empty());
+        given
+            .unwrap_or_else(|| format!("{}.etcd", self.name))
+            .into()
+    }
 }
 
 const MEMBER: &str = "Member";

@@ -218,7 +218,7 @@ impl Config {
         let traces = traces(&options)?;
         let corruption_check = CorruptionCheckConfig::new(&options);
         let urls = Urls::new(&options)?;
-        let data_dir = data_dir(&options);
+        let data_dir = options.data_dir();
         let initial = initial(&options, &urls)?;
         let join = options.join.map(|urls| JoinConfig {
             urls: urls.0,
@@ -291,13 +291,6 @@ impl Config {
             Invocation::Print(text) => Err(format!("these flags only print information:\n{text}")),
         }
     }
-}
-
-fn data_dir(options: &Options) -> PathBuf {
-    let given = options.data_dir.clone().filter(|path| !path.is_empty());
-    given
-        .unwrap_or_else(|| format!("{}.etcd", options.name))
-        .into()
 }
 
 fn quota_bytes(flag: i64) -> Option<u64> {

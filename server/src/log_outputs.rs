@@ -3,11 +3,14 @@
 mod rotation;
 
 use std::{
+    ffi::OsString,
     io::{self, IsTerminal as _, Write},
+    os::unix::ffi::OsStringExt as _,
     path::{Path, PathBuf},
     sync::{Mutex, PoisonError},
 };
 
+use percent_encoding::percent_decode_str;
 use quorate_server::cli::Options;
 use tracing_subscriber::fmt::MakeWriter;
 
@@ -39,6 +42,9 @@ pub(crate) enum LogError {
          one file, or omit --enable-log-rotation"
     )]
     NothingToRotate,
+    /// A URL that is not that of a local file.
+    #[error("--log-outputs {0:?} is not a file of this host; write a path, or file:///PATH")]
+    Url(String),
     /// The JSON of `--log-rotation-config-json` is invalid.
     #[error("improperly formatted log rotation config: {0}")]
     Rotation(#[from] serde_json::Error),
@@ -68,11 +74,11 @@ impl LogOutputs {
         }
         let outputs = names.into_iter().map(|name| match name {
             // systemd connects standard error to the journal.
-            "" | DEFAULT | "stderr" | "systemd/journal" => Output::Stderr,
-            "stdout" => Output::Stdout,
-            path => Output::File(path.into(), rotation.clone()),
+            "" | DEFAULT | "stderr" | "systemd/journal" => Ok(Output::Stderr),
+            "stdout" => Ok(Output::Stdout),
+            name => path(name).map(|path| Output::File(path, rotation.clone())),
         });
-        let outputs: Vec<Output> = outputs.collect();
+        let outputs: Vec<Output> = outputs.collect::<Result<_, _>>()?;
         let files = outputs
             .iter()
             .filter(|output| matches!(output, Output::File(..)));
@@ -109,6 +115,25 @@ impl LogOutputs {
         let outputs = self.0.iter().map(open).collect::<Result<_, _>>()?;
         Ok(Outputs(Mutex::new(outputs)))
     }
+}
+
+/// Returns the path of an output that is a path or a URL.
+fn path(output: &str) -> Result<PathBuf, LogError> {
+    let location = match output.split_once(':') {
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("file") && rest.starts_with('/') => {
+            rest
+        }
+        Some((_, rest)) if rest.starts_with("//") => "",
+        _ => return Ok(output.into()),
+    };
+    let path = match location.strip_prefix("//") {
+        Some(with_host) => with_host.strip_prefix("localhost").unwrap_or(with_host),
+        None => location,
+    };
+    if !path.starts_with('/') || path.contains(['?', '#']) {
+        return Err(LogError::Url(output.to_owned()));
+    }
+    Ok(OsString::from_vec(percent_decode_str(path).collect()).into())
 }
 
 type Writer = Box<dyn Write + Send>;
@@ -170,6 +195,16 @@ mod tests {
         );
         let error = outputs(&["--log-outputs=default,a.log"]).expect_err("a mistake");
         assert!(error.starts_with("multi logoutput for \"default\" is not supported yet"));
+    }
+
+    #[test]
+    fn files_may_be_given_as_urls() {
+        for url in ["file:///a%20b", "file://localhost/a%20b", "FILE:/a b"] {
+            assert_eq!(path(url).expect(url), Path::new("/a b"));
+        }
+        for url in ["file://host/a", "file://a.log", "file:///a?b", "syslog://a"] {
+            assert!(path(url).is_err(), "{url}");
+        }
     }
 
     #[test]

@@ -4,14 +4,16 @@ mod allocator;
 mod backup_store;
 mod log_outputs;
 mod process;
+mod service_manager;
 mod tcp_proxy;
 mod tools;
 
 use std::{
     env,
     ffi::OsString,
-    fmt, fs,
-    io::{self, IsTerminal as _, Write as _},
+    fmt,
+    fs::File,
+    io::{self, IsTerminal as _, Read as _, Write as _},
     iter,
     process::ExitCode,
 };
@@ -139,7 +141,12 @@ fn with_sources<T>(parse: impl FnOnce(&Sources<'_>) -> T) -> T {
         .collect();
     parse(&Sources {
         environment: &environment,
-        read_file: &|path| fs::read_to_string(path),
+        read_file: &|path| {
+            let (mut content, limit) = (Vec::new(), cli::FILE_BYTES_MAX as u64 + 1);
+            File::open(path)?.take(limit).read_to_end(&mut content)?;
+            Ok(content)
+        },
+        has_data: &tools::has_data,
     })
 }
 

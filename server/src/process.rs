@@ -1,12 +1,16 @@
 //! The server process: runtime, signals and exit code.
 
 use std::{
-    convert::Infallible,
+    backtrace::{Backtrace, BacktraceStatus},
     future::pending,
-    io,
+    io, panic,
     path::{Path, PathBuf},
     process,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    thread,
     time::Duration,
 };
 
@@ -21,15 +25,11 @@ use quorate_server::{
     config::Config,
     server::{self, Hooks, Server, StartError, Tuning},
 };
-use rustix::{
-    mm::{MlockAllFlags, mlockall},
-    process::{Resource, getrlimit, setrlimit},
-};
-use sd_notify::NotifyState;
+use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::{
-    allocator, backup_store,
+    allocator, backup_store, service_manager,
     tcp_proxy::{ProxyError, TcpProxy},
 };
 
@@ -45,12 +45,22 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// other members. The same as in etcd.
 const FILES_RESERVED: u64 = 150;
 
+/// macOS refuses a soft limit for open files that is as unlimited as its hard one. This is its
+/// `OPEN_MAX`.
+const FILES_OF_MACOS: u64 = 10_240;
+
+/// Whether the member has stopped. Threads that are left may then miss its runtime, which is no failure.
+static HAS_ENDED: AtomicBool = AtomicBool::new(false);
+
 /// Raises the soft limit for open files to the hard limit, because each connection needs one. The
 /// soft limit is usually 1024, for the sake of programs that use `select`. Returns the new limit;
 /// `None` means that there is none.
 fn raise_file_limit() -> Option<u64> {
     let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
+    limit.current = match cfg!(target_os = "macos") {
+        true => limit.current.max(limit.maximum.or(Some(FILES_OF_MACOS))),
+        false => limit.maximum,
+    };
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::debug!(%error, "cannot raise the limit of open files");
     }
@@ -75,9 +85,40 @@ fn client_connections(file_limit: Option<u64>) -> Result<ConnectionLimit, StartE
 
 /// Prevents that memory is swapped out. Applies to pages from their first use, because the allocator
 /// reserves much more than it uses.
+#[cfg(target_os = "linux")]
 fn lock_memory() -> Result<(), StartError> {
+    use rustix::mm::{MlockAllFlags, mlockall};
+
     let pages = MlockAllFlags::CURRENT | MlockAllFlags::FUTURE | MlockAllFlags::ONFAULT;
     mlockall(pages).map_err(|error| StartError::LockMemory(error.into()))
+}
+
+/// As in etcd, the flag has no effect on other systems.
+#[cfg(not(target_os = "linux"))]
+fn lock_memory() -> Result<(), StartError> {
+    tracing::warn!("--memory-mlock has no effect: it needs Linux");
+    Ok(())
+}
+
+/// Logs all panics, and exits after one in a background task, so that a service manager restarts the
+/// member. One in a request ends only that request.
+fn handle_panics() {
+    panic::set_hook(Box::new(|panic| {
+        let backtrace = Backtrace::capture();
+        let is_captured = backtrace.status() == BacktraceStatus::Captured;
+        tracing::error!(
+            thread = thread::current().name(),
+            at = panic.location().map(display),
+            reason = panic.payload_as_str(),
+            backtrace = is_captured.then(|| display(&backtrace)),
+            "panic; this is a bug, please report it"
+        );
+    }));
+    task::on_panic(|| {
+        if !HAS_ENDED.load(Relaxed) {
+            exit_immediately("a background task has panicked; exiting".to_owned());
+        }
+    });
 }
 
 /// Runs the server until SIGTERM or SIGINT, and then shuts it down gracefully.
@@ -85,6 +126,7 @@ fn lock_memory() -> Result<(), StartError> {
 /// # Errors
 /// The member cannot be started.
 pub(crate) fn run(config: &Config) -> Result<(), StartError> {
+    handle_panics();
     let client_connections = client_connections(raise_file_limit())?;
     if config.locks_memory {
         lock_memory()?;
@@ -92,6 +134,7 @@ pub(crate) fn run(config: &Config) -> Result<(), StartError> {
     task::spawn_thread("purge", allocator::purge).map_err(StartError::System)?;
     let runtime = task::main_thread().map_err(StartError::System)?;
     let ended = runtime.block_on(run_member(config, client_connections));
+    HAS_ENDED.store(true, Relaxed);
     // Lookups of host names cannot be canceled. Waiting for them could take many seconds.
     runtime.shutdown_background();
     ended
@@ -102,12 +145,13 @@ pub(crate) fn run(config: &Config) -> Result<(), StartError> {
 /// # Errors
 /// The proxy cannot be started.
 pub(crate) fn run_gateway(command: &GatewayCommand) -> Result<(), ProxyError> {
+    handle_panics();
     raise_file_limit();
     let runtime = task::main_thread().map_err(ProxyError::System)?;
     let ended = runtime.block_on(async {
         let mut stop_signals = StopSignals::new().map_err(ProxyError::System)?;
         let proxy = TcpProxy::bind(command).await?;
-        notify_service_manager(NotifyState::Ready);
+        service_manager::notify_ready();
         tokio::select! {
             biased;
             name = stop_signals.next() => tracing::info!(signal = name, "stopped"),
@@ -206,7 +250,7 @@ async fn serve(
         () = server.ready() => {}
     }
     report_ready(server);
-    notify_service_manager(NotifyState::Ready);
+    service_manager::notify_ready();
     let reload = async {
         while hangup.recv().await.is_some() {
             server.check_certificates();
@@ -217,7 +261,7 @@ async fn serve(
         biased;
         name = stop_signals.next() => name,
         never = reload => match never {},
-        never = feed_watchdog() => match never {},
+        never = service_manager::feed_watchdog() => match never {},
     }
 }
 
@@ -229,25 +273,6 @@ fn report_ready(server: &Server) {
         client_addrs = ?server.client_addrs(),
         "ready to serve client requests"
     );
-}
-
-/// Notifies systemd or another service manager, if there is one.
-fn notify_service_manager(state: NotifyState<'_>) {
-    if let Err(error) = sd_notify::notify(&[state]) {
-        tracing::warn!(%error, "cannot notify the service manager");
-    }
-}
-
-/// Tells the service manager regularly that the main thread is not blocked, if it wants to know
-/// (`WatchdogSec=` of systemd).
-async fn feed_watchdog() -> Infallible {
-    let Some(limit) = sd_notify::watchdog_enabled() else {
-        return pending().await;
-    };
-    loop {
-        notify_service_manager(NotifyState::Watchdog);
-        clock::sleep(limit / 2).await;
-    }
 }
 
 /// Opens the data directory. Waits if another process uses it.

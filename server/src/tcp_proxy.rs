@@ -127,7 +127,7 @@ impl TcpProxy {
             match self.listener.accept().await {
                 Ok((client, _)) => {
                     let endpoints = endpoints.clone();
-                    task::spawn(async move { endpoints.forward(client).await });
+                    task::spawn_for_request(async move { endpoints.forward(client).await });
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection; retrying");

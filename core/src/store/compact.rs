@@ -48,7 +48,13 @@ impl Store {
     /// Removes compacted versions. At most `versions_max` versions are removed or keys examined.
     /// Returns whether there is more to remove.
     pub(crate) fn compact_step(&mut self, versions_max: usize) -> bool {
-        let mut budget = versions_max.max(1);
+        self.remove_compacted(versions_max);
+        self.is_compacting()
+    }
+
+    /// Like [`Self::compact_step`], but returns the number of removed versions.
+    pub(crate) fn remove_compacted(&mut self, versions_max: usize) -> usize {
+        let (mut budget, mut total) = (versions_max.max(1), 0);
         while let Some(position) = self.sweep {
             let change = self.log.get(position);
             let Some(change) = change.filter(|change| change.at().main <= self.compact_revision)
@@ -61,6 +67,7 @@ impl Store {
             }
             let change = change.clone();
             let (removed, finished) = self.trim(change.key(), budget);
+            total += removed;
             budget -= removed.clamp(1, budget);
             if !finished {
                 continue;
@@ -73,7 +80,7 @@ impl Store {
             }
         }
         probe!(CompactionUnfinished if self.is_compacting());
-        self.is_compacting()
+        total
     }
 
     /// Removes up to `versions_max` compacted versions of a key, and the key if no version is left.

@@ -2,16 +2,14 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use jsonwebtoken::{Algorithm, AlgorithmFamily};
-
 /// The costs that bcrypt supports, and the default of etcd, which also replaces unsupported values.
 /// Each increment doubles the time.
 const BCRYPT_COST_MIN: u32 = 4;
 const BCRYPT_COST_MAX: u32 = 31;
 const DEFAULT_BCRYPT_COST: u32 = 10;
 
-/// Default time to live of a signed token.
-const DEFAULT_JWT_TTL: Duration = Duration::from_secs(5 * 60);
+/// Default time to live of a token.
+const DEFAULT_TTL: Duration = Duration::from_secs(5 * 60);
 
 /// Configuration of passwords and tokens.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,24 +53,44 @@ pub struct SigningMethod {
     pub(super) algorithm: Algorithm,
 }
 
-/// The supported methods. etcd also supports ES512.
-const METHODS: [SigningMethod; 12] = {
+/// The kind of key and signature (RFC 7518, section 3).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Algorithm {
+    /// The same secret is used for signing and verification.
+    Hmac(Hash),
+    Rsa(Hash),
+    RsaPss(Hash),
+    /// With the curve P-256, P-384 or P-521.
+    Ecdsa(Hash),
+    Ed25519,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Hash {
+    Sha256,
+    Sha384,
+    Sha512,
+}
+
+/// The methods of etcd 3.6.
+const METHODS: [SigningMethod; 13] = {
     const fn method(name: &'static str, algorithm: Algorithm) -> SigningMethod {
         SigningMethod { name, algorithm }
     }
     [
-        method("RS256", Algorithm::RS256),
-        method("RS384", Algorithm::RS384),
-        method("RS512", Algorithm::RS512),
-        method("PS256", Algorithm::PS256),
-        method("PS384", Algorithm::PS384),
-        method("PS512", Algorithm::PS512),
-        method("ES256", Algorithm::ES256),
-        method("ES384", Algorithm::ES384),
-        method("HS256", Algorithm::HS256),
-        method("HS384", Algorithm::HS384),
-        method("HS512", Algorithm::HS512),
-        method("EdDSA", Algorithm::EdDSA),
+        method("RS256", Algorithm::Rsa(Hash::Sha256)),
+        method("RS384", Algorithm::Rsa(Hash::Sha384)),
+        method("RS512", Algorithm::Rsa(Hash::Sha512)),
+        method("PS256", Algorithm::RsaPss(Hash::Sha256)),
+        method("PS384", Algorithm::RsaPss(Hash::Sha384)),
+        method("PS512", Algorithm::RsaPss(Hash::Sha512)),
+        method("ES256", Algorithm::Ecdsa(Hash::Sha256)),
+        method("ES384", Algorithm::Ecdsa(Hash::Sha384)),
+        method("ES512", Algorithm::Ecdsa(Hash::Sha512)),
+        method("HS256", Algorithm::Hmac(Hash::Sha256)),
+        method("HS384", Algorithm::Hmac(Hash::Sha384)),
+        method("HS512", Algorithm::Hmac(Hash::Sha512)),
+        method("EdDSA", Algorithm::Ed25519),
     ]
 };
 
@@ -98,7 +116,7 @@ pub enum AuthConfigError {
     /// Unknown or missing signing method.
     #[error(
         "--auth-token: unknown sign-method {0:?}; use one of RS256, RS384, RS512, PS256, PS384, \
-         PS512, ES256, ES384, HS256, HS384, HS512, EdDSA"
+         PS512, ES256, ES384, ES512, HS256, HS384, HS512, EdDSA"
     )]
     Method(String),
     /// No key is configured.
@@ -107,13 +125,10 @@ pub enum AuthConfigError {
     /// Invalid time to live.
     #[error("--auth-token: invalid ttl {0:?}; use a number with a unit, such as 10m or 1h30m")]
     Ttl(String),
-    /// Tokens would expire immediately.
-    #[error("--auth-token-ttl must be greater than 0; the default is 300 s")]
-    TtlZero,
 }
 
 impl AuthConfig {
-    /// Parses the three flags. As in etcd, an unsupported cost is replaced by the default.
+    /// Parses the three flags. As in etcd, an unsupported cost and a time of 0 mean the default.
     pub fn new(token: &str, token_ttl_s: u64, bcrypt_cost: u32) -> Result<Self, AuthConfigError> {
         let known = BCRYPT_COST_MIN..=BCRYPT_COST_MAX;
         let bcrypt_cost = match known.contains(&bcrypt_cost) {
@@ -122,7 +137,7 @@ impl AuthConfig {
         };
         let (kind, options) = token.split_once(',').unwrap_or((token, ""));
         let tokens = match kind {
-            "simple" if token_ttl_s == 0 => return Err(AuthConfigError::TtlZero),
+            "simple" if token_ttl_s == 0 => TokenConfig::Simple { ttl: DEFAULT_TTL },
             "simple" => TokenConfig::Simple {
                 ttl: Duration::from_secs(token_ttl_s),
             },
@@ -159,8 +174,8 @@ impl JwtConfig {
         if private_key.is_none() && (public_key.is_none() || method.is_symmetric()) {
             return Err(AuthConfigError::KeyMissing(method.name));
         }
-        let ttl = match ttl {
-            None => DEFAULT_JWT_TTL,
+        let ttl = match ttl.filter(|text| !text.is_empty()) {
+            None => DEFAULT_TTL,
             Some(text) => parse_ttl(text).ok_or_else(|| AuthConfigError::Ttl(text.to_owned()))?,
         };
         Ok(Self {
@@ -178,19 +193,8 @@ impl SigningMethod {
         found.ok_or_else(|| AuthConfigError::Method(name.to_owned()))
     }
 
-    /// Returns whether the same secret is used for signing and verification.
-    pub(super) fn is_symmetric(self) -> bool {
-        self.family() == AlgorithmFamily::Hmac
-    }
-
-    /// Returns the type of keys for this method.
-    pub(super) fn family(self) -> AlgorithmFamily {
-        match self.algorithm {
-            Algorithm::HS256 | Algorithm::HS384 | Algorithm::HS512 => AlgorithmFamily::Hmac,
-            Algorithm::ES256 | Algorithm::ES384 => AlgorithmFamily::Ec,
-            Algorithm::EdDSA => AlgorithmFamily::Ed,
-            _ => AlgorithmFamily::Rsa,
-        }
+    fn is_symmetric(self) -> bool {
+        matches!(self.algorithm, Algorithm::Hmac(_))
     }
 }
 
@@ -235,7 +239,7 @@ mod tests {
         assert_eq!(config.tokens, TokenConfig::Simple { ttl });
         assert_eq!(
             AuthConfig::new("simple", 0, 4),
-            Err(AuthConfigError::TtlZero)
+            AuthConfig::new("simple", 300, 4)
         );
     }
 
@@ -269,8 +273,8 @@ mod tests {
             ("jtw,ttl=1s", AuthConfigError::Kind("jtw,ttl=1s".into())),
             ("jwt", AuthConfigError::Method(String::new())),
             (
-                "jwt,sign-method=ES512",
-                AuthConfigError::Method("ES512".into()),
+                "jwt,sign-method=none",
+                AuthConfigError::Method("none".into()),
             ),
             (
                 "jwt,sign-method=RS256",

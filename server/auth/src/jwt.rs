@@ -4,14 +4,14 @@
 
 use std::{fs, path::Path};
 
-use jsonwebtoken::{AlgorithmFamily, DecodingKey, EncodingKey, Header, Validation, jwk::Jwk};
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use quorate_runtime::clock;
 use serde_json::{Value, json};
 
 use super::{
     StartError,
-    config::{JwtConfig, SigningMethod},
-    provider,
+    config::{Algorithm, Hash, JwtConfig, SigningMethod},
+    provider::{PrivateKey, PublicKey, hmac},
 };
 
 /// Error of signing a token.
@@ -26,10 +26,13 @@ pub enum JwtError {
 /// Signs and verifies JSON web tokens.
 pub struct JwtTokens {
     method: SigningMethod,
-    sign_with: Option<EncodingKey>,
-    verify_with: DecodingKey,
-    validation: Validation,
+    keys: Keys,
     ttl_s: u64,
+}
+
+enum Keys {
+    Secret(Box<hmac::Key>),
+    Pair(Option<PrivateKey>, PublicKey),
 }
 
 impl JwtTokens {
@@ -38,26 +41,9 @@ impl JwtTokens {
     /// # Errors
     /// See [`StartError`].
     pub(super) fn load(config: &JwtConfig) -> Result<Self, StartError> {
-        provider::install();
-        let method = config.method;
-        let public = config.public_key.as_deref();
-        let public = public.filter(|_| !method.is_symmetric());
-        let public = public.map(|path| verifying_key(method, path)).transpose()?;
-        let private = config.private_key.as_deref();
-        let private = private.map(|path| signing_key(method, path)).transpose()?;
-        let (sign_with, derived) = private.unzip();
-        let verify_with = match (public, derived) {
-            (Some(public), Some(derived)) if public != derived => {
-                return Err(StartError::Mismatch);
-            }
-            (public, derived) => public.or(derived).expect("one of the keys is configured"),
-        };
-        let verify_with = DecodingKey::from_jwk(&verify_with);
         Ok(Self {
-            method,
-            sign_with,
-            verify_with: verify_with.expect("a valid key"),
-            validation: validation(method),
+            method: config.method,
+            keys: Keys::load(config)?,
             ttl_s: config.ttl.as_secs(),
         })
     }
@@ -67,25 +53,40 @@ impl JwtTokens {
     /// # Errors
     /// A [`JwtError`].
     pub fn sign(&self, user: &str, auth_revision: u64) -> Result<String, JwtError> {
-        let key = self.sign_with.as_ref().ok_or(JwtError::VerifyOnly)?;
-        let claims = json!({
+        self.encode(&json!({
             "username": user,
             "revision": auth_revision,
             "exp": now_s() + self.ttl_s,
-        });
-        let header = Header::new(self.method.algorithm);
-        jsonwebtoken::encode(&header, &claims, key).map_err(|error| {
-            tracing::error!(%error, "cannot sign a token");
-            JwtError::Signing
-        })
+        }))
+    }
+
+    /// The compact form of RFC 7515.
+    fn encode(&self, claims: &Value) -> Result<String, JwtError> {
+        let header = json!({ "alg": self.method.name, "typ": "JWT" });
+        let signed = [&header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
+        let signed = signed.join(".");
+        let signature = self.keys.sign(signed.as_bytes())?;
+        Ok(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
+    }
+
+    /// Returns the claims if the signature is valid. The configured method is used, whatever the
+    /// header says, and nothing is parsed before.
+    fn decode(&self, token: &str) -> Option<Value> {
+        let (signed, signature) = token.rsplit_once('.')?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).ok()?;
+        if !self.keys.verify(signed.as_bytes(), &signature) {
+            return None;
+        }
+        let parse =
+            |part| serde_json::from_slice::<Value>(&URL_SAFE_NO_PAD.decode(part).ok()?).ok();
+        let (header, claims) = signed.split_once('.')?;
+        parse(claims).filter(|_| parse(header).is_some_and(|it| it["alg"] == self.method.name))
     }
 
     /// Returns the user and the auth revision of a token, or `None` if it is invalid or has
     /// expired.
     pub fn verify(&self, token: &str) -> Option<(String, u64)> {
-        let decoded =
-            jsonwebtoken::decode::<Value>(token, &self.verify_with, &self.validation).ok()?;
-        let claims = decoded.claims;
+        let claims = self.decode(token)?;
         let now_s = now_s() as f64;
         let is_at = |claim: &str, ok: fn(f64, f64) -> bool| match claims.get(claim) {
             None => Some(true),
@@ -109,57 +110,70 @@ fn now_s() -> u64 {
     clock::wall_ms() / 1000
 }
 
-/// Accepts only the configured method. Times are checked in [`JwtTokens::verify`] with this
-/// member's clock.
-fn validation(method: SigningMethod) -> Validation {
-    let mut validation = Validation::new(method.algorithm);
-    validation.required_spec_claims.clear();
-    validation.validate_exp = false;
-    validation.validate_nbf = false;
-    validation.validate_aud = false;
-    validation
+impl Keys {
+    fn load(config: &JwtConfig) -> Result<Self, StartError> {
+        let method = config.method;
+        let (private, public) = (config.private_key.as_deref(), config.public_key.as_deref());
+        if let (Algorithm::Hmac(hash), Some(path)) = (method.algorithm, private) {
+            let algorithm = match hash {
+                Hash::Sha256 => hmac::HMAC_SHA256,
+                Hash::Sha384 => hmac::HMAC_SHA384,
+                Hash::Sha512 => hmac::HMAC_SHA512,
+            };
+            let secret = |_, secret: &[u8]| match secret {
+                [] => Err("it is empty"),
+                secret => Ok(Box::new(hmac::Key::new(algorithm, secret))),
+            };
+            return read("priv-key", path, method, secret).map(Self::Secret);
+        }
+        let public = public.map(|path| read("pub-key", path, method, PublicKey::parse));
+        let private = private.map(|path| read("priv-key", path, method, PrivateKey::parse));
+        let (private, derived) = private.transpose()?.unzip();
+        let public = public.transpose()?.or(derived);
+        let keys = Self::Pair(private, public.expect("one of the keys is configured"));
+        match keys.sign(b"") {
+            Ok(signature) if !keys.verify(b"", &signature) => Err(StartError::Mismatch),
+            _ => Ok(keys),
+        }
+    }
+
+    fn sign(&self, message: &[u8]) -> Result<Vec<u8>, JwtError> {
+        match self {
+            Self::Secret(key) => Ok(hmac::sign(key, message).as_ref().to_vec()),
+            Self::Pair(Some(key), _) => key.sign(message).ok_or(JwtError::Signing),
+            Self::Pair(None, _) => Err(JwtError::VerifyOnly),
+        }
+    }
+
+    fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
+        match self {
+            Self::Secret(key) => hmac::verify(key, message, signature).is_ok(),
+            Self::Pair(_, key) => key.verify(message, signature),
+        }
+    }
 }
 
-fn verifying_key(method: SigningMethod, path: &Path) -> Result<Jwk, StartError> {
-    let pem = read("pub-key", path)?;
-    let key = match method.family() {
-        AlgorithmFamily::Ed => DecodingKey::from_ed_pem(&pem),
-        AlgorithmFamily::Ec => DecodingKey::from_ec_pem(&pem),
-        _ => DecodingKey::from_rsa_pem(&pem),
-    };
-    let key = key.and_then(|key| Jwk::from_decoding_key(&key, Some(method.algorithm)));
-    key.map_err(|_| wrong_key("pub-key", path, method))
-}
-
-/// Returns the signing key and its public key.
-fn signing_key(method: SigningMethod, path: &Path) -> Result<(EncodingKey, Jwk), StartError> {
-    let pem = read("priv-key", path)?;
-    let key = match method.family() {
-        AlgorithmFamily::Hmac => EncodingKey::from_secret(&pem),
-        AlgorithmFamily::Ed => EncodingKey::from_ed_pem(&pem),
-        AlgorithmFamily::Ec => EncodingKey::from_ec_pem(&pem),
-        _ => EncodingKey::from_rsa_pem(&pem),
-    };
-    let with_public = key.and_then(|key| {
-        let public = Jwk::from_encoding_key(&key, method.algorithm)?;
-        Ok((key, public))
-    });
-    with_public.map_err(|_| wrong_key("priv-key", path, method))
-}
-
-fn read(option: &'static str, path: &Path) -> Result<Vec<u8>, StartError> {
-    fs::read(path).map_err(|error| StartError::Unreadable {
-        option,
-        path: path.display().to_string(),
-        error,
-    })
-}
-
-fn wrong_key(option: &'static str, path: &Path, method: SigningMethod) -> StartError {
-    StartError::WrongKey {
-        option,
-        path: path.display().to_string(),
-        method: method.name,
+/// Reads the file of an option. The error of `parse` says what the method needs.
+fn read<Key>(
+    option: &'static str,
+    file: &Path,
+    method: SigningMethod,
+    parse: impl FnOnce(Algorithm, &[u8]) -> Result<Key, &'static str>,
+) -> Result<Key, StartError> {
+    let path = file.display().to_string();
+    match fs::read(file).map(|content| parse(method.algorithm, &content)) {
+        Ok(Ok(key)) => Ok(key),
+        Ok(Err(reason)) => Err(StartError::WrongKey {
+            option,
+            path,
+            method: method.name,
+            reason,
+        }),
+        Err(error) => Err(StartError::Unreadable {
+            option,
+            path,
+            error,
+        }),
     }
 }
 
@@ -188,7 +202,7 @@ mod tests {
         format!("sign-method={method},priv-key={private},pub-key={public}")
     }
 
-    const METHODS: [(&str, &str); 9] = [
+    const METHODS: [(&str, &str); 10] = [
         ("RS256", "rsa"),
         ("RS384", "rsa"),
         ("RS512", "rsa"),
@@ -197,6 +211,7 @@ mod tests {
         ("PS512", "rsa"),
         ("ES256", "es256"),
         ("ES384", "es384"),
+        ("ES512", "es512"),
         ("EdDSA", "ed25519"),
     ];
 
@@ -263,24 +278,26 @@ mod tests {
     #[test]
     fn rejects_tokens_signed_with_the_public_key_as_a_secret() {
         let tokens = load(&pair("RS256", "rsa")).expect("a pair");
-        let public = fs::read(key("rsa.pub.pem")).expect("a key");
-        let claims = json!({ "username": "root", "revision": 7 });
-        let forged = jsonwebtoken::encode(
-            &Header::new(jsonwebtoken::Algorithm::HS256),
-            &claims,
-            &EncodingKey::from_secret(&public).expect("a valid secret"),
-        );
+        let forger = load(&format!(
+            "sign-method=HS256,priv-key={}",
+            key("rsa.pub.pem")
+        ));
+        let forged = forger.expect("a secret").sign("root", 7);
         assert_eq!(tokens.verify(&forged.expect("a token")), None);
+    }
+
+    #[test]
+    fn rejects_a_header_with_another_method() {
+        let tokens = load(&pair("RS256", "rsa")).expect("a pair");
+        let mut liar = load(&pair("RS256", "rsa")).expect("a pair");
+        liar.method.name = "none";
+        assert_eq!(tokens.verify(&liar.sign("al", 7).expect("a token")), None);
     }
 
     #[test]
     fn verifies_the_claims() {
         let tokens = load(&pair("ES256", "es256")).expect("a pair");
-        let sign = |claims: Value| {
-            let key = tokens.sign_with.as_ref().expect("a key to sign with");
-            let header = Header::new(tokens.method.algorithm);
-            jsonwebtoken::encode(&header, &claims, key).expect("a token")
-        };
+        let sign = |claims: Value| tokens.encode(&claims).expect("a token");
         let al = Some(("al".to_owned(), 7));
         let now = now_s();
         for (claims, expected) in [
@@ -331,14 +348,15 @@ mod tests {
         let wrong = format!("sign-method=RS256,priv-key={}", key("es256.pem"));
         assert_eq!(
             refused(&wrong),
-            "--auth-token: KEYS/es256.pem contains no key for RS256; set priv-key to a PEM file with one"
+            "--auth-token: KEYS/es256.pem contains no key for RS256: it needs an RSA key with 2048 to \
+             8192 bits; set priv-key to a PEM file with one"
         );
         let wrong = format!("sign-method=ES384,priv-key={}", key("es256.pem"));
         assert!(refused(&wrong).contains("contains no key for ES384"));
         let strangers = format!(
             "sign-method=ES256,priv-key={},pub-key={}",
             key("es256.pem"),
-            key("es384.pub.pem")
+            key("sec1.cert.pem")
         );
         assert!(refused(&strangers).contains("does not match priv-key"));
     }

@@ -89,7 +89,7 @@ pub enum StartError {
     },
     /// The file does not contain a key for the signing method.
     #[error(
-        "--auth-token: {path} contains no key for {method}; set {option} to a PEM file with one"
+        "--auth-token: {path} contains no key for {method}: {reason}; set {option} to a PEM file with one"
     )]
     WrongKey {
         /// `pub-key` or `priv-key`.
@@ -98,6 +98,8 @@ pub enum StartError {
         path: String,
         /// The signing method.
         method: &'static str,
+        /// What is wrong with the file.
+        reason: &'static str,
     },
     /// The public key does not match the private key.
     #[error(

@@ -1,71 +1,46 @@
 //! The cryptography library for signed tokens.
 
-use jsonwebtoken::crypto::CryptoProvider;
+#[cfg(not(madsim))]
+mod pairs;
 
 #[cfg(not(madsim))]
-use jsonwebtoken::crypto::aws_lc::DEFAULT_PROVIDER;
+pub(crate) use {
+    aws_lc_rs::hmac,
+    pairs::{PrivateKey, PublicKey},
+};
 #[cfg(madsim)]
-use simulated::DEFAULT_PROVIDER;
+pub(crate) use {
+    ring::hmac,
+    simulated::{PrivateKey, PublicKey},
+};
 
-/// Selects the library for this process. Must be called before tokens are used.
-pub(crate) fn install() {
-    let _installed_before: Result<(), &CryptoProvider> = DEFAULT_PROVIDER.install_default();
-}
-
-/// The simulator uses only `HS256`, which ring provides. It compiles much faster than a library with
-/// all methods.
+/// The simulator uses only `HS256`, which ring provides. It compiles much faster than AWS-LC.
 #[cfg(madsim)]
 mod simulated {
-    use jsonwebtoken::{
-        Algorithm, DecodingKey, EncodingKey,
-        crypto::{CryptoProvider, JwtSigner, JwtVerifier, KeyUtils},
-        errors::{ErrorKind, Result},
-    };
-    use ring::hmac;
-    use signature::{Error, Signer, Verifier};
+    use crate::config::Algorithm;
 
-    pub(super) static DEFAULT_PROVIDER: CryptoProvider = CryptoProvider {
-        signer_factory: |algorithm, key: &EncodingKey| {
-            Ok(Box::new(Hs256::new(algorithm, key.as_bytes())?) as Box<dyn JwtSigner>)
-        },
-        verifier_factory: |algorithm, key: &DecodingKey| {
-            Ok(Box::new(Hs256::new(algorithm, key.try_get_as_bytes()?)?) as Box<dyn JwtVerifier>)
-        },
-        key_utils: KeyUtils::new_unimplemented(),
-    };
+    const ONLY_SECRETS: &str = "the simulator has only HS256, HS384 and HS512";
 
-    struct Hs256(hmac::Key);
+    pub(crate) struct PrivateKey;
+    pub(crate) struct PublicKey;
 
-    impl Hs256 {
-        fn new(algorithm: &Algorithm, key: &[u8]) -> Result<Self> {
-            match algorithm {
-                Algorithm::HS256 => Ok(Self(hmac::Key::new(hmac::HMAC_SHA256, key))),
-                _ => Err(ErrorKind::InvalidAlgorithm.into()),
-            }
+    impl PrivateKey {
+        pub(crate) fn parse(_: Algorithm, _: &[u8]) -> Result<(Self, PublicKey), &'static str> {
+            Err(ONLY_SECRETS)
+        }
+
+        pub(crate) fn sign(&self, _: &[u8]) -> Option<Vec<u8>> {
+            None
         }
     }
 
-    impl Signer<Vec<u8>> for Hs256 {
-        fn try_sign(&self, message: &[u8]) -> std::result::Result<Vec<u8>, Error> {
-            Ok(hmac::sign(&self.0, message).as_ref().to_vec())
+    impl PublicKey {
+        pub(crate) fn parse(_: Algorithm, _: &[u8]) -> Result<Self, &'static str> {
+            Err(ONLY_SECRETS)
         }
-    }
 
-    impl Verifier<Vec<u8>> for Hs256 {
-        fn verify(&self, message: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
-            hmac::verify(&self.0, message, signature).map_err(|_| Error::new())
-        }
-    }
-
-    impl JwtSigner for Hs256 {
-        fn algorithm(&self) -> Algorithm {
-            Algorithm::HS256
-        }
-    }
-
-    impl JwtVerifier for Hs256 {
-        fn algorithm(&self) -> Algorithm {
-            Algorithm::HS256
+        pub(crate) fn verify(&self, _: &[u8], _: &[u8]) -> bool {
+            false
         }
     }
 }

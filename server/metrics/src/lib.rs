@@ -1,6 +1,7 @@
 //! Counters and histograms, and their text format.
 
 mod histogram;
+mod operations;
 mod page;
 mod sharded;
 
@@ -8,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 pub use self::{
     histogram::Histogram,
+    operations::{Operations, Running},
     page::{Family, Kind, Page, label},
     sharded::Sharded,
 };

@@ -20,7 +20,7 @@ where
     F::Output: Send + 'static,
 {
     fn execute(&self, future: F) {
-        task::spawn(turns::inherit(future));
+        task::spawn_for_request(turns::inherit(future));
     }
 }
 

@@ -16,6 +16,8 @@ pub mod dns;
 mod endpoint;
 mod frames;
 mod framing;
+#[cfg(any(fuzzing, all(test, not(madsim))))]
+pub mod fuzz;
 mod grpc_status;
 mod huffman;
 mod hyper_rt;
@@ -40,6 +42,7 @@ mod steps;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod unread;
 mod upgrade;
 pub mod url;
 

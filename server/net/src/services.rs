@@ -26,6 +26,7 @@ use super::{
     deadline, grpc_status,
     observer::{CallObserver, ObservedCall, Observers},
     stepped_messages::{has_steps, send_in_steps},
+    unread,
 };
 
 const GRPC_CONTENT_TYPE: &[u8] = b"application/grpc";
@@ -102,12 +103,15 @@ impl Services {
             return Either::Left(self.grpc.answer(request, origin));
         }
         request.extensions_mut().insert(origin);
-        let page = self.pages.clone().oneshot(request);
-        Either::Right(Box::pin(async {
-            match page.await {
-                Ok(response) => with_date(response).map(|body| Body::new(body).into()),
-                Err(never) => match never {},
+        let (head, body) = request.into_parts();
+        let (is_http2, (body, unread)) = (head.version == Version::HTTP_2, unread::lend(body));
+        let page = self.pages.clone().oneshot(Request::from_parts(head, body));
+        Either::Right(Box::pin(async move {
+            let Ok(response) = page.await;
+            if is_http2 && !response.status().is_success() {
+                unread.discard().await;
             }
+            with_date(response).map(|body| Body::new(body).into())
         }))
     }
 }

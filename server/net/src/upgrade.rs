@@ -40,7 +40,7 @@ impl Upgrade {
     where
         F: Future<Output = ()> + Send,
     {
-        task::spawn(async move {
+        task::spawn_for_request(async move {
             let Self {
                 switched,
                 cut,

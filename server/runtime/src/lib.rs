@@ -14,6 +14,7 @@ mod signal;
 pub mod stages;
 pub mod task;
 pub mod turns;
+mod vital;
 #[cfg(not(madsim))]
 mod wake;
 

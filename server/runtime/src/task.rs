@@ -6,7 +6,11 @@ use std::{fmt, future::Future, io, num::NonZeroUsize, time::Duration};
 
 pub use tokio::task::JoinHandle;
 
-use crate::turns::{self, Turn};
+pub use crate::vital::on_panic;
+use crate::{
+    turns::{self, Turn},
+    vital::Vital,
+};
 
 #[cfg(not(madsim))]
 use real as source;
@@ -26,8 +30,18 @@ pub fn main_thread() -> io::Result<tokio::runtime::Runtime> {
     source::main_thread()
 }
 
-/// Spawns a task on the current runtime. Dropping the handle detaches the task.
+/// Spawns a task on the current runtime. Dropping the handle detaches the task. A panic is reported
+/// to the handler of [`on_panic`].
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
+where
+    F: Future + Send + 'static,
+    F::Output: Send + 'static,
+{
+    spawn_for_request(Vital::new(future))
+}
+
+/// Like [`spawn`], for a task whose panic ends only one request or connection.
+pub fn spawn_for_request<F>(future: F) -> JoinHandle<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
@@ -50,7 +64,7 @@ where
     F: Future<Output = T> + Send + 'static,
     T: Send + 'static,
 {
-    source::spawn_thread(name, make_future)
+    source::spawn_thread(name, || Vital::new(make_future()))
 }
 
 /// Runs long computations on another thread, so that other tasks of the caller's runtime are not
@@ -166,7 +180,7 @@ impl Workers {
         &self,
         make_future: impl Fn() -> F,
     ) {
-        self.0.spawn_on_each(make_future);
+        self.0.spawn_on_each(|| Vital::new(make_future()));
     }
 }
 
@@ -193,7 +207,7 @@ mod real {
     };
 
     use super::ThreadHandle;
-    use crate::wake;
+    use crate::{vital::Vital, wake};
 
     /// Number of threads per worker for [`super::run_blocking`]. Further work waits. There are more than a
     /// single connection can use.
@@ -217,7 +231,7 @@ mod real {
             .thread_name("run_blocking")
             .on_thread_start(|| set_niceness(APART_NICE))
             .build()?;
-        runtime.spawn(wake::run());
+        runtime.spawn(Vital::new(wake::run()));
         Ok(runtime)
     }
 
@@ -330,7 +344,7 @@ mod real {
             .thread_name(format!("run_blocking-{index}"))
             .on_thread_start(|| set_niceness(APART_NICE))
             .build()?;
-        runtime.spawn(wake::run());
+        runtime.spawn(Vital::new(wake::run()));
         let handle = runtime.handle().clone();
         let (running, stopped) = oneshot::channel::<()>();
         thread::Builder::new()

@@ -4,6 +4,8 @@ mod bolt;
 mod buckets;
 mod digest;
 mod export;
+#[cfg(any(fuzzing, test))]
+pub mod fuzz;
 mod import;
 mod wal;
 

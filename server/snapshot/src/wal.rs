@@ -14,17 +14,17 @@ const SECTOR_BYTES: usize = 512;
 
 /// Types of records.
 const ENTRY: i64 = 2;
-const CRC: i64 = 4;
+pub(crate) const CRC: i64 = 4;
 const SNAPSHOT: i64 = 5;
 
 #[derive(Message)]
-struct Record {
+pub(crate) struct Record {
     #[prost(int64, tag = "1")]
-    kind: i64,
+    pub(crate) kind: i64,
     #[prost(uint32, tag = "2")]
-    crc: u32,
+    pub(crate) crc: u32,
     #[prost(bytes = "bytes", tag = "3")]
-    data: Bytes,
+    pub(crate) data: Bytes,
 }
 
 #[derive(Message)]

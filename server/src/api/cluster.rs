@@ -96,7 +96,12 @@ impl Cluster for ClusterService {
         let caller = metadata::check(&self.context, &request)?;
         permission::admin(&self.context, &caller).await?;
         let id = request.into_inner().id;
-        let members = self.change(&MemberChange::Promote { id }).await?;
+        let promotions = &self.context.node.metrics().promotions;
+        let promoted = self.change(&MemberChange::Promote { id }).await;
+        let members = promoted
+            .map_err(Status::from)
+            .inspect_err(|status| promotions.failed(status.message()))?;
+        promotions.successes.increment();
         Ok(Response::new(MemberPromoteResponse {
             header: self.header(),
             members: to_wire(&members),

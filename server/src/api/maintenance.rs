@@ -98,7 +98,10 @@ impl Maintenance for MaintenanceService {
         let caller = metadata::check(&self.0, &request)?;
         permission::admin(&self.0, &caller).await?;
         stages::begin("writing a checkpoint");
+        let metrics = &self.0.node.metrics().maintenance;
+        let (began, running) = (clock::now(), metrics.defragmentations.begin());
         self.0.node.defragment().await.map_err(ApiError::from)?;
+        running.succeeded(began.elapsed());
         Ok(Response::new(DefragmentResponse { header: None }))
     }
 

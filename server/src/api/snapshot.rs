@@ -1,9 +1,11 @@
 //! Streams the state as a snapshot of etcd (docs/etcd/snapshot.md §5).
 
+use std::task::Poll;
+
 use bytes::Bytes;
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use quorate_proto::etcdserverpb::SnapshotResponse;
-use quorate_runtime::task;
+use quorate_runtime::{clock, task};
 use quorate_snapshot::Export;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
@@ -34,7 +36,7 @@ struct Sending {
 pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotResponse>, Status> {
     let turn = context.node.memory().snapshot().await;
     let turn = turn.ok_or(ApiError::NoMemory)?;
-    let view = context.node.view();
+    let (view, began) = (context.node.view(), clock::now());
     let export = task::run_blocking(move || Export::new(&view)).await;
     let export =
         export.map_err(|error| Status::failed_precondition(format!("quorate: {error}")))?;
@@ -44,7 +46,15 @@ pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotRes
         part: Bytes::new(),
         _turn: turn,
     };
-    Ok(Box::pin(stream::unfold(sending, Sending::respond)))
+    let node = context.node.clone();
+    let end = stream::poll_fn(move |_| {
+        let times = &node.metrics().maintenance.snapshots;
+        times.observe_time(began.elapsed());
+        Poll::Ready(None)
+    });
+    Ok(Box::pin(
+        stream::unfold(sending, Sending::respond).chain(end.fuse()),
+    ))
 }
 
 impl Sending {

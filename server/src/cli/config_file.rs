@@ -1,6 +1,6 @@
 //! The file of `--config-file`: the flags as YAML or JSON (docs/etcd/server.md §3).
 
-use serde_json::{Map, Value};
+use super::yaml::{self, Node};
 
 /// Flags of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -9,12 +9,17 @@ pub(super) struct FileFlags {
     pub(super) flags: Vec<(String, String)>,
     /// Keys that are not a flag.
     pub(super) unknown: Vec<String>,
+    /// Values that may not be read as their author meant them.
+    pub(super) warnings: Vec<String>,
 }
+
+const CLIENT_SECURITY: &str = "client-transport-security";
+const PEER_SECURITY: &str = "peer-transport-security";
 
 /// Groups of keys, with the prefix of their flags.
 const GROUPS: [(&str, &str); 7] = [
-    ("client-transport-security", ""),
-    ("peer-transport-security", "peer-"),
+    (CLIENT_SECURITY, ""),
+    (PEER_SECURITY, "peer-"),
     ("discovery-config", "discovery-"),
     ("client", ""),
     ("secure", ""),
@@ -22,82 +27,212 @@ const GROUPS: [(&str, &str); 7] = [
     ("socket-options", "socket-"),
 ];
 
-/// Keys in groups whose flags have different names.
-const RENAMED: [(&str, &str); 4] = [
+/// Keys whose flags have different names.
+const RENAMED: [(&str, &str); 6] = [
+    ("allowed-cn", "client-cert-allowed-cn"),
     ("allowed-hostname", "client-cert-allowed-hostname"),
     ("discovery-username", "discovery-user"),
+    (
+        "experimental-snapshot-catch-up-entries",
+        "snapshot-catchup-entries",
+    ),
     ("peer-allowed-cn", "peer-cert-allowed-cn"),
     ("peer-allowed-hostname", "peer-cert-allowed-hostname"),
 ];
 
+/// The keys of both security groups.
+const SECURITY_KEYS: [&str; 9] = [
+    "allowed-cn",
+    "allowed-hostname",
+    "auto-tls",
+    "cert-file",
+    "client-cert-auth",
+    "client-cert-file",
+    "client-key-file",
+    "key-file",
+    "trusted-ca-file",
+];
+
+/// A key resembles another one if it differs in at most this many letters, or if one is a part of
+/// the other that has at least this many.
+const TYPOS_MAX: usize = 2;
+const PART_LETTERS_MIN: usize = 6;
+
+/// By convention, keys with these prefixes only hold anchors.
+const ANCHOR_PREFIXES: [&str; 2] = ["x-", "."];
+
 /// What a flag accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Accepts {
-    /// Durations. In a file, a number without a unit is in nanoseconds.
+    Bool,
+    Integer,
+    /// In a file, a number without a unit is in nanoseconds.
     Duration,
-    /// Other values.
     Other,
 }
 
-/// Parses a file. `known` returns the kind of values of a flag, or `None` if there is no such flag.
+/// Returns the kind of values of a flag, or `None` if there is no such flag.
+type Known<'a> = &'a dyn Fn(&str) -> Option<Accepts>;
+
+/// Parses a file.
 ///
 /// # Errors
-/// The text is not valid, or does not contain keys and values.
-pub(super) fn parse(
-    text: &str,
-    known: impl Fn(&str) -> Option<Accepts>,
-) -> Result<FileFlags, String> {
-    let content: Value = yaml_serde::from_str(text).map_err(|error| error.to_string())?;
+/// The file is not valid, does not contain keys and values, or has a misspelled security key.
+pub(super) fn parse(file: &[u8], known: Known<'_>) -> Result<FileFlags, String> {
     let mut flags = FileFlags::default();
-    match content {
-        Value::Null => {}
-        Value::Object(keys) => flags.add(keys, "", &known),
+    match yaml::parse(file)? {
+        Node::Null => {}
+        Node::Map(keys) => flags.add(&keys, "", &[CLIENT_SECURITY, PEER_SECURITY], known)?,
         _ => return Err("the file must consist of lines with KEY: VALUE".to_owned()),
     }
     Ok(flags)
 }
 
 impl FileFlags {
+    /// Adds the keys of a group. An unknown key must not resemble one of `critical`.
     fn add(
         &mut self,
-        keys: Map<String, Value>,
+        keys: &[(String, Node)],
         prefix: &str,
-        known: &dyn Fn(&str) -> Option<Accepts>,
-    ) {
+        critical: &[&str],
+        known: Known<'_>,
+    ) -> Result<(), String> {
         for (key, value) in keys {
-            let group = GROUPS.iter().find(|(group, _)| *group == key);
-            if let (Some((_, inner)), Value::Object(keys)) = (group, &value) {
-                self.add(keys.clone(), &format!("{prefix}{inner}"), known);
+            if text(value).is_some_and(|text| text.is_empty()) {
+                continue;
+            }
+            if let Some((_, inner)) = GROUPS.iter().find(|(group, _)| group == key) {
+                let is_security = [CLIENT_SECURITY, PEER_SECURITY].contains(&key.as_str());
+                let critical: &[&str] = if is_security { &SECURITY_KEYS } else { &[] };
+                match value {
+                    Node::Map(keys) => {
+                        self.add(keys, &format!("{prefix}{inner}"), critical, known)?
+                    }
+                    _ if is_security => {
+                        return Err(format!(
+                            "{key} must be followed by indented KEY: VALUE lines"
+                        ));
+                    }
+                    _ => self.unknown.push(key.clone()),
+                }
                 continue;
             }
             let name = format!("{prefix}{key}");
             let renamed = RENAMED.iter().find(|(from, _)| *from == name);
             let name = renamed.map_or(name, |(_, flag)| (*flag).to_owned());
-            match (known(&name), text(&value)) {
-                (_, Some(text)) if text.is_empty() => {}
-                (Some(Accepts::Duration), Some(text)) if value.is_number() => {
-                    self.flags.push((name, format!("{text}ns")));
+            match known(&name).zip(text(value)) {
+                Some((accepts, text)) => self.add_flag(name, accepts, value, text),
+                None if ANCHOR_PREFIXES.iter().any(|it| key.starts_with(it)) => {}
+                None => {
+                    check_spelling(key, value, keys, critical)?;
+                    self.unknown.push(key.clone());
                 }
-                (Some(_), Some(text)) => self.flags.push((name, text)),
-                _ => self.unknown.push(key),
             }
         }
+        Ok(())
+    }
+
+    fn add_flag(&mut self, name: String, accepts: Accepts, value: &Node, text: String) {
+        let text = match (accepts, integer(value)) {
+            (Accepts::Bool, _) => boolean(&text).map_or(text, |value| value.to_string()),
+            // Only in a file, this means the default.
+            (Accepts::Integer, Some(0)) if name == "self-signed-cert-validity" => return,
+            (Accepts::Integer | Accepts::Duration, Some(number)) => {
+                if text.parse().is_ok_and(|decimal: i128| decimal != number) {
+                    let warning = format!("{name}: {text} is an octal number, and means {number}");
+                    self.warnings.push(warning);
+                }
+                let unit = if accepts == Accepts::Duration {
+                    "ns"
+                } else {
+                    ""
+                };
+                format!("{number}{unit}")
+            }
+            (Accepts::Other, None) if matches!(value, Node::Float(_)) => {
+                let warning = format!("{name} is read as the number {text}; put it in quotes");
+                self.warnings.push(warning);
+                text
+            }
+            _ => text,
+        };
+        self.flags.push((name, text));
+    }
+}
+
+/// Refuses an unknown key that was probably meant as a critical one, unless this makes no difference.
+fn check_spelling(
+    key: &str,
+    value: &Node,
+    siblings: &[(String, Node)],
+    critical: &[&str],
+) -> Result<(), String> {
+    let letters = |key: &str| key.replace(|c: char| !c.is_alphanumeric(), "");
+    let found = letters(key);
+    let similar = critical.iter().filter_map(|name| {
+        let meant = letters(name);
+        let typos = strsim::damerau_levenshtein(&found, &meant);
+        let is_part = found.len() >= PART_LETTERS_MIN && meant.contains(&found);
+        (typos <= TYPOS_MAX || is_part || found.contains(&meant)).then_some((typos, *name))
+    });
+    let Some((_, meant)) = similar.min().filter(|(_, meant)| *meant != key) else {
+        return match critical.contains(&key) {
+            true => Err(format!("{key} must be a value, not a map")),
+            false => Ok(()),
+        };
+    };
+    let is_off = text(value).is_some_and(|text| boolean(&text) == Some(false));
+    let is_repeated = siblings.iter().any(|(key, it)| key == meant && it == value);
+    match is_off || is_repeated {
+        true => Ok(()),
+        false => Err(format!(
+            "unknown key {key:?} would be ignored, which may turn off a protection; write {meant},              or remove it"
+        )),
     }
 }
 
 /// Returns the value as it would be written on the command line, or `None` for a map.
-fn text(value: &Value) -> Option<String> {
+fn text(value: &Node) -> Option<String> {
     match value {
-        Value::Null => Some(String::new()),
-        Value::Bool(value) => Some(value.to_string()),
-        Value::Number(value) => Some(value.to_string()),
-        Value::String(value) => Some(value.clone()),
-        Value::Array(values) => {
+        Node::Null => Some(String::new()),
+        Node::Bool(value) => Some(value.to_string()),
+        Node::Integer(value) => Some(value.to_string()),
+        Node::Float(value) => Some(format!("{value:?}")),
+        Node::Text(value) => Some(value.clone()),
+        Node::List(values) => {
             let values: Option<Vec<_>> = values.iter().map(text).collect();
             values.map(|values| values.join(","))
         }
-        Value::Object(_) => None,
+        Node::Map(_) => None,
     }
+}
+
+/// The spellings of YAML 1.1.
+fn boolean(text: &str) -> Option<bool> {
+    match text.to_ascii_lowercase().as_str() {
+        "true" | "yes" | "y" | "on" => Some(true),
+        "false" | "no" | "n" | "off" => Some(false),
+        _ => None,
+    }
+}
+
+/// Returns a whole number in any spelling that etcd accepts.
+fn integer(value: &Node) -> Option<i128> {
+    let whole = |value: f64| (value.fract() == 0.0).then_some(value as i128);
+    let text = match value {
+        Node::Integer(value) => return Some(*value),
+        Node::Float(value) => return whole(*value),
+        Node::Text(text) => text.replace('_', "").to_ascii_lowercase(),
+        _ => return None,
+    };
+    let digits = text.strip_prefix(['+', '-']).unwrap_or(&text);
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    let mut prefixes = [("0x", 16), ("0o", 8), ("0b", 2), ("0", 8), ("", 10)].into_iter();
+    let exact = prefixes
+        .find_map(|(prefix, radix)| u64::from_str_radix(digits.strip_prefix(prefix)?, radix).ok());
+    exact
+        .map(|value| sign * i128::from(value))
+        .or_else(|| whole(text.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -105,9 +240,11 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<FileFlags, String> {
-        super::parse(text, |name| match name {
+        super::parse(text.as_bytes(), &|name| match name {
             "grpc-keepalive-interval" => Some(Accepts::Duration),
-            "unknown" => None,
+            "max-txn-ops" => Some(Accepts::Integer),
+            "unknown" | "peer-peer-client-cert-auth" | "ca-file" | "x-tls" => None,
+            _ if name.contains(['_', '?']) => None,
             _ => Some(Accepts::Other),
         })
     }
@@ -157,6 +294,46 @@ mod tests {
         sorted.sort();
         assert_eq!(sorted, expected);
         assert_eq!(parsed.unknown, ["unknown"]);
+    }
+
+    #[test]
+    fn a_misspelled_security_key_is_refused() {
+        let client = |keys| format!("client-transport-security: {{{keys}}}");
+        for (text, meant) in [
+            (client("client_cert_auth: true"), "client-cert-auth"),
+            (client("trusted-ca-fil?: a"), "trusted-ca-file"),
+            (client("ca-file: a, trusted-ca-file: b"), "trusted-ca-file"),
+            (
+                "peer-transport-security: {peer-client-cert-auth: on}".into(),
+                "client-cert-auth",
+            ),
+            (
+                "peer_transport_security: {auto-tls: true}".into(),
+                PEER_SECURITY,
+            ),
+        ] {
+            let error = parse(&text).expect_err(&text);
+            assert!(error.contains(&format!("write {meant},")), "{error}");
+        }
+        assert!(parse("client-transport-security: [a]").is_err());
+        assert!(parse(&client("trusted-ca-file: {a: b}")).is_err());
+        for harmless in [
+            "client_cert_auth: no",
+            "ca-file: a, trusted-ca-file: a",
+            "unknown: 1",
+        ] {
+            assert_eq!(parse(&client(harmless)).expect(harmless).unknown.len(), 1);
+        }
+    }
+
+    #[test]
+    fn warns_of_values_that_look_different() {
+        let warnings = |text| parse(text).expect(text).warnings;
+        let octal = "max-txn-ops: 0100 is an octal number, and means 64";
+        assert_eq!(warnings("max-txn-ops: 0100"), [octal]);
+        let number = "name is read as the number 1.1; put it in quotes";
+        assert_eq!(warnings("name: 1.10"), [number]);
+        assert_eq!(parse("x-tls: &tls {a: b}"), Ok(FileFlags::default()));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Errors in flags.
 
-use std::process::ExitCode;
+use std::{path::PathBuf, process::ExitCode};
 
 /// Reason why the command line is invalid, as a single line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,6 +28,18 @@ pub enum UsageError {
         path: String,
         /// Reason why it cannot be used.
         reason: String,
+    },
+    /// Flags lead away from the data that the configuration file names.
+    #[error(
+        "the data is in {of_file:?}, as the configuration file says, but --data-dir or --name on the \
+         command line selects {of_flags:?}, which has none; remove the flag, which etcd ignores, or \
+         change the file"
+    )]
+    StaleDataDir {
+        /// The data directory by the file alone.
+        of_file: PathBuf,
+        /// The data directory by the file and the command line.
+        of_flags: PathBuf,
     },
     /// A flag of etcd that cannot be ignored is set.
     #[error("--{flag} is not supported; {advice}")]

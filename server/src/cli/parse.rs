@@ -1,22 +1,23 @@
 //! Combines the command line, the environment and the configuration file.
 
 use std::{
+    any::TypeId,
     collections::{BTreeMap, BTreeSet},
     ffi::OsString,
     io, iter,
+    path::Path,
 };
 
 use clap::{
     Arg, ArgMatches, Command, CommandFactory as _, FromArgMatches as _,
-    builder::ValueParser,
     error::{ContextKind, ContextValue, ErrorKind},
     parser::ValueSource,
 };
 
 use super::{
-    GoDuration, Options, UsageError,
-    config_file::{self, Accepts},
-    subcommand, unneeded,
+    DEFAULT_CLIENT_URL, GoDuration, Options, UrlList, UsageError,
+    config_file::{self, Accepts, FileFlags},
+    overrides, subcommand, unneeded,
 };
 use crate::version;
 
@@ -41,8 +42,10 @@ pub enum Invocation {
 pub struct Sources<'a> {
     /// Environment variables.
     pub environment: &'a BTreeMap<String, String>,
-    /// Reads the configuration file.
-    pub read_file: &'a dyn Fn(&str) -> io::Result<String>,
+    /// Reads the configuration file, or more of it than [`FILE_BYTES_MAX`](super::FILE_BYTES_MAX).
+    pub read_file: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
+    /// Whether a directory contains the data of a member.
+    pub has_data: &'a dyn Fn(&Path) -> bool,
 }
 
 impl Sources<'_> {
@@ -50,6 +53,7 @@ impl Sources<'_> {
     pub const NONE: Sources<'static> = Sources {
         environment: &BTreeMap::new(),
         read_file: &|_| Err(io::ErrorKind::NotFound.into()),
+        has_data: &|_| false,
     };
 }
 
@@ -63,7 +67,7 @@ pub(super) struct Given {
     pub(super) command_line: Vec<OsString>,
     /// Keys in the file that are not a flag.
     pub(super) unknown_keys: Vec<String>,
-    /// Warnings about variables.
+    /// Warnings about variables, and about values in the file.
     pub(super) warnings: Vec<String>,
 }
 
@@ -88,6 +92,7 @@ pub fn parse<A: Into<OsString>>(
     }
     let given = Given::new(arguments, &matches, sources)?;
     let (options, notes) = given.options()?;
+    let overridden = overrides::check(&given, &options, sources)?;
     let unknown_keys = given.unknown_keys.iter().map(|key| unknown_key(key));
     Ok(Invocation::Run {
         options: Box::new(options),
@@ -96,6 +101,7 @@ pub fn parse<A: Into<OsString>>(
             .iter()
             .cloned()
             .chain(unknown_keys)
+            .chain(overridden)
             .chain(notes)
             .collect(),
     })
@@ -131,26 +137,31 @@ impl Given {
                 ..Self::default()
             });
         };
-        let (file, unknown_keys) = read(path, sources)?;
+        let (
+            file,
+            FileFlags {
+                unknown,
+                mut warnings,
+                ..
+            },
+        ) = read(path, sources)?;
         let mut ignored = variables();
         ignored.retain(|name| {
             let is_set = environment.get(name).is_some_and(|value| !value.is_empty());
             is_set && name != "ETCD_CONFIG_FILE"
         });
-        let warning = format!(
-            "environment variables are ignored because of --config-file: {}",
-            ignored.join(", ")
-        );
+        if !ignored.is_empty() {
+            warnings.push(format!(
+                "environment variables are ignored because of --config-file: {}",
+                ignored.join(", ")
+            ));
+        }
         Ok(Self {
             path: Some(path.clone()),
             file,
             command_line,
-            unknown_keys,
-            warnings: if ignored.is_empty() {
-                vec![]
-            } else {
-                vec![warning]
-            },
+            unknown_keys: unknown,
+            warnings,
             ..Self::default()
         })
     }
@@ -164,8 +175,18 @@ impl Given {
         let all = [&self.file[..], &flags].concat();
         let matches = matches_of(&all).map_err(|error| refusal(&error))?;
         let notes = unneeded::notes(&matches);
-        let notes = notes.map_err(|(flag, advice)| UsageError::Refused { flag, advice })?;
-        let options = Options::from_arg_matches(&matches).map_err(|error| refusal(&error))?;
+        let mut notes = notes.map_err(|(flag, advice)| UsageError::Refused { flag, advice })?;
+        let mut options = Options::from_arg_matches(&matches).map_err(|error| refusal(&error))?;
+        // Only on the command line, etcd requires the one with the other.
+        if self.path.is_some()
+            && options.listen_client_urls.is_some()
+            && options.advertise_client_urls.is_none()
+        {
+            options.advertise_client_urls = UrlList::parse(DEFAULT_CLIENT_URL).ok();
+            notes.push(format!(
+                "advertise-client-urls is not set, so clients are told to use {DEFAULT_CLIENT_URL}"
+            ));
+        }
         Ok((options, notes))
     }
 }
@@ -189,41 +210,51 @@ fn check_names(flags: &[OsString]) -> Result<(), UsageError> {
     }
 }
 
-/// Returns the flags of a configuration file, and its unknown keys. Each value is parsed separately,
-/// so that errors can name the key.
-fn read(path: &str, sources: &Sources<'_>) -> Result<(Vec<OsString>, Vec<String>), UsageError> {
+/// Returns the flags of a configuration file, and its content. Each value is parsed separately, so
+/// that errors can name the key.
+fn read(path: &str, sources: &Sources<'_>) -> Result<(Vec<OsString>, FileFlags), UsageError> {
     let refused = |reason: String| UsageError::File {
         path: path.to_owned(),
         reason,
     };
-    let text = (sources.read_file)(path).map_err(|error| refused(error.to_string()))?;
+    let file = (sources.read_file)(path).map_err(|error| refused(error.to_string()))?;
     let command = command();
-    let accepts = |name: &str| {
-        let argument = command
-            .get_arguments()
-            .find(|argument| names(argument).any(|known| known == name))?;
-        let durations = ValueParser::from(|text: &str| text.parse::<GoDuration>());
-        Some(
-            match argument.get_value_parser().type_id() == durations.type_id() {
-                true => Accepts::Duration,
-                false => Accepts::Other,
-            },
-        )
+    let known = |name: &str| {
+        let mut arguments = command.get_arguments();
+        let argument = arguments.find(|argument| names(argument).any(|known| known == name));
+        argument.map(accepts)
     };
-    let parsed = config_file::parse(&text, accepts).map_err(refused)?;
-    let flag = |(name, value): (String, String)| {
+    let parsed = config_file::parse(&file, &known).map_err(refused)?;
+    let flag = |(name, value): &(String, String)| {
         let flag = OsString::from(format!("--{name}={value}"));
         match matches_of(std::slice::from_ref(&flag)) {
             Ok(_) => Ok(flag),
             Err(error) => Err(refused(format!("{name}: {value:?}: {}", reason(&error)))),
         }
     };
-    let flags = parsed
-        .flags
-        .into_iter()
-        .map(flag)
-        .collect::<Result<_, _>>()?;
-    Ok((flags, parsed.unknown))
+    let flags = parsed.flags.iter().map(flag).collect::<Result<_, _>>()?;
+    Ok((flags, parsed))
+}
+
+fn accepts(argument: &Arg) -> Accepts {
+    let found = argument.get_value_parser().type_id();
+    let integers = [
+        TypeId::of::<u16>(),
+        TypeId::of::<u32>(),
+        TypeId::of::<u64>(),
+        TypeId::of::<usize>(),
+        TypeId::of::<i64>(),
+    ];
+    // Only booleans may be given without a value, so only they require an equals sign.
+    if argument.is_require_equals_set() {
+        Accepts::Bool
+    } else if found == TypeId::of::<GoDuration>() {
+        Accepts::Duration
+    } else if integers.iter().any(|integer| found == *integer) {
+        Accepts::Integer
+    } else {
+        Accepts::Other
+    }
 }
 
 /// A message about an unknown key, with the most similar flag.

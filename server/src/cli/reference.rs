@@ -7,6 +7,7 @@ use clap::Arg;
 use super::{
     parse::{command, variable_of},
     unneeded,
+    yaml::{BRACKETS_MAX, DEPTH_MAX, FILE_BYTES_MAX},
 };
 
 const INTRODUCTION: &str = "\
@@ -18,11 +19,31 @@ for `--name`), or as a key in the file of `--config-file`. With a file, variable
 over the file. `quorate config show` prints the value and the origin of each flag, and `quorate config check` reports errors.
 
 `quorate --help` has the same descriptions. This page is generated from the source code.
+
+## The configuration file
+
+The file is YAML or JSON, in UTF-8 or, with a byte order mark, UTF-16. As in etcd, keys may have any letter case, merge
+keys (`<<`) are applied, the last value of a repeated key counts, and numbers and booleans may be spelled as in YAML 1.1.
+An unknown key gets a warning, unless it begins with `x-` or `.`. So does a flag on the command line that differs from
+the file, because etcd ignores it. Unlike etcd, Quorate does not start in these cases:
+
+| Case | Reason |
+|---|---|
+| An unknown key resembles a security section, or a key in one | A typing error could turn off authentication |
+| A second document that is not empty | etcd ignores it |
+| A key is followed by a `<<` with another value for it | YAML and etcd take different values |
+| Two keys differ only in their letter case, and have different values | It is unclear which one is meant |
+| The data directory of the file has data, and that of the command line has none | The member would start empty |
+| A value that is not one of those listed below, such as `metrics: full` | etcd ignores it |
 ";
 
 /// Returns the page as Markdown.
 pub fn reference() -> String {
-    let mut page = INTRODUCTION.to_owned();
+    let mut page = format!(
+        "{INTRODUCTION}| More than {} KiB, {BRACKETS_MAX} opening brackets, or {DEPTH_MAX} levels of \
+         nesting | Parsing could take minutes |\n",
+        FILE_BYTES_MAX >> 10
+    );
     let command = command();
     let mut heading = "";
     for argument in command.get_arguments() {

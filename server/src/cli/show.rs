@@ -2,10 +2,9 @@
 
 use std::{collections::BTreeMap, ffi::OsString, fmt::Write as _};
 
-use clap::parser::ValueSource;
-
 use super::{
     Options, Sources, UsageError,
+    overrides::{self, default_of, values_of},
     parse::{Given, command, matches_of, refusal, unknown_key, variable_of, with_two_dashes},
 };
 
@@ -26,14 +25,8 @@ pub fn show(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<String, Usage
     ];
     let mut set = BTreeMap::new();
     for (flags, origin) in &origins {
-        let matches = matches_of(flags).map_err(|error| refusal(&error))?;
-        for id in matches.ids() {
-            if matches.value_source(id.as_str()) == Some(ValueSource::CommandLine) {
-                let values = matches.get_raw(id.as_str()).into_iter().flatten();
-                let values: Vec<_> = values.map(|value| value.to_string_lossy()).collect();
-                set.insert(id.to_string(), (values.join(","), origin.clone()));
-            }
-        }
+        let values = values_of(flags)?.into_iter();
+        set.extend(values.map(|(id, value)| (id, (value, origin))));
     }
     let mut text = String::new();
     for argument in command()
@@ -44,11 +37,7 @@ pub fn show(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<String, Usage
         let line = match set.get(argument.get_id().as_str()) {
             Some((value, origin)) => format!("{name}: {value}  # {origin}"),
             None if argument.is_hide_set() => continue,
-            None => {
-                let defaults = argument.get_default_values().iter();
-                let defaults: Vec<_> = defaults.map(|value| value.to_string_lossy()).collect();
-                format!("{name}: {}  # default", defaults.join(","))
-            }
+            None => format!("{name}: {}  # default", default_of(argument)),
         };
         let _ = writeln!(text, "{line}");
     }
@@ -66,8 +55,12 @@ pub fn check(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<Options, Str
     let given = Given::new(flags, &matches, sources).map_err(|error| error.to_string())?;
     let unknown = given.unknown_keys.iter().map(|key| unknown_key(key));
     let mut errors: Vec<_> = unknown.collect();
-    match given.options() {
-        Ok((options, _)) if errors.is_empty() => return Ok(options),
+    let checked = given.options().and_then(|(options, _)| {
+        overrides::check(&given, &options, sources)?;
+        Ok(options)
+    });
+    match checked {
+        Ok(options) if errors.is_empty() => return Ok(options),
         Ok(_) => {}
         Err(error) => errors.push(error.to_string()),
     }

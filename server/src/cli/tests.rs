@@ -13,9 +13,10 @@ fn parse_flags(flags: &[&str], variables: &[(&str, &str)]) -> Result<Invocation,
     let sources = Sources {
         environment: &environment(variables),
         read_file: &|path| match path {
-            "file" => Ok(FILE.to_owned()),
+            "file" => Ok(FILE.into()),
             _ => Err(io::ErrorKind::NotFound.into()),
         },
+        has_data: &|path| path.ends_with("f.etcd") || path.ends_with("c.etcd"),
     };
     parse(["quorate"].iter().chain(flags), &sources)
 }
@@ -180,6 +181,7 @@ fn flags_override_the_configuration_file() {
     let expected = [
         "environment variables are ignored because of --config-file: ETCD_NAME, ETCD_MAX_TXN_OPS",
         "unknown key nam in the configuration file; did you mean name?",
+        "--name differs from the configuration file and takes precedence; etcd would ignore it",
     ];
     assert_eq!(warnings(&flags, &variables), expected);
     let missing = parse_flags(&[], &[("ETCD_CONFIG_FILE", "other")]).unwrap_err();
@@ -187,6 +189,28 @@ fn flags_override_the_configuration_file() {
         missing.to_string(),
         "cannot load the configuration file other: entity not found"
     );
+}
+
+#[test]
+fn flags_that_agree_with_the_file_get_no_warning() {
+    let same = [
+        "--config-file=file",
+        "--name=f",
+        "--election-timeout=1000",
+        "--grpc-keepalive-min-time=1s",
+    ];
+    assert_eq!(warnings(&same, &[]), warnings(&same[..1], &[]));
+}
+
+#[test]
+fn flags_must_not_lead_away_from_the_data() {
+    for flag in ["--data-dir=stale", "--name=stale"] {
+        let refusal = refusal_of(&["--config-file=file", flag]);
+        assert!(
+            refusal.starts_with("1: the data is in \"f.etcd\""),
+            "{refusal}"
+        );
+    }
 }
 
 #[test]

@@ -24,6 +24,9 @@ pub struct TlsFlags {
     /// Revocation list for client certificates, DER or PEM
     #[arg(long, value_name = "FILE", help_heading = SECURITY)]
     pub client_crl_file: Option<String>,
+    /// Allowed common names in client certificates
+    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',')]
+    pub client_cert_allowed_cn: Vec<String>,
     /// Client certificates must be valid for one of these host names
     #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',')]
     pub client_cert_allowed_hostname: Vec<String>,

@@ -172,6 +172,7 @@ fn client_options(flags: &TlsFlags, protocol: &Protocol) -> TlsOptions {
         client_cert_auth: flags.client_cert_auth,
         trusted_ca_file: file(&flags.trusted_ca_file),
         crl_file: file(&flags.client_crl_file),
+        allowed_cns: names(&flags.client_cert_allowed_cn),
         allowed_hostnames: names(&flags.client_cert_allowed_hostname),
         protocol: protocol.clone(),
         ..TlsOptions::default()

@@ -3,9 +3,8 @@
 use quorate_net::url::{ListenAddr, Url};
 
 use super::ConfigError;
-use crate::cli::{Options, UrlList};
+use crate::cli::{DEFAULT_CLIENT_URL, Options, UrlList};
 
-const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 pub(super) struct Urls {

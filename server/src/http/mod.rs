@@ -4,6 +4,7 @@ mod access;
 mod checks;
 mod debug;
 mod health;
+mod metrics;
 mod peer_port;
 mod version;
 
@@ -18,7 +19,6 @@ use axum::{
 };
 use http::{HeaderName, Method, StatusCode, header};
 use quorate_gateway::Gateway;
-use quorate_metrics::Page;
 use quorate_net::CommonName;
 
 pub(crate) use self::peer_port::peer_pages;
@@ -47,23 +47,13 @@ pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
     router
         .layer(middleware::from_fn_with_state(access, access::control))
         .with_state(node)
-        .merge(metrics_page(metrics.clone()))
+        .merge(metrics::page(metrics.clone()))
 }
 
 /// The pages of `--listen-metrics-urls`.
 pub(crate) fn monitoring_pages(metrics: Arc<Metrics>) -> Router {
     let health = health_pages().with_state(metrics.node.clone());
-    health.merge(metrics_page(metrics))
-}
-
-fn metrics_page(metrics: Arc<Metrics>) -> Router {
-    let page = get_only(|metrics: Arc<Metrics>, _query| async move {
-        (
-            [(header::CONTENT_TYPE, Page::CONTENT_TYPE)],
-            metrics.render(),
-        )
-    });
-    Router::new().route("/metrics", page).with_state(metrics)
+    health.merge(metrics::page(metrics))
 }
 
 fn health_pages() -> Router<Arc<Node>> {
@@ -100,13 +90,17 @@ where
     any(
         move |State(state): State<Arc<S>>, request: Request| async move {
             if request.method() != Method::GET {
-                let error = text_error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
-                return ([(header::ALLOW, "GET")], error).into_response();
+                return only_get_is_allowed();
             }
             let query = request.uri().query().map(str::to_owned);
             handler(state, query).await.into_response()
         },
     )
+}
+
+fn only_get_is_allowed() -> Response {
+    let error = text_error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+    ([(header::ALLOW, "GET")], error).into_response()
 }
 
 /// Returns the parameters of a query. Those without a value are empty.

@@ -1,6 +1,6 @@
 //! Metrics of scheduled backups.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use quorate_metrics::Page;
 
@@ -10,8 +10,14 @@ pub(super) fn add(page: &mut Page, node: &Node) {
     let metrics = &node.metrics().backups;
     page.counter(
         "quorate_backup_failures_total",
-        "Number of scheduled backups that were not written, or not verified.",
+        "Number of scheduled backups that were not written or not verified, and of failures to \
+         remove old ones.",
         metrics.failures.get(),
+    );
+    page.gauge(
+        "quorate_backup_interval_seconds",
+        "Time between two scheduled backups; 0 if there are none.",
+        Duration::from_millis(metrics.interval_ms.load(Relaxed)).as_secs_f64(),
     );
     page.gauge(
         "quorate_backup_last_success_timestamp_seconds",

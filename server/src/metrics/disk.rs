@@ -3,7 +3,9 @@
 use quorate_metrics::Page;
 use quorate_storage::{Checkpoints, Log};
 
-pub(super) fn add(page: &mut Page, log: &Log, checkpoints: &Checkpoints) {
+use crate::node::Node;
+
+pub(super) fn add(page: &mut Page, node: &Node, log: &Log, checkpoints: &Checkpoints) {
     page.histogram(
         "etcd_disk_wal_fsync_duration_seconds",
         "Time to write a batch of log entries and to sync it, in seconds.",
@@ -23,6 +25,16 @@ pub(super) fn add(page: &mut Page, log: &Log, checkpoints: &Checkpoints) {
         "etcd_disk_backend_commit_duration_seconds",
         "Time to write a part of a checkpoint and to sync it, in seconds.",
         &checkpoints.syncs().times,
+    );
+    page.histogram(
+        "etcd_snap_fsync_duration_seconds",
+        "The same as etcd_disk_backend_commit_duration_seconds.",
+        &checkpoints.syncs().times,
+    );
+    page.histogram(
+        "etcd_debugging_snap_save_total_duration_seconds",
+        "Time to write a whole checkpoint, in seconds.",
+        &node.replica().metrics.checkpoints,
     );
     page.gauge(
         "quorate_log_pending_bytes",

@@ -6,6 +6,7 @@
 mod backups;
 mod calls;
 mod disk;
+mod maintenance;
 mod peers;
 mod process;
 mod raft;
@@ -54,8 +55,9 @@ impl Metrics {
         raft::add(&mut page, &self.node);
         state::add(&mut page, &self.node);
         peers::add(&mut page, &self.node);
+        maintenance::add(&mut page, &self.node);
         backups::add(&mut page, &self.node);
-        disk::add(&mut page, &self.log, &self.checkpoints);
+        disk::add(&mut page, &self.node, &self.log, &self.checkpoints);
         process::add(&mut page, &self.certificates);
         unused::add(&mut page);
         page.render()

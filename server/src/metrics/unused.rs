@@ -1,6 +1,6 @@
 //! Metrics of etcd that are always 0 in Quorate: it has no bbolt database, no v2 store and no proxy,
-//! its heartbeats do not wait for the disk, and it has no learners yet. Some dashboards and checks
-//! need these metrics to exist.
+//! and its heartbeats do not wait for the disk. Some dashboards and checks need these metrics to
+//! exist.
 
 use std::time::Duration;
 
@@ -11,7 +11,6 @@ const NUMBERS: &[(&str, Kind)] = &[
     ("etcd_debugging_store_expires_total", Kind::Counter),
     ("etcd_debugging_store_watch_requests_total", Kind::Counter),
     ("etcd_debugging_store_watchers", Kind::Gauge),
-    ("etcd_disk_defrag_inflight", Kind::Gauge),
     ("etcd_grpc_proxy_cache_hits_total", Kind::Gauge),
     ("etcd_grpc_proxy_cache_keys_total", Kind::Gauge),
     ("etcd_grpc_proxy_cache_misses_total", Kind::Gauge),
@@ -19,7 +18,6 @@ const NUMBERS: &[(&str, Kind)] = &[
     ("etcd_grpc_proxy_watchers_coalescing_total", Kind::Gauge),
     ("etcd_mvcc_db_open_read_transactions", Kind::Gauge),
     ("etcd_server_heartbeat_send_failures_total", Kind::Counter),
-    ("etcd_server_learner_promote_successes", Kind::Counter),
 ];
 
 /// Histograms, with their first bound in milliseconds and their number of buckets.
@@ -39,8 +37,6 @@ const HISTOGRAMS: &[(&str, u64, u32)] = &[
         1,
         14,
     ),
-    ("etcd_disk_backend_defrag_duration_seconds", 100, 13),
-    ("etcd_snap_fsync_duration_seconds", 1, 14),
 ];
 
 const HELP: &str = "Always 0 in Quorate.";

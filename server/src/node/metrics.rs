@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_metrics::{Counter, Histogram};
+use quorate_metrics::{Counter, Histogram, Operations};
 
 /// Upper bound of the first bucket for the times of hashes, and number of buckets, as in etcd.
 const HASH_FIRST_BOUND: Duration = Duration::from_millis(10);
@@ -29,13 +29,62 @@ pub struct NodeMetrics {
     pub hashes: HashMetrics,
     /// Results of scheduled backups.
     pub backups: BackupMetrics,
+    /// Defragmentations, and snapshots for clients.
+    pub maintenance: MaintenanceMetrics,
+    /// Results of requests to promote a learner.
+    pub promotions: PromotionMetrics,
+}
+
+/// Long operations that operators request.
+#[derive(Debug)]
+pub struct MaintenanceMetrics {
+    /// Defragmentations.
+    pub defragmentations: Operations,
+    /// How long it took to send snapshots.
+    pub snapshots: Histogram,
+}
+
+impl Default for MaintenanceMetrics {
+    /// The buckets are those of etcd.
+    fn default() -> Self {
+        Self {
+            defragmentations: Operations::new(Duration::from_millis(100), 13),
+            snapshots: Histogram::doubling_times(Duration::from_millis(10), 17),
+        }
+    }
+}
+
+/// Results of requests to promote a learner.
+#[derive(Debug, Default)]
+pub struct PromotionMetrics {
+    /// Learners that were promoted.
+    pub successes: Counter,
+    failures: Mutex<BTreeMap<String, u64>>,
+}
+
+impl PromotionMetrics {
+    /// Counts a failure. There must be few different reasons.
+    pub fn failed(&self, reason: &str) {
+        *self.lock().entry(reason.to_owned()).or_default() += 1;
+    }
+
+    /// Returns the number of failures for each reason.
+    pub fn failures(&self) -> BTreeMap<String, u64> {
+        self.lock().clone()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
+        self.failures.lock().expect("no holder of this lock panics")
+    }
 }
 
 /// Results of scheduled backups.
 #[derive(Debug, Default)]
 pub struct BackupMetrics {
-    /// Backups that were not written, or not verified.
+    /// Backups that were not written or not verified, and failures to remove old ones.
     pub failures: Counter,
+    /// Time between two backups, in milliseconds; 0 if there are none.
+    pub interval_ms: AtomicU64,
     /// When the backups were last up to date, in seconds since the Unix epoch; 0 if never.
     pub succeeded_at_s: AtomicU64,
 }

@@ -3,9 +3,11 @@
 use std::{
     error::Error,
     io,
+    panic::AssertUnwindSafe,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
+use futures_util::FutureExt as _;
 use quorate_backup::{Store, Writer};
 use quorate_runtime::{clock, task};
 
@@ -18,6 +20,12 @@ impl Server {
     /// # Errors
     /// The thread cannot be started.
     pub fn schedule_backups(&self, config: &BackupConfig, store: Arc<dyn Store>) -> io::Result<()> {
+        let interval_ms = u64::try_from(config.interval.as_millis()).unwrap_or(u64::MAX);
+        self.node
+            .metrics()
+            .backups
+            .interval_ms
+            .store(interval_ms, Relaxed);
         let (node, config) = (self.node.clone(), config.clone());
         task::spawn_thread("backup", move || run(node, config, store)).map(drop)
     }
@@ -34,7 +42,11 @@ async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
         let mut writer = Writer::new(store.clone(), config.policy, node.cluster_id(), term);
         while node.consensus().leading_term() == Some(term) && !node.is_stopping() {
             let next = clock::now() + config.interval;
-            if let Err(error) = back_up(&node, &mut writer).await {
+            // A fault in the library of a store would end one leader after the other.
+            let ended = AssertUnwindSafe(back_up(&node, &mut writer))
+                .catch_unwind()
+                .await;
+            if let Err(error) = ended.unwrap_or_else(|_| Err("it has panicked".into())) {
                 metrics.failures.increment();
                 tracing::error!(%error, location = config.location, "backup failed");
             }
@@ -59,6 +71,7 @@ async fn back_up(node: &Node, writer: &mut Writer) -> Result<(), Box<dyn Error>>
     if backup.is_full() {
         tracing::info!(file, revision, bytes, "full backup written and verified");
         if let Err(error) = writer.prune(now).await {
+            node.metrics().backups.failures.increment();
             tracing::warn!(%error, "cannot remove old backups");
         }
     } else {

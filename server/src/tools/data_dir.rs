@@ -27,6 +27,12 @@ const IGNORED: [&str; 5] = [
     "lost+found",
 ];
 
+/// Whether a directory contains the data of a member, of Quorate or of etcd.
+pub(crate) fn has_data(directory: &Path) -> bool {
+    let names = [IDENTITY_FILE, etcd_dir::MEMBER];
+    names.iter().any(|name| directory.join(name).exists())
+}
+
 /// Returns the configuration of a new member. Its data directory must be empty.
 pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
     let config = Config::from_flags(member.to_flags().iter().map(String::as_str))?;

@@ -17,6 +17,8 @@ use std::{
 
 use quorate_runtime::task;
 
+pub(crate) use data_dir::has_data;
+
 /// Errors are only shown to the operator.
 pub(crate) type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 

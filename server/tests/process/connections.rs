@@ -4,8 +4,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::harness::{
-    Cluster, QUORATE,
-    http2::{Connection, Frame, RST_STREAM},
+    Cluster, FAST_ALONE, QUORATE,
+    http2::{Connection, DATA, END_STREAM, Frame, RST_STREAM},
     programs, run,
 };
 
@@ -193,5 +193,27 @@ fn clients_beyond_the_limit_of_open_files_wait() {
         drop(idle);
         let answer = late.get().await;
         answer.expect("it is served after the others have left");
+    });
+}
+
+/// curl 7.88 reports a reset as an error, even after a whole response.
+#[test]
+fn a_page_is_refused_only_after_the_end_of_its_request() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let mut connection = Connection::open(cluster.members[0].client_port()).await;
+        let id = connection.post("/unknown", "text/plain", b"", false).await;
+        // Requests are handled in their order, so the first one would be answered before this one.
+        let later = connection.post("/unknown", "text/plain", b"", true).await;
+        for (expected, rest) in [(later, Some(id)), (id, None)] {
+            let ends = connection.expect(|frame| {
+                assert!(frame.kind != RST_STREAM && [0, expected].contains(&frame.id));
+                frame.id == expected && frame.flags & END_STREAM != 0
+            });
+            ends.await.expect("a response");
+            if let Some(id) = rest {
+                connection.send(DATA, END_STREAM, id, &[0; 10_000]).await;
+            }
+        }
     });
 }

@@ -6,6 +6,7 @@
 mod api;
 mod beside_etcd;
 mod catch_up;
+mod config_files;
 mod connections;
 mod corruption;
 mod differential;
@@ -39,6 +40,7 @@ mod start_errors;
 mod storage_faults;
 mod supervised;
 mod tls;
+mod token_keys;
 mod tokens;
 mod upgrade;
 mod wire_only;

@@ -1,11 +1,18 @@
-//! Automatic compaction, and the health checks of `--listen-metrics-urls`.
+//! Automatic compaction, metrics of maintenance, and the pages of `--listen-metrics-urls`.
 
-use std::time::Duration;
+use std::{io::Read as _, time::Duration};
 
-use quorate_proto::etcdserverpb::RangeRequest;
+use flate2::read::GzDecoder;
+use quorate_proto::etcdserverpb::{
+    CompactionRequest, DefragmentRequest, RangeRequest, SnapshotRequest,
+};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, FAST_ALONE, Port, eventually, run};
+use crate::harness::{Client, Cluster, FAST_ALONE, Port, eventually, programs, run};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -49,5 +56,74 @@ fn metrics_urls_serve_health_checks_only() {
             let (found, _) = client.http_get(page).await;
             assert_eq!(found, format!("HTTP/1.1 {status}"), "{page}");
         }
+    });
+}
+
+#[test]
+fn maintenance_is_counted_as_in_etcd() {
+    run(async |directory| {
+        for (name, program) in programs() {
+            let directory = directory.join(name);
+            std::fs::create_dir(&directory).expect("writable");
+            let cluster = Cluster::start_program(&program, &directory, 1, FAST_ALONE).await;
+            let client = cluster.members[0].client();
+            let mut revision = 0;
+            for key in ["a", "a", "b", "a", "c"] {
+                revision = client.put(key, "").await.expect("put");
+            }
+            let compact = CompactionRequest {
+                revision,
+                physical: true,
+            };
+            client.call(compact).await.expect("compacted");
+            client
+                .call(DefragmentRequest {})
+                .await
+                .expect("defragmented");
+            let mut snapshot = client.call(SnapshotRequest {}).await.expect("a snapshot");
+            while snapshot.message().await.expect("a part").is_some() {}
+            for (metric, expected) in [
+                ("etcd_debugging_mvcc_db_compaction_keys_total", 2.0),
+                (
+                    "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count",
+                    1.0,
+                ),
+                ("etcd_disk_backend_defrag_duration_seconds_count", 1.0),
+                ("etcd_disk_backend_snapshot_duration_seconds_count", 1.0),
+                ("etcd_disk_defrag_inflight", 0.0),
+            ] {
+                let is_counted = async || (client.metric(metric).await == expected).then_some(());
+                eventually(&format!("{name}: {metric}"), LIMIT, is_counted).await;
+            }
+            let last = client
+                .metric("etcd_debugging_mvcc_db_compaction_last")
+                .await;
+            let started = client.metric("process_start_time_seconds").await;
+            assert!(
+                (last - started).abs() < 2.0 * LIMIT.as_secs_f64(),
+                "{name}: {last}"
+            );
+        }
+    });
+}
+
+#[test]
+fn metrics_are_compressed_on_request() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let address = ("127.0.0.1", cluster.members[0].client_port());
+        let mut stream = TcpStream::connect(address).await.expect("connect");
+        let request = b"GET /metrics HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n";
+        stream.write_all(request).await.expect("sent");
+        let mut response = Vec::new();
+        stream.read_to_end(&mut response).await.expect("a response");
+        let end = response.windows(4).position(|it| it == b"\r\n\r\n");
+        let (head, body) = response.split_at(end.expect("a head") + 4);
+        assert!(String::from_utf8_lossy(head).contains("content-encoding: gzip"));
+        let mut page = String::new();
+        GzDecoder::new(body)
+            .read_to_string(&mut page)
+            .expect("gzip");
+        assert!(page.contains("\netcd_server_has_leader 1\n") && body.len() < page.len() / 10);
     });
 }

@@ -102,3 +102,27 @@ fn systemd_is_notified_when_the_member_is_ready_and_alive() {
         }
     });
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_socket_for_notifications_may_be_abstract() {
+    use std::os::{linux::net::SocketAddrExt as _, unix::net::SocketAddr};
+    run(async |directory| {
+        let name = format!("quorate-test-{}", std::process::id());
+        let address = SocketAddr::from_abstract_name(&name).expect("a short name");
+        let socket = UnixDatagram::bind_addr(&address).expect("an unused name");
+        socket.set_nonblocking(true).expect("an open socket");
+        let cluster = Cluster::stopped(&directory, 1, &[]);
+        let mut command = cluster.members[0].command();
+        command.env("NOTIFY_SOCKET", format!("@{name}"));
+        let _process = Process::spawn(&mut command, &directory.join("m1.log"));
+        let received = async || {
+            let mut message = [0; 8];
+            socket.recv(&mut message).ok().map(|_| message)
+        };
+        assert_eq!(
+            &eventually("a notification", START_LIMIT, received).await,
+            b"READY=1\n"
+        );
+    });
+}

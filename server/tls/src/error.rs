@@ -82,7 +82,7 @@ pub enum TlsError {
     #[error("{0:?} is not a host name or an IP address")]
     HostName(String),
     /// An error of the TLS library.
-    #[error("tls: {0}")]
+    #[error("{}", crate::refusal::describe_tls(.0))]
     Library(#[from] rustls::Error),
 }
 

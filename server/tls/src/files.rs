@@ -10,19 +10,22 @@ use std::{
 };
 
 use rustls::{
-    Error, InconsistentKeys, RootCertStore,
+    Error,
     crypto::CryptoProvider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
     sign::CertifiedKey,
 };
 use x509_parser::{parse_x509_crl, pem::Pem};
 
-use crate::TlsError;
+use crate::{TlsError, chain, refusal::describe_tls, rules::parse};
 
 /// File mode of certificates.
 pub(crate) const PUBLIC_MODE: u32 = 0o644;
 /// File mode of private keys.
 pub(crate) const PRIVATE_MODE: u32 = 0o600;
+
+const UNSUPPORTED_KEY: &str = "tls: failed to parse private key; use RSA with 2048 to 8192 bits, \
+                               Ed25519, or ECDSA with P-256, P-384 or P-521";
 
 /// Replaces a file atomically.
 pub(crate) fn replace(path: &Path, content: &str, mode: u32) -> io::Result<()> {
@@ -54,7 +57,13 @@ fn content(path: &Path, reason: impl Into<String>) -> TlsError {
     }
 }
 
-fn read_certs(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
+/// The certificate in this file cannot be used.
+pub(crate) fn invalid(path: &Path, error: &Error) -> TlsError {
+    content(path, describe_tls(error))
+}
+
+/// Returns at least one certificate.
+pub(crate) fn read_certs(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let pem = read(path)?;
     let certs: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
     match certs {
@@ -67,7 +76,10 @@ fn read_certs(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
             path,
             "tls: failed to find any PEM data in certificate input",
         )),
-        Err(error) => Err(content(path, error.to_string())),
+        Err(_) => Err(content(
+            path,
+            "tls: malformed PEM data in certificate input",
+        )),
     }
 }
 
@@ -78,59 +90,31 @@ pub(crate) fn read_pair(
     provider: &CryptoProvider,
 ) -> Result<Arc<CertifiedKey>, TlsError> {
     let chain = read_certs(cert)?;
-    let private = PrivateKeyDer::from_pem_slice(&read(key)?);
-    let private = private.map_err(|_| content(key, "tls: failed to find a private key"))?;
-    match CertifiedKey::from_der(chain, private, provider) {
-        Ok(pair) => Ok(Arc::new(pair)),
-        Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => Err(TlsError::Mismatch {
+    let leaf = parse(&chain[0]).map_err(|error| invalid(cert, &error))?;
+    chain::check_key(&leaf).map_err(|error| invalid(cert, &error))?;
+    let private = provider.key_provider.load_private_key(read_key(key)?);
+    let private = private.map_err(|_| content(key, UNSUPPORTED_KEY))?;
+    // `CertifiedKey::keys_match` refuses certificates that the public web does not allow.
+    if private.public_key().as_deref() != Some(leaf.public_key().raw) {
+        return Err(TlsError::Mismatch {
             cert: cert.to_owned(),
             key: key.to_owned(),
-        }),
-        Err(error @ Error::InvalidCertificate(_)) => Err(content(cert, error.to_string())),
-        Err(error) => Err(content(key, error.to_string())),
+        });
     }
+    Ok(Arc::new(CertifiedKey::new(chain, private)))
 }
 
-/// Trusted certificate authorities.
-#[derive(Clone, Debug)]
-pub(crate) struct Authorities {
-    pub(crate) roots: Arc<RootCertStore>,
-    pub(crate) certs: Vec<CertificateDer<'static>>,
-}
-
-impl Authorities {
-    /// Reads a PEM file with one or more CAs.
-    pub(crate) fn read(path: &Path) -> Result<Self, TlsError> {
-        let certs = read_certs(path)?;
-        let mut roots = RootCertStore::empty();
-        for cert in &certs {
-            let added = roots.add(cert.clone());
-            added.map_err(|error| content(path, error.to_string()))?;
-        }
-        Ok(Self {
-            roots: Arc::new(roots),
-            certs,
-        })
-    }
-
-    /// An empty set of CAs, with which no certificate can be verified.
-    pub(crate) fn none() -> Self {
-        Self {
-            roots: Arc::new(RootCertStore::empty()),
-            certs: Vec::new(),
-        }
-    }
-
-    /// The CAs trusted by the operating system.
-    pub(crate) fn of_system() -> Self {
-        let mut roots = RootCertStore::empty();
-        let certs = rustls_native_certs::load_native_certs().certs;
-        roots.add_parsable_certificates(certs);
-        Self {
-            roots: Arc::new(roots),
-            certs: Vec::new(),
-        }
-    }
+/// As in Go, the content determines the format of a key, and not its label.
+fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
+    let pem = read(path)?;
+    let Ok(labelled) = PrivateKeyDer::from_pem_slice(&pem) else {
+        let reason = match String::from_utf8_lossy(&pem).contains("ENCRYPTED") {
+            true => "tls: the private key is encrypted; decrypt it with openssl pkey",
+            false => "tls: failed to find a private key",
+        };
+        return Err(content(path, reason));
+    };
+    Ok(PrivateKeyDer::try_from(labelled.secret_der().to_vec()).unwrap_or(labelled))
 }
 
 /// Reads the serial numbers of revoked certificates from one list in DER format or several lists in

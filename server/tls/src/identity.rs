@@ -6,9 +6,11 @@ use std::{
 };
 
 use rustls::pki_types::CertificateDer;
-use x509_parser::extensions::GeneralName;
 
-use crate::rules::{common_name, parse};
+use crate::{
+    hosts::Hosts,
+    rules::{common_name, parse},
+};
 
 /// Returns the common name of a verified certificate, or an empty string if it has none.
 pub fn common_name_of(cert: &CertificateDer<'_>) -> String {
@@ -38,37 +40,6 @@ pub enum AddressError {
         /// The error of the resolver, in parentheses.
         reason: String,
     },
-}
-
-/// Host names and addresses in a certificate.
-#[derive(Debug, Default)]
-struct Hosts {
-    ips: Vec<IpAddr>,
-    names: Vec<String>,
-}
-
-impl Hosts {
-    fn of(cert: &CertificateDer<'_>) -> Self {
-        let mut hosts = Self::default();
-        let parsed = parse(cert).ok();
-        let names = parsed
-            .as_ref()
-            .and_then(|cert| cert.subject_alternative_name().ok()?);
-        for name in names.iter().flat_map(|names| &names.value.general_names) {
-            match name {
-                GeneralName::DNSName(name) => hosts.names.push((*name).to_owned()),
-                GeneralName::IPAddress(bytes) => hosts.ips.extend(ip(bytes)),
-                _ => {}
-            }
-        }
-        hosts
-    }
-}
-
-fn ip(bytes: &[u8]) -> Option<IpAddr> {
-    let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
-    four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from))
-        .ok()
 }
 
 /// Checks whether a member's certificate is valid for the address from which it connects. This may

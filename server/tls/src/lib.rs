@@ -1,10 +1,13 @@
 //! TLS configuration and certificates. This crate does no network I/O and needs no async runtime.
 
+mod authorities;
 mod automatic;
 pub mod cert;
 mod certificate;
+mod chain;
 mod error;
 mod files;
+mod hosts;
 mod identity;
 mod options;
 mod port;

@@ -12,10 +12,11 @@ use rustls::{
 
 use crate::{
     Certificate, Protocol, SelfSigned, TlsError,
-    files::{self, Authorities},
+    authorities::Authorities,
+    files,
     port::{Current, Versions},
     rules::{Rules, host_name},
-    verify::{AnyServer, ClientVerifier, ServerVerifier},
+    verify::{AnyServer, Verifier},
 };
 
 /// In order of preference.
@@ -116,7 +117,7 @@ impl TlsOptions {
         let authorities = match &self.trusted_ca_file {
             Some(path) => Authorities::read(path)?,
             // The other side is not authenticated, so no CAs are needed.
-            None if self.automatic.is_some() => Authorities::none(),
+            None if self.automatic.is_some() => Authorities::default(),
             None => Authorities::of_system(),
         };
         let mut rules = Rules::new(&self.allowed_cns, &self.allowed_hostnames)?;
@@ -125,21 +126,24 @@ impl TlsOptions {
             .server_name
             .as_ref()
             .and_then(|name| host_name(name).ok());
-        rules.trusted.clone_from(&authorities.certs);
         if let Some(path) = &self.crl_file {
             rules.revoked = files::read_revoked(path)?;
         }
-        let rules = Arc::new(rules);
         let certificates = self.certificates(own.as_deref(), as_client.as_deref(), &authorities);
+        let verifier = Arc::new(Verifier {
+            authorities,
+            rules,
+            provider: provider.clone(),
+        });
         let cert = own.as_ref().and_then(|own| own.cert.first().cloned());
         let server = own.clone().map(|own| {
-            let config = self.server_config(own, &authorities, &rules, &provider);
+            let config = self.server_config(own, &verifier, &provider);
             config.map(Arc::new)
         });
         let as_client = as_client.or(own);
         Ok(Current {
             server: server.transpose()?,
-            client: Arc::new(self.client_config(as_client, &authorities, &rules, &provider)?),
+            client: Arc::new(self.client_config(as_client, &verifier, &provider)?),
             cert,
             certificates,
             files,
@@ -159,7 +163,7 @@ impl TlsOptions {
         let own = own.zip(&self.cert_file);
         let as_client = as_client.zip(&self.client_cert_file);
         let authorities = authorities
-            .certs
+            .certs()
             .iter()
             .cloned()
             .zip(self.trusted_ca_file.iter().cycle());
@@ -172,19 +176,14 @@ impl TlsOptions {
     fn server_config(
         &self,
         own: Arc<CertifiedKey>,
-        authorities: &Authorities,
-        rules: &Arc<Rules>,
+        verifier: &Arc<Verifier>,
         provider: &Arc<CryptoProvider>,
     ) -> Result<ServerConfig, TlsError> {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&self.protocol.versions())?;
         let must_identify = self.client_cert_auth || self.trusted_ca_file.is_some();
         let builder = builder.with_client_cert_verifier(match must_identify {
-            true => Arc::new(ClientVerifier::new(
-                authorities,
-                rules.clone(),
-                provider.clone(),
-            )?),
+            true => verifier.clone(),
             false => WebPkiClientVerifier::no_client_auth(),
         });
         let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
@@ -199,8 +198,7 @@ impl TlsOptions {
     fn client_config(
         &self,
         own: Option<Arc<CertifiedKey>>,
-        authorities: &Authorities,
-        rules: &Arc<Rules>,
+        verifier: &Arc<Verifier>,
         provider: &Arc<CryptoProvider>,
     ) -> Result<ClientConfig, TlsError> {
         let builder = ClientConfig::builder_with_provider(provider.clone())
@@ -211,11 +209,7 @@ impl TlsOptions {
                 true => Arc::new(AnyServer {
                     provider: provider.clone(),
                 }),
-                false => Arc::new(ServerVerifier::new(
-                    authorities,
-                    rules.clone(),
-                    provider.clone(),
-                )?),
+                false => verifier.clone(),
             },
         );
         let mut config = match own {

@@ -4,12 +4,10 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::{
     ClientConfig, ServerConfig,
-    client::verify_server_name,
     pki_types::{CertificateDer, ServerName},
-    server::ParsedCertificate,
 };
 
-use crate::{Certificate, TlsError, TlsOptions};
+use crate::{Certificate, TlsError, TlsOptions, hosts::Hosts};
 
 /// The TLS configuration in use. [`Tls::reload`] updates it after changes of its files.
 #[derive(Debug)]
@@ -80,11 +78,10 @@ impl Tls {
         let Some(cert) = cert.filter(|_| is_checked) else {
             return Vec::new();
         };
-        let parsed = ParsedCertificate::try_from(&cert);
+        let valid = Hosts::of(&cert);
         let is_valid = |host: &&String| {
             let name = ServerName::try_from(host.as_str());
-            let checked = parsed.as_ref().ok().zip(name.ok());
-            checked.is_some_and(|(cert, name)| verify_server_name(cert, &name).is_ok())
+            name.is_ok_and(|name| valid.contains(&name))
         };
         let hosts = self.options.own_hosts.iter();
         hosts.filter(|host| !is_valid(host)).cloned().collect()

@@ -1,9 +1,20 @@
 //! Descriptions of failed handshakes, with the same texts as in the log of etcd.
 
-use std::io;
+use std::{fmt::Debug, io, sync::Arc};
 
-use rustls::{AlertDescription, CertificateError, Error, PeerIncompatible, pki_types::UnixTime};
+use rustls::{
+    AlertDescription, CertificateError, Error, OtherError, PeerIncompatible, pki_types::UnixTime,
+};
 use time::OffsetDateTime;
+
+/// Why a certificate is refused, if rustls has no error for it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Reason(String);
+
+pub(crate) fn refused(reason: impl Into<String>) -> Error {
+    CertificateError::Other(OtherError(Arc::new(Reason(reason.into())))).into()
+}
 
 /// Describes why a handshake failed. Returns `None` if the other side closed the connection.
 pub fn describe(error: &io::Error) -> Option<String> {
@@ -29,8 +40,28 @@ pub(crate) fn describe_tls(error: &Error) -> String {
             | PeerIncompatible::SupportedVersionsExtensionRequired,
         ) => "tls: client offered only unsupported versions".to_owned(),
         Error::AlertReceived(alert) => format!("remote error: tls: {}", alert_text(*alert)),
+        Error::PeerIncompatible(reason) => format!("tls: incompatible peer: {}", words(reason)),
+        Error::PeerMisbehaved(reason) => format!("tls: protocol violation: {}", words(reason)),
+        Error::InvalidMessage(reason) => format!("tls: invalid message: {}", words(reason)),
+        Error::InappropriateMessage { .. } | Error::InappropriateHandshakeMessage { .. } => {
+            "tls: received an unexpected message".to_owned()
+        }
         error => format!("tls: {error}"),
     }
+}
+
+/// Returns the name of a variant such as `NoCipherSuitesInCommon` as words, without its fields.
+fn words(variant: &impl Debug) -> String {
+    let (name, mut text) = (format!("{variant:?}"), String::new());
+    let mut is_in_word = false;
+    for letter in name.chars().take_while(char::is_ascii_alphanumeric) {
+        if letter.is_ascii_uppercase() && is_in_word {
+            text.push(' ');
+        }
+        is_in_word = !letter.is_ascii_uppercase();
+        text.push(letter.to_ascii_lowercase());
+    }
+    text
 }
 
 /// Text of an alert in Go.
@@ -44,7 +75,7 @@ fn alert_text(alert: AlertDescription) -> String {
         AlertDescription::CertificateUnknown => "unknown certificate",
         AlertDescription::UnknownCA => "unknown certificate authority",
         AlertDescription::ProtocolVersion => "protocol version not supported",
-        alert => return format!("{alert:?}"),
+        alert => return words(&alert),
     };
     text.to_owned()
 }
@@ -72,10 +103,59 @@ fn reason(error: &CertificateError) -> String {
             format!("{OUT_OF_DATE}: it is valid from {}", date(*not_before))
         }
         CertificateError::Expired | CertificateError::NotValidYet => OUT_OF_DATE.to_owned(),
-        // See `verify::as_go_reports`.
+        // See `chain::check`.
         CertificateError::UnhandledCriticalExtension => {
             "certificate specifies an incompatible key usage".to_owned()
         }
-        error => error.to_string(),
+        CertificateError::BadEncoding => "malformed certificate".to_owned(),
+        CertificateError::NotValidForNameContext {
+            expected,
+            presented,
+        } => match &presented[..] {
+            [] => format!(
+                "certificate is not valid for any names, but wanted to match {}",
+                expected.to_str()
+            ),
+            _ => format!(
+                "certificate is valid for {}, not {}",
+                presented.join(", "),
+                expected.to_str()
+            ),
+        },
+        CertificateError::Other(OtherError(other)) => match other.downcast_ref::<Reason>() {
+            Some(reason) => reason.to_string(),
+            None => words(other),
+        },
+        error => words(error),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_of_the_library_are_shown_as_words() {
+        let of_webpki = OtherError(Arc::new(webpki::Error::UnsupportedCertVersion));
+        for (error, end) in [
+            (
+                PeerIncompatible::NoCipherSuitesInCommon.into(),
+                ": no cipher suites in common",
+            ),
+            (
+                CertificateError::Other(of_webpki).into(),
+                "x509: unsupported cert version",
+            ),
+            (
+                Error::AlertReceived(AlertDescription::DecryptError),
+                "tls: decrypt error",
+            ),
+        ] {
+            assert!(
+                describe_tls(&error).ends_with(end),
+                "{}",
+                describe_tls(&error)
+            );
+        }
     }
 }

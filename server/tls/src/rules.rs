@@ -4,13 +4,11 @@ use std::collections::BTreeSet;
 
 use rustls::{
     CertificateError, Error,
-    client::verify_server_name,
-    pki_types::{CertificateDer, ServerName, UnixTime},
-    server::ParsedCertificate,
+    pki_types::{CertificateDer, ServerName},
 };
-use x509_parser::{certificate::X509Certificate, parse_x509_certificate, time::ASN1Time};
+use x509_parser::{certificate::X509Certificate, parse_x509_certificate};
 
-use crate::TlsError;
+use crate::{TlsError, hosts::Hosts};
 
 /// Restrictions for certificates.
 #[derive(Clone, Debug, Default)]
@@ -21,16 +19,6 @@ pub(crate) struct Rules {
     pub(crate) server_name: Option<ServerName<'static>>,
     /// Serial numbers of revoked certificates.
     pub(crate) revoked: BTreeSet<Vec<u8>>,
-    /// Certificates that are trusted without a signature chain. Small clusters often use a single
-    /// self-signed certificate as CA, server and client certificate.
-    pub(crate) trusted: Vec<CertificateDer<'static>>,
-}
-
-/// Purpose for which a certificate is presented.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Server,
-    Client,
 }
 
 impl Rules {
@@ -66,9 +54,8 @@ impl Rules {
             }
         }
         if !self.allowed_hostnames.is_empty() {
-            let cert = ParsedCertificate::try_from(cert)?;
-            let mut allowed = self.allowed_hostnames.iter();
-            if !allowed.any(|name| verify_server_name(&cert, name).is_ok()) {
+            let hosts = Hosts::of(cert);
+            if !self.allowed_hostnames.iter().any(|it| hosts.contains(it)) {
                 return Err(CertificateError::NotValidForName.into());
             }
         }
@@ -82,41 +69,6 @@ impl Rules {
             }
         }
         Ok(())
-    }
-
-    /// Checks the validity of a certificate that is itself trusted. Returns `None` for other
-    /// certificates, which need a signature chain.
-    pub(crate) fn check_trusted(
-        &self,
-        cert: &CertificateDer<'_>,
-        purpose: Purpose,
-        now: UnixTime,
-    ) -> Option<Result<(), Error>> {
-        let is_trusted = self.trusted.iter().any(|trusted| trusted == cert);
-        is_trusted.then(|| {
-            let parsed = parse(cert)?;
-            let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-            let now = ASN1Time::from_timestamp(now).map_err(|_| CertificateError::BadEncoding)?;
-            if now > parsed.validity().not_after {
-                return Err(CertificateError::Expired.into());
-            }
-            if now < parsed.validity().not_before {
-                return Err(CertificateError::NotValidYet.into());
-            }
-            let usage = parsed.extended_key_usage();
-            let usage = usage.map_err(|_| CertificateError::BadEncoding)?;
-            let is_allowed = usage.is_none_or(|usage| {
-                usage.value.any
-                    || match purpose {
-                        Purpose::Server => usage.value.server_auth,
-                        Purpose::Client => usage.value.client_auth,
-                    }
-            });
-            match is_allowed {
-                true => Ok(()),
-                false => Err(CertificateError::InvalidPurpose.into()),
-            }
-        })
     }
 }
 

@@ -3,41 +3,23 @@
 use std::sync::Arc;
 
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
-    SignatureScheme,
-    client::{
-        WebPkiServerVerifier,
-        danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-        verify_server_name,
-    },
-    crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature},
-    pki_types::{CertificateDer, ServerName, UnixTime},
-    server::{
-        ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier,
-        danger::{ClientCertVerified, ClientCertVerifier},
-    },
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme,
+    client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
+    crypto::{CryptoProvider, verify_tls13_signature_with_raw_key},
+    pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime},
+    server::danger::{ClientCertVerified, ClientCertVerifier},
 };
+use webpki::RawPublicKeyEntity;
 
 use crate::{
-    files::Authorities,
-    rules::{Purpose, Rules},
+    authorities::{Authorities, Presented},
+    chain::Purpose,
+    hosts::Hosts,
+    rules::{Rules, parse},
 };
 
-/// Creates a verifier for certificate chains, or returns `None` if there are no CAs.
-fn chain<T>(
-    authorities: &Authorities,
-    build: impl FnOnce(Arc<RootCertStore>) -> Result<T, VerifierBuilderError>,
-) -> Result<Option<T>, Error> {
-    if authorities.roots.is_empty() {
-        return Ok(None);
-    }
-    let built = build(authorities.roots.clone());
-    built
-        .map(Some)
-        .map_err(|error| Error::General(error.to_string()))
-}
-
-/// Verification of handshake signatures, which is the same for all verifiers.
+/// Verification of handshake signatures, which is the same for all verifiers. It uses only the key,
+/// because the functions of rustls for certificates refuse those that the public web does not allow.
 macro_rules! signatures_by_provider {
     () => {
         fn verify_tls12_signature(
@@ -46,8 +28,7 @@ macro_rules! signatures_by_provider {
             cert: &CertificateDer<'_>,
             dss: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
-            let algorithms = &self.provider.signature_verification_algorithms;
-            verify_tls12_signature(message, cert, dss, algorithms)
+            verify_tls12_signature(message, &key_of(cert)?, dss, &self.provider)
         }
 
         fn verify_tls13_signature(
@@ -57,7 +38,7 @@ macro_rules! signatures_by_provider {
             dss: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
             let algorithms = &self.provider.signature_verification_algorithms;
-            verify_tls13_signature(message, cert, dss, algorithms)
+            verify_tls13_signature_with_raw_key(message, &key_of(cert)?, dss, algorithms)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -67,155 +48,95 @@ macro_rules! signatures_by_provider {
     };
 }
 
-/// Accepts clients whose certificates are signed by a trusted CA and comply with the rules.
-#[derive(Debug)]
-pub(crate) struct ClientVerifier {
-    /// `None` if there are no CAs.
-    chain: Option<Arc<dyn ClientCertVerifier>>,
-    rules: Arc<Rules>,
-    provider: Arc<CryptoProvider>,
+fn key_of<'a>(cert: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, Error> {
+    Ok(parse(cert)?.tbs_certificate.subject_pki.raw.into())
 }
 
-impl ClientVerifier {
-    pub(crate) fn new(
-        authorities: &Authorities,
-        rules: Arc<Rules>,
-        provider: Arc<CryptoProvider>,
-    ) -> Result<Self, Error> {
-        let chain = chain(authorities, |roots| {
-            WebPkiClientVerifier::builder_with_provider(roots, provider.clone()).build()
-        })?;
-        Ok(Self {
-            chain,
-            rules,
-            provider,
-        })
+/// In TLS 1.2, a scheme does not name the curve, so it may have several algorithms.
+fn verify_tls12_signature(
+    message: &[u8],
+    key: &SubjectPublicKeyInfoDer<'_>,
+    dss: &DigitallySignedStruct,
+    provider: &CryptoProvider,
+) -> Result<HandshakeSignatureValid, Error> {
+    let key = RawPublicKeyEntity::try_from(key).map_err(|_| CertificateError::BadEncoding)?;
+    let schemes = provider.signature_verification_algorithms.mapping.iter();
+    let offered = schemes.filter(|(scheme, _)| *scheme == dss.scheme);
+    let mut algorithms = offered.flat_map(|(_, algorithms)| *algorithms);
+    match algorithms.any(|it| key.verify_signature(*it, message, dss.signature()).is_ok()) {
+        true => Ok(HandshakeSignatureValid::assertion()),
+        false => Err(CertificateError::BadSignature.into()),
     }
 }
 
-impl ClientCertVerifier for ClientVerifier {
+/// Accepts certificates that are signed by a trusted CA and comply with the rules. Those of servers
+/// must also be valid for the requested host.
+#[derive(Debug)]
+pub(crate) struct Verifier {
+    pub(crate) authorities: Authorities,
+    pub(crate) rules: Rules,
+    pub(crate) provider: Arc<CryptoProvider>,
+}
+
+impl Verifier {
+    fn verify(&self, presented: Presented<'_>) -> Result<(), Error> {
+        let algorithms = &self.provider.signature_verification_algorithms;
+        self.authorities.verify(presented, algorithms)?;
+        self.rules.check(presented.leaf, presented.intermediates)
+    }
+}
+
+impl ClientCertVerifier for Verifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        let chain = self.chain.as_ref();
-        chain.map_or(&[], |chain| chain.root_hint_subjects())
+        self.authorities.subjects()
     }
 
     fn verify_client_cert(
         &self,
-        end_entity: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let checked = match (
-            self.rules.check_trusted(end_entity, Purpose::Client, now),
-            &self.chain,
-        ) {
-            (Some(checked), _) => checked,
-            (None, Some(chain)) => {
-                let checked = chain.verify_client_cert(end_entity, intermediates, now);
-                checked.map(drop)
-            }
-            (None, None) => Err(CertificateError::UnknownIssuer.into()),
-        };
-        checked.map_err(as_go_reports)?;
-        self.rules.check(end_entity, intermediates)?;
+        let purpose = Purpose::Client;
+        self.verify(Presented {
+            leaf,
+            intermediates,
+            purpose,
+            now,
+        })?;
         Ok(ClientCertVerified::assertion())
     }
 
     signatures_by_provider!();
 }
 
-/// Converts an error to one for which rustls sends the same alert as Go.
-fn as_go_reports(error: Error) -> Error {
-    match error {
-        // The certificate is not valid for this purpose. Go sends bad_certificate, as rustls does
-        // for this error.
-        Error::InvalidCertificate(
-            CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. },
-        ) => CertificateError::UnhandledCriticalExtension.into(),
-        // The CA has the same name as a trusted one, but another key.
-        Error::InvalidCertificate(CertificateError::BadSignature) => {
-            CertificateError::UnknownIssuer.into()
-        }
-        error => error,
-    }
-}
-
-/// Accepts servers whose certificates are signed by a trusted CA, valid for the requested host and
-/// comply with the rules.
-#[derive(Debug)]
-pub(crate) struct ServerVerifier {
-    /// `None` if there are no CAs.
-    chain: Option<Arc<WebPkiServerVerifier>>,
-    rules: Arc<Rules>,
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerVerifier {
-    pub(crate) fn new(
-        authorities: &Authorities,
-        rules: Arc<Rules>,
-        provider: Arc<CryptoProvider>,
-    ) -> Result<Self, Error> {
-        let chain = chain(authorities, |roots| {
-            WebPkiServerVerifier::builder_with_provider(roots, provider.clone()).build()
-        })?;
-        Ok(Self {
-            chain,
-            rules,
-            provider,
-        })
-    }
-}
-
-impl ServerVerifier {
-    /// Checks that the certificate is trusted and valid for this name.
-    fn check_name(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<(), Error> {
-        match (
-            self.rules.check_trusted(end_entity, Purpose::Server, now),
-            &self.chain,
-        ) {
-            (Some(checked), _) => {
-                checked?;
-                verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)
-            }
-            (None, Some(chain)) => {
-                let checked = chain.verify_server_cert(
-                    end_entity,
-                    intermediates,
-                    server_name,
-                    ocsp_response,
-                    now,
-                );
-                checked.map(|_| ()).map_err(as_go_reports)
-            }
-            (None, None) => Err(CertificateError::UnknownIssuer.into()),
-        }
-    }
-}
-
-impl ServerCertVerifier for ServerVerifier {
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
-        end_entity: &CertificateDer<'_>,
+        leaf: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let check = |name| self.check_name(end_entity, intermediates, name, ocsp_response, now);
+        let purpose = Purpose::Server;
+        self.verify(Presented {
+            leaf,
+            intermediates,
+            purpose,
+            now,
+        })?;
+        let hosts = Hosts::of(leaf);
         let other = self.rules.server_name.as_ref();
-        if other.is_none_or(|name| check(name).is_err()) {
-            check(server_name)?;
+        if hosts.contains(server_name) || other.is_some_and(|name| hosts.contains(name)) {
+            return Ok(ServerCertVerified::assertion());
         }
-        self.rules.check(end_entity, intermediates)?;
-        Ok(ServerCertVerified::assertion())
+        Err(Error::InvalidCertificate(
+            CertificateError::NotValidForNameContext {
+                expected: server_name.to_owned(),
+                presented: hosts.listed(),
+            },
+        ))
     }
 
     signatures_by_provider!();

@@ -11,7 +11,7 @@ use std::path::Path;
 use serde::Deserialize;
 
 use crate::{
-    plan::{Cluster, Limits, Plan, Schedule, Span, TimedFault, Weights, Workload},
+    plan::{Backups, Cluster, Limits, Plan, Schedule, Span, TimedFault, Weights, Workload},
     run::{Recording, RunError, run_recording},
 };
 
@@ -50,6 +50,7 @@ pub struct Case {
     fsync_us: Span,
     election_ms: u64,
     quota_bytes: Option<u64>,
+    backups: Option<Backups>,
 }
 
 #[derive(Deserialize)]
@@ -70,6 +71,7 @@ impl Default for Case {
             fsync_us: Span(1_000, 3_000),
             election_ms: 1_000,
             quota_bytes: None,
+            backups: None,
         }
     }
 }
@@ -115,7 +117,7 @@ impl Case {
             },
             workload: self.workload(),
             auth: None,
-            backups: None,
+            backups: self.backups,
             schedule: Schedule {
                 run_ms: RUN_MS,
                 quiet_ms: 10_000,

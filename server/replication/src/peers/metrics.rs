@@ -7,11 +7,15 @@ use std::{
 };
 
 use prost::Message;
-use quorate_metrics::{Counter, Histogram};
+use quorate_metrics::{Counter, Histogram, Operations};
 
 /// Upper bound of the first bucket for round trips, and number of buckets, as in etcd.
 const ROUND_TRIP_FIRST_BOUND: Duration = Duration::from_micros(100);
 const ROUND_TRIP_BUCKETS: u32 = 16;
+
+/// The same for transfers of snapshots.
+const SNAPSHOT_FIRST_BOUND: Duration = Duration::from_millis(100);
+const SNAPSHOT_BUCKETS: u32 = 10;
 
 /// The messages of Raft to and from a peer.
 #[derive(Debug)]
@@ -24,10 +28,10 @@ pub struct PeerMetrics {
     pub sent_failures: Counter,
     /// Times between heartbeats and their answers.
     pub round_trips: Histogram,
-    /// Snapshots that the peer has installed.
-    pub snapshots_sent: Counter,
-    /// Transfers of snapshots that failed. They are continued later.
-    pub snapshot_failures: Counter,
+    /// Transfers of snapshots to the peer. Failed ones are continued later.
+    pub snapshots_sent: Operations,
+    /// The same from the peer.
+    pub snapshots_received: Operations,
 }
 
 impl Default for PeerMetrics {
@@ -37,8 +41,8 @@ impl Default for PeerMetrics {
             received_bytes: Counter::new(),
             sent_failures: Counter::new(),
             round_trips: Histogram::doubling_times(ROUND_TRIP_FIRST_BOUND, ROUND_TRIP_BUCKETS),
-            snapshots_sent: Counter::new(),
-            snapshot_failures: Counter::new(),
+            snapshots_sent: Operations::new(SNAPSHOT_FIRST_BOUND, SNAPSHOT_BUCKETS),
+            snapshots_received: Operations::new(SNAPSHOT_FIRST_BOUND, SNAPSHOT_BUCKETS),
         }
     }
 }

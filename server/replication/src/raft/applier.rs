@@ -243,6 +243,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
         let space = self.checkpoints.space();
         let built_before = || io::Error::other("this builder has already written its snapshot");
         let view = self.view.take().ok_or_else(built_before)?;
+        let began = clock::now();
         let (checkpoint, reader) = loop {
             match self.write(&view).await {
                 Err(error) if is_out_of_space(&error) => space.lacks(Need::Checkpoint, &error),
@@ -254,6 +255,8 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
         let (index, bytes) = (view.applied_index(), checkpoint.content.bytes);
         task::drop_in_background(view);
         tracing::info!(index, bytes, "checkpoint written");
+        let times = &self.replica.metrics.checkpoints;
+        times.observe_time(began.elapsed());
         self.replica.checkpointed(index, bytes);
         Ok(Snapshot {
             meta: self.meta.clone(),

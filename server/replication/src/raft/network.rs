@@ -191,17 +191,15 @@ impl NetSnapshot<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        let (began, running) = (clock::now(), self.metrics.snapshots_sent.begin());
         let send = send::send(&self.peer, vote, snapshot, self.transfers.clone());
         let vote = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),
             sent = send => sent,
         };
-        let vote = vote.map_err(|error| {
-            self.metrics.snapshot_failures.increment();
-            broken(error)
-        })?;
-        self.metrics.snapshots_sent.increment();
+        let vote = vote.map_err(broken)?;
+        running.succeeded(began.elapsed());
         Ok(SnapshotResponse::new(vote))
     }
 }

@@ -13,6 +13,7 @@ use super::{
     applier::Raft, contact::LeaderContact, convert, progress::Acknowledged,
     snapshot::receive::Receiver, types::TypeConfig,
 };
+use crate::peers::PeersMetrics;
 
 /// Handles Raft calls from other members.
 #[derive(Clone)]
@@ -102,12 +103,13 @@ impl RaftService {
     /// Receives a checkpoint into a file and installs it.
     pub(super) fn snapshot<S>(
         &self,
+        peers: PeersMetrics,
         parts: S,
     ) -> impl Stream<Item = Result<peer::SnapshotResponse, Status>> + Send + use<S>
     where
         S: Stream<Item = Result<peer::SnapshotRequest, Status>> + Unpin + Send + 'static,
     {
-        let mut answers = self.snapshots.serve(self.raft.clone(), parts);
+        let mut answers = self.snapshots.serve(self.raft.clone(), peers, parts);
         stream::poll_fn(move |cx| answers.poll_recv(cx))
     }
 }

@@ -17,12 +17,18 @@ use quorate_core::{
 };
 use quorate_metrics::{Counter, Histogram, Sharded};
 
+use super::compactions::CompactionMetrics;
+
 /// An entry that takes longer than this counts as slow, as in etcd.
 const SLOW: Duration = Duration::from_millis(100);
 
 /// Upper bound of the first bucket for times, and number of buckets, as in etcd.
 const FIRST_BOUND: Duration = Duration::from_micros(100);
 const BUCKETS: u32 = 20;
+
+/// The same for checkpoints.
+const CHECKPOINT_FIRST_BOUND: Duration = Duration::from_millis(1);
+const CHECKPOINT_BUCKETS: u32 = 14;
 
 /// Number of buckets for the time to live of leases, of which the first ends at one second.
 const TTL_BUCKETS: u32 = 24;
@@ -44,6 +50,10 @@ pub struct ApplyMetrics {
     pub leases_expired: Counter,
     /// Times to live of granted leases, seconds.
     pub lease_ttls: Histogram,
+    /// The removal of compacted versions.
+    pub compactions: CompactionMetrics,
+    /// How long it took to write checkpoints.
+    pub checkpoints: Histogram,
 }
 
 /// Operations on keys.
@@ -80,6 +90,8 @@ impl Default for ApplyMetrics {
             leases_revoked: Counter::new(),
             leases_expired: Counter::new(),
             lease_ttls: Histogram::doubling_numbers(1, TTL_BUCKETS),
+            compactions: CompactionMetrics::default(),
+            checkpoints: Histogram::doubling_times(CHECKPOINT_FIRST_BOUND, CHECKPOINT_BUCKETS),
         }
     }
 }

@@ -11,6 +11,7 @@
 mod apart;
 mod applied_index;
 mod cluster_clock;
+mod compactions;
 mod decoded;
 mod event_size;
 mod leases;
@@ -237,10 +238,13 @@ impl Replica {
     /// Removes compacted history of up to `keys_max` keys. Returns whether to continue at once.
     pub fn compact_step(&self, keys_max: usize) -> bool {
         let mut state = self.state.write().expect("apply does not panic");
-        if self.is_compaction_held.load(Ordering::Relaxed) {
+        if self.is_compaction_held.load(Ordering::Relaxed) || !state.is_compacting() {
             return false;
         }
-        let has_more = state.compact_step(keys_max);
+        let began = clock::now();
+        let removed = state.remove_compacted(keys_max);
+        let has_more = state.is_compacting();
+        self.metrics.compactions.stepped(began, removed, has_more);
         self.note_size(&state);
         has_more
     }

@@ -237,7 +237,8 @@ impl DiskFile for RealFile {
     fn write_at(&self, offset: u64, data: Bytes, sync: bool) -> DiskFuture<'_, ()> {
         Box::pin(async move {
             self.0.write_all_at(&data, offset)?;
-            // O_DSYNC, with or without O_DIRECT, is not faster than a write and fdatasync.
+            // O_DSYNC, with or without O_DIRECT, is not faster than a write and fdatasync. On
+            // macOS, whose fsync leaves data in the disk's cache, Rust's syncs use F_FULLFSYNC.
             if sync { self.0.sync_data() } else { Ok(()) }
         })
     }

@@ -6,10 +6,10 @@ mod tests;
 pub(crate) mod write;
 
 /// Size of the pages that are written.
-const PAGE_BYTES: usize = 4096;
+pub(crate) const PAGE_BYTES: usize = 4096;
 
 /// Sizes of the header of a page, and of an element in a branch or leaf.
-const HEADER_BYTES: usize = 16;
+pub(crate) const HEADER_BYTES: usize = 16;
 const ELEMENT_BYTES: usize = 16;
 
 /// Kinds of pages.
@@ -30,10 +30,10 @@ const VERSION: u32 = 2;
 
 /// Size of the content of a meta page, and of the part before its checksum.
 const META_BYTES: usize = 64;
-const CHECKED_BYTES: usize = 56;
+pub(crate) const CHECKED_BYTES: usize = 56;
 
 /// FNV-1a with 64 bits.
-fn checksum(meta: &[u8]) -> u64 {
+pub(crate) fn checksum(meta: &[u8]) -> u64 {
     const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0100_0000_01b3;
     let mix = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(PRIME);

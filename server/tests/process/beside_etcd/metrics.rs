@@ -59,16 +59,10 @@ const WITH_VALUES: &[&str] = &[
 /// Metrics of etcd that Quorate does not have (docs/etcd/metrics.md §4).
 #[rustfmt::skip]
 const ABSENT: &[&str] = &[
-    "etcd_debugging_mvcc_db_compaction_keys_total",
-    "etcd_debugging_mvcc_db_compaction_last",
-    "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-    "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds",
     "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
     "etcd_debugging_snap_save_marshalling_duration_seconds",
-    "etcd_debugging_snap_save_total_duration_seconds",
     "etcd_debugging_store_reads_total",
     "etcd_debugging_store_writes_total",
-    "etcd_disk_backend_snapshot_duration_seconds",
     "etcd_snap_db_fsync_duration_seconds",
     "etcd_snap_db_save_total_duration_seconds",
 ];

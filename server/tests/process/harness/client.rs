@@ -174,6 +174,15 @@ impl Client {
         self.port
     }
 
+    /// The sum of all samples of a metric; 0 if there are none.
+    pub(crate) async fn metric(&self, name: &str) -> f64 {
+        let (_, page) = self.http_get("/metrics").await;
+        let samples = page.lines().filter_map(|line| line.strip_prefix(name));
+        let samples = samples.filter(|rest| rest.starts_with(['{', ' ']));
+        let value = |rest: &str| rest.rsplit(' ').next()?.parse::<f64>().ok();
+        samples.map(|rest| value(rest).expect("a number")).sum()
+    }
+
     /// Sends a GET request with HTTP/1.1. Returns status line and body.
     pub(crate) async fn http_get(&self, path: &str) -> (String, String) {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))

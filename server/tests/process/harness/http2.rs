@@ -23,7 +23,7 @@ const WINDOW: u32 = (1 << 16) - 1;
 
 /// Frame flags.
 const ACK: u8 = 1;
-const END_STREAM: u8 = 1;
+pub(crate) const END_STREAM: u8 = 1;
 const END_HEADERS: u8 = 4;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
@@ -37,7 +37,7 @@ pub(crate) struct Connection {
 /// A received frame.
 pub(crate) struct Frame {
     pub(crate) kind: u8,
-    flags: u8,
+    pub(crate) flags: u8,
     pub(crate) id: u32,
     payload: Vec<u8>,
 }
@@ -75,6 +75,17 @@ impl Connection {
 
     /// Starts a call. Returns the id of its stream. `is_whole` closes the client's side.
     pub(crate) async fn call(&mut self, path: &str, message: &[u8], is_whole: bool) -> u32 {
+        self.post(path, "application/grpc", message, is_whole).await
+    }
+
+    /// Like [`Self::call`], with any content type.
+    pub(crate) async fn post(
+        &mut self,
+        path: &str,
+        kind: &str,
+        message: &[u8],
+        is_whole: bool,
+    ) -> u32 {
         let id = self.next_id;
         self.next_id += 2;
         let fields = [
@@ -82,7 +93,7 @@ impl Connection {
             (":scheme", "http"),
             (":path", path),
             (":authority", "pings"),
-            ("content-type", "application/grpc"),
+            ("content-type", kind),
             ("te", "trailers"),
         ];
         let mut block = Vec::new();

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use quorate_proto::etcdserverpb::{
-    MemberAddRequest, MemberPromoteRequest, MemberUpdateRequest, WatchCreateRequest, WatchRequest,
+    DefragmentRequest, MemberAddRequest, MemberPromoteRequest, MemberUpdateRequest,
+    WatchCreateRequest, WatchRequest,
 };
 
 use super::machines::{add_second, with_spare};
 use crate::{
-    harness::{Client, eventually, run},
+    harness::{eventually, run},
     tokens::{PASSWORD, enable},
 };
 
@@ -91,9 +92,10 @@ fn a_learner_that_has_stopped_is_not_promoted() {
         // The leader looks at its connections for each change, so it now knows the learner's.
         let unknown = client.call(MemberPromoteRequest { id: 1 }).await;
         unknown.expect_err("there is no such member");
-        let before = failed_messages(&client).await;
+        let failures = async || client.metric("etcd_network_peer_sent_failures_total").await;
+        let before = failures().await;
         cluster.members[1].kill();
-        let noticed = async || (failed_messages(&client).await > before).then_some(());
+        let noticed = async || (failures().await > before).then_some(());
         eventually("the leader misses the learner", LIMIT, noticed).await;
         let promoted = client.call(MemberPromoteRequest { id }).await;
         let refused = promoted.expect_err("one of two voters is no majority");
@@ -105,11 +107,36 @@ fn a_learner_that_has_stopped_is_not_promoted() {
     });
 }
 
-/// How many Raft messages of this member were not answered.
-async fn failed_messages(client: &Client) -> u64 {
-    let (_, page) = client.http_get("/metrics").await;
-    let series = page.lines();
-    let series = series.filter(|line| line.starts_with("etcd_network_peer_sent_failures_total{"));
-    let values = series.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok());
-    values.sum()
+#[test]
+fn promotions_and_snapshots_between_members_are_counted() {
+    run(async |directory| {
+        let mut cluster = with_spare(&directory, 1).await;
+        cluster.members[0].add_flags(&["--snapshot-catchup-entries=0"]);
+        cluster.members[0].crash().await;
+        let url = cluster.members[1].peer_url();
+        let id = add_second(&mut cluster, url, true).await;
+        let [leader, learner] = [0, 1].map(|at| cluster.members[at].client().clone());
+        let promote = async || leader.call(MemberPromoteRequest { id }).await.ok();
+        assert!(promote().await.is_none(), "it does not run yet");
+        assert_eq!(
+            leader.metric("etcd_server_learner_promote_failures").await,
+            1.0
+        );
+        leader
+            .call(DefragmentRequest {})
+            .await
+            .expect("a checkpoint");
+        cluster.members[1].start();
+        eventually("the learner is promoted", LIMIT, promote).await;
+        for (member, name) in [
+            (&leader, "etcd_server_learner_promote_successes"),
+            (
+                &leader,
+                "etcd_network_snapshot_send_total_duration_seconds_count",
+            ),
+            (&learner, "etcd_network_snapshot_receive_success"),
+        ] {
+            assert_eq!(member.metric(name).await, 1.0, "{name}");
+        }
+    });
 }

@@ -1,6 +1,7 @@
 //! Snapshots are restored as new clusters, by Quorate and, if it is available, by etcd.
 
 mod backups;
+mod buckets;
 mod contents;
 mod migration;
 pub(crate) mod mistakes;

@@ -122,12 +122,10 @@ revoked         served    served  alert 48    closed    served  alert 42  alert 
 ";
 
 /// Quorate refuses the same clients, but sends other alerts to some: `certificate_required` also
-/// with TLS 1.2, `certificate_revoked` instead of closing the connection, and, for a certificate
-/// with wrong CA and wrong purpose, the alert for the purpose.
-const OTHER_REASONS: [(&str, &str, &str); 3] = [
+/// with TLS 1.2, and `certificate_revoked` instead of closing the connection.
+const OTHER_REASONS: [(&str, &str, &str); 2] = [
     ("none/1.2 ", " alert 40", "alert 116"),
     ("revoked ", "  closed", "alert 44"),
-    ("only-server ", "alert 48", "alert 42"),
 ];
 
 /// Replaces the alerts in a table of etcd by those of Quorate.

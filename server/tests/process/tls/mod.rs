@@ -1,6 +1,7 @@
 //! TLS on both ports. Most tests also run with etcd if it is available.
 
 mod certs;
+pub(crate) mod kinds;
 mod listeners;
 mod matrix;
 mod rotation;

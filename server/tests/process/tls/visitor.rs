@@ -46,6 +46,24 @@ pub(super) async fn visit_socket(path: &Path) -> io::Result<String> {
     ask(UnixStream::connect(path).await?, PATIENCE).await
 }
 
+/// Whether a client with this configuration is served.
+pub(super) async fn is_served(config: Arc<ClientConfig>, port: u16) -> bool {
+    let visit = async {
+        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
+        let name = ServerName::from(std::net::IpAddr::from(Ipv4Addr::LOCALHOST));
+        let mut config = ClientConfig::clone(&config);
+        config.alpn_protocols.clear();
+        let stream = TlsConnector::from(Arc::new(config))
+            .connect(name, stream)
+            .await?;
+        ask(stream, Duration::ZERO).await
+    };
+    let answer = timeout(ANSWER_LIMIT, visit)
+        .await
+        .expect("an answer in time");
+    answer.is_ok_and(|answer| answer == "served")
+}
+
 impl Visitor {
     /// Returns `served`, the alert of the server, or how else the connection ended.
     pub(super) async fn visit(self, certs: &Path, port: u16) -> String {

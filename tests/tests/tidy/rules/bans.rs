@@ -63,7 +63,7 @@ const SEAMS: &[&str] = &[
 /// Modules of the program `quorate` and not of its library, which is all that the simulator uses.
 const PROGRAM: &[&str] = &[
     "server/src/main.rs",
-    "server/src/backup_store.rs",
+    "server/src/backup_store/",
     "server/src/tools/",
     "server/src/log_outputs",
     "server/src/tcp_proxy",

@@ -20,10 +20,13 @@ use tokio::sync::{Mutex as AsyncMutex, mpsc};
 use tonic::Status;
 
 use super::{StoredSnapshot, begin, extent_from_wire, extent_to_wire};
-use crate::raft::{
-    applier::Raft,
-    convert,
-    types::{SnapshotMeta, TypeConfig, Vote},
+use crate::{
+    peers::PeersMetrics,
+    raft::{
+        applier::Raft,
+        convert,
+        types::{SnapshotMeta, TypeConfig, Vote},
+    },
 };
 
 /// How often the sender gets a message while the received snapshot is being installed.
@@ -72,12 +75,13 @@ impl Receiver {
     pub(in crate::raft) fn serve(
         &self,
         raft: Raft,
+        peers: PeersMetrics,
         mut parts: impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin + Send + 'static,
     ) -> mpsc::Receiver<Answer> {
         let (answers, queue) = mpsc::channel(ANSWERS_WAITING_MAX);
         let receiver = self.clone();
         task::spawn(async move {
-            let end = receiver.install(&raft, &mut parts, &answers).await;
+            let end = receiver.install(&raft, &peers, &mut parts, &answers).await;
             let end = end.map(|vote| SnapshotResponse {
                 progress: Some(Progress::Installed(convert::vote_to_wire(&vote))),
             });
@@ -90,13 +94,17 @@ impl Receiver {
     async fn install(
         &self,
         raft: &Raft,
+        peers: &PeersMetrics,
         parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
         answers: &mpsc::Sender<Answer>,
     ) -> Result<Vote, Status> {
         let Some(Part::Head(head)) = next_part(parts).await? else {
             return Err(Status::invalid_argument("missing snapshot header"));
         };
+        let sender_id = head.vote.as_ref().map_or(0, |vote| vote.voted_for);
         let (vote, offer) = parse_head(head)?;
+        let sender = peers.of(sender_id);
+        let (began, running) = (clock::now(), sender.snapshots_received.begin());
         // A snapshot contains only committed entries. So it may be stored even if Raft then refuses
         // it because its sender is no longer the leader.
         let snapshot = self.receive(&offer, parts, answers).await?;
@@ -107,6 +115,7 @@ impl Receiver {
         let install = raft.install_full_snapshot(vote, snapshot);
         let response = with_signs_of_life(answers, offer.content, install).await;
         let response = response.map_err(|error| Status::unavailable(error.to_string()))?;
+        running.succeeded(began.elapsed());
         Ok(response.vote)
     }
 

@@ -112,6 +112,6 @@ impl TracedService {
         request: Request<Streaming<SnapshotRequest>>,
     ) -> impl Stream<Item = Result<SnapshotResponse, Status>> + Send + use<> {
         let (_, parts) = self.receive(request);
-        self.service.snapshot(parts)
+        self.service.snapshot(self.peers.clone(), parts)
     }
 }

@@ -1,9 +1,13 @@
 //! Stores backups in a directory or an S3 bucket.
 
+mod bucket;
+mod listing;
+
 use std::{
+    error::Error,
     fmt::Display,
     fs::{self, DirBuilder},
-    io,
+    io, iter,
     ops::Range,
     os::unix::fs::DirBuilderExt as _,
     path::PathBuf,
@@ -11,10 +15,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::TryStreamExt as _;
+use futures_util::{TryFutureExt as _, TryStreamExt as _};
 use object_store::{
-    ObjectStore, ObjectStoreExt as _, aws::AmazonS3Builder, local::LocalFileSystem, path::Path,
-    prefix::PrefixStore,
+    ObjectStore, ObjectStoreExt as _, local::LocalFileSystem, path::Path, prefix::PrefixStore,
 };
 use quorate_backup::{Parts, Store};
 use quorate_runtime::BoxFuture;
@@ -27,6 +30,9 @@ const DIRECTORY_MODE: u32 = 0o700;
 
 struct Objects {
     store: Box<dyn ObjectStore>,
+    /// Where releases up to `921fd3b` have put the backups, if that is another place: they
+    /// percent-encoded the prefix. These are read and removed like the others.
+    encoded: Option<Box<dyn ObjectStore>>,
     /// `None` for a bucket.
     directory: Option<PathBuf>,
 }
@@ -68,28 +74,54 @@ fn directory(path: &str) -> io::Result<Objects> {
     let files = LocalFileSystem::new_with_prefix(&directory)?;
     Ok(Objects {
         store: Box::new(files.with_fsync(true).with_automatic_cleanup(true)),
+        encoded: None,
         directory: Some(directory),
     })
 }
 
 fn bucket(path: &str) -> io::Result<Objects> {
     let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
-    if name.is_empty() {
-        return Err(io::Error::other("the name of the bucket is missing"));
-    }
-    // As in other tools for S3, the scheme of AWS_ENDPOINT_URL decides whether TLS is used.
-    let bucket = AmazonS3Builder::from_env()
-        .with_allow_http(true)
-        .with_bucket_name(name)
-        .build()?;
+    let parts: Vec<_> = prefix.split('/').filter(|part| !part.is_empty()).collect();
+    let bucket = bucket::client(name, parts.len())?;
+    let below = |prefix| Box::new(PrefixStore::new(bucket.clone(), prefix)) as Box<dyn ObjectStore>;
+    let encoded = Path::from(prefix);
+    // Parts such as `..` cannot be used as they are.
+    let literal = Path::parse(parts.join("/")).unwrap_or_else(|_| encoded.clone());
     Ok(Objects {
-        store: Box::new(PrefixStore::new(bucket, prefix)),
+        encoded: (encoded != literal).then(|| below(encoded)),
+        store: below(literal),
         directory: None,
     })
 }
 
+/// Adds the causes to the text of an error. Those of HTTP say only "error sending request".
+fn causes(error: object_store::Error) -> io::Error {
+    let mut text = error.to_string();
+    for cause in iter::successors(error.source(), |&it| it.source()) {
+        let cause = refused_certificate(cause).unwrap_or_else(|| cause.to_string());
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    io::Error::new(io::Error::from(error).kind(), text)
+}
+
+fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
+    let outer = error.downcast_ref::<io::Error>();
+    let mut nested = iter::successors(outer, |it| it.get_ref()?.downcast_ref());
+    let reason = nested.find_map(quorate_tls::describe)?;
+    Some(match reason.ends_with("unknown authority") {
+        true => format!("{reason}; set AWS_CA_BUNDLE to a file with its CA"),
+        false => reason,
+    })
+}
+
 impl Objects {
-    async fn files(&self) -> io::Result<Vec<(String, u64)>> {
+    fn stores(&self) -> impl Iterator<Item = &Box<dyn ObjectStore>> {
+        iter::once(&self.store).chain(&self.encoded)
+    }
+
+    async fn files(&self) -> object_store::Result<Vec<(String, u64)>> {
         let mut prefixes = vec![Path::default()];
         if self.directory.is_some() {
             // Other directories than those of series, such as lost+found, may not be readable.
@@ -101,11 +133,16 @@ impl Objects {
         }
         let mut files = Vec::new();
         for prefix in prefixes {
-            let mut listed = self.store.list(Some(&prefix));
-            while let Some(file) = listed.try_next().await? {
-                files.push((file.location.into(), file.size));
+            for store in self.stores() {
+                let mut listed = store.list(Some(&prefix));
+                while let Some(file) = listed.try_next().await? {
+                    files.push((file.location.into(), file.size));
+                }
             }
         }
+        // An operator may have copied backups from the one place to the other.
+        files.sort_unstable();
+        files.dedup();
         Ok(files)
     }
 
@@ -128,10 +165,10 @@ impl Objects {
         };
         let mut part = next_part();
         if part.len() < PART_BYTES {
-            self.store.put(&path, part.into()).await?;
+            self.store.put(&path, part.into()).await.map_err(causes)?;
             return Ok(());
         }
-        let mut upload = self.store.put_multipart(&path).await?;
+        let mut upload = self.store.put_multipart(&path).await.map_err(causes)?;
         let sent = async {
             while !part.is_empty() {
                 upload.put_part(part.into()).await?;
@@ -141,7 +178,7 @@ impl Objects {
         };
         if let Err(error) = sent.await {
             let _ = upload.abort().await;
-            return Err(error.into());
+            return Err(causes(error));
         }
         Ok(())
     }
@@ -149,7 +186,7 @@ impl Objects {
 
 impl Store for Objects {
     fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
-        Box::pin(self.files())
+        Box::pin(self.files().map_err(causes))
     }
 
     fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
@@ -157,15 +194,29 @@ impl Store for Objects {
     }
 
     fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
-        Box::pin(async move { Ok(self.store.get_range(&name.into(), range).await?) })
+        Box::pin(async move {
+            let path = name.into();
+            match (
+                self.store.get_range(&path, range.clone()).await,
+                &self.encoded,
+            ) {
+                (Err(object_store::Error::NotFound { .. }), Some(encoded)) => {
+                    encoded.get_range(&path, range).await.map_err(causes)
+                }
+                (read, _) => read.map_err(causes),
+            }
+        })
     }
 
     fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
-            match self.store.delete(&name.into()).await {
-                Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-                Err(error) => Err(error.into()),
+            for store in self.stores() {
+                match store.delete(&name.into()).await {
+                    Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+                    Err(error) => return Err(causes(error)),
+                }
             }
+            Ok(())
         })
     }
 }

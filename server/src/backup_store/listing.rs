@@ -1,0 +1,105 @@
+//! Removes foreign objects from the listings of a bucket before object_store sees them. It fails
+//! the whole listing if one key is not a path, such as `main//notes.txt`, and has no option to skip it.
+
+use async_trait::async_trait;
+use http::header::CONTENT_LENGTH;
+use object_store::{
+    ClientOptions,
+    client::{
+        HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
+        ReqwestConnector,
+    },
+};
+
+/// Creates clients whose listings contain only objects that may be backups.
+#[derive(Debug)]
+pub(super) struct OnlyBackups {
+    /// Number of parts of the listed prefix.
+    pub(super) prefix_parts: usize,
+}
+
+#[derive(Debug)]
+struct Filtering {
+    client: HttpClient,
+    prefix_parts: usize,
+}
+
+impl HttpConnector for OnlyBackups {
+    fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(Filtering {
+            client: ReqwestConnector::default().connect(options)?,
+            prefix_parts: self.prefix_parts,
+        }))
+    }
+}
+
+#[async_trait]
+impl HttpService for Filtering {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let query = request.uri().query().unwrap_or_default();
+        let is_listing = query.split('&').any(|pair| pair == "list-type=2");
+        let response = self.client.execute(request).await?;
+        if !is_listing || !response.status().is_success() {
+            return Ok(response);
+        }
+        let (mut head, body) = response.into_parts();
+        let listing = body.bytes().await?;
+        let listing = filter(&String::from_utf8_lossy(&listing), self.prefix_parts);
+        head.headers.remove(CONTENT_LENGTH);
+        Ok(HttpResponse::from_parts(head, listing.into_bytes().into()))
+    }
+}
+
+/// In XML, text contains no `<`, so the elements can be found without a parser. What has another form
+/// is kept.
+fn filter(listing: &str, prefix_parts: usize) -> String {
+    let (mut kept, mut rest) = (String::new(), listing);
+    while let Some((before, after)) = rest.split_once("<Contents>")
+        && let Some((object, after)) = after.split_once("</Contents>")
+    {
+        kept += before;
+        let key = object
+            .split_once("<Key>")
+            .and_then(|(_, it)| it.split_once("</Key>"));
+        if key.is_none_or(|(key, _)| may_be_backup(key, prefix_parts)) {
+            kept.extend(["<Contents>", object, "</Contents>"]);
+        }
+        rest = after;
+    }
+    kept + rest
+}
+
+/// After the prefix, the key of a backup has a series and a file, which both begin with a number.
+fn may_be_backup(key: &str, prefix_parts: usize) -> bool {
+    let is_name = |part: &str| {
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+        part.starts_with(|first: char| first.is_ascii_digit()) && part.chars().all(is_plain)
+    };
+    let parts: Vec<_> = key.split('/').skip(prefix_parts).collect();
+    matches!(parts[..], [series, file] if is_name(series) && is_name(file))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn listing(keys: &[&str]) -> String {
+        let object = |key| format!("<Contents><Key>{key}</Key><Size>1</Size></Contents>");
+        let objects: String = keys.iter().map(object).collect();
+        format!("<Result>{objects}<NextContinuationToken>t</NextContinuationToken></Result>")
+    }
+
+    #[test]
+    fn only_backups_and_the_token_remain() {
+        let backup = "a&amp;b/000001_cd_2/000000_2026-01-31T10.15.00Z_7.db";
+        let all = [
+            "a&amp;b//notes.txt",
+            "a&amp;b/../1",
+            backup,
+            "a&amp;b/1/",
+            "a&amp;b/1/2&#x1;",
+            "a&amp;b/1//2",
+        ];
+        assert_eq!(filter(&listing(&all), 1), listing(&[backup]));
+    }
+}
