@@ -11,7 +11,10 @@ use std::{
     ops::Range,
     os::unix::fs::DirBuilderExt as _,
     path::PathBuf,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 use bytes::Bytes;
@@ -28,11 +31,16 @@ const PART_BYTES: usize = 8 << 20;
 /// Backups contain all secrets of a cluster.
 const DIRECTORY_MODE: u32 = 0o700;
 
+/// The error of a listing shows its status only in its text.
+const FORBIDDEN: &str = "status code: 403";
+
 struct Objects {
     store: Box<dyn ObjectStore>,
     /// Where releases up to `921fd3b` have put the backups, if that is another place: they
     /// percent-encoded the prefix. These are read and removed like the others.
     encoded: Option<Box<dyn ObjectStore>>,
+    /// Whether the last listing has found backups there.
+    has_encoded: AtomicBool,
     /// `None` for a bucket.
     directory: Option<PathBuf>,
 }
@@ -75,6 +83,7 @@ fn directory(path: &str) -> io::Result<Objects> {
     Ok(Objects {
         store: Box::new(files.with_fsync(true).with_automatic_cleanup(true)),
         encoded: None,
+        has_encoded: false.into(),
         directory: Some(directory),
     })
 }
@@ -89,6 +98,7 @@ fn bucket(path: &str) -> io::Result<Objects> {
     let literal = Path::parse(parts.join("/")).unwrap_or_else(|_| encoded.clone());
     Ok(Objects {
         encoded: (encoded != literal).then(|| below(encoded)),
+        has_encoded: false.into(),
         store: below(literal),
         directory: None,
     })
@@ -116,11 +126,15 @@ fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
     })
 }
 
-impl Objects {
-    fn stores(&self) -> impl Iterator<Item = &Box<dyn ObjectStore>> {
-        iter::once(&self.store).chain(&self.encoded)
-    }
+async fn list(store: &dyn ObjectStore, prefix: &Path) -> object_store::Result<Vec<(String, u64)>> {
+    let files = store.list(Some(prefix));
+    files
+        .map_ok(|file| (file.location.into(), file.size))
+        .try_collect()
+        .await
+}
 
+impl Objects {
     async fn files(&self) -> object_store::Result<Vec<(String, u64)>> {
         let mut prefixes = vec![Path::default()];
         if self.directory.is_some() {
@@ -133,12 +147,16 @@ impl Objects {
         }
         let mut files = Vec::new();
         for prefix in prefixes {
-            for store in self.stores() {
-                let mut listed = store.list(Some(&prefix));
-                while let Some(file) = listed.try_next().await? {
-                    files.push((file.location.into(), file.size));
-                }
-            }
+            files.extend(list(&*self.store, &prefix).await?);
+        }
+        if let Some(encoded) = &self.encoded {
+            let old = match list(&**encoded, &Path::default()).await {
+                // The permissions of a new installation need not cover it.
+                Err(error) if error.to_string().contains(FORBIDDEN) => Vec::new(),
+                old => old?,
+            };
+            self.has_encoded.store(!old.is_empty(), Relaxed);
+            files.extend(old);
         }
         // An operator may have copied backups from the one place to the other.
         files.sort_unstable();
@@ -210,7 +228,11 @@ impl Store for Objects {
 
     fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
-            for store in self.stores() {
+            let encoded = self
+                .encoded
+                .iter()
+                .filter(|_| self.has_encoded.load(Relaxed));
+            for store in iter::once(&self.store).chain(encoded) {
                 match store.delete(&name.into()).await {
                     Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
                     Err(error) => return Err(causes(error)),

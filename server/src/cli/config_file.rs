@@ -28,9 +28,10 @@ const GROUPS: [(&str, &str); 7] = [
 ];
 
 /// Keys whose flags have different names.
-const RENAMED: [(&str, &str); 6] = [
+const RENAMED: [(&str, &str); 7] = [
     ("allowed-cn", "client-cert-allowed-cn"),
     ("allowed-hostname", "client-cert-allowed-hostname"),
+    ("crl-file", "client-crl-file"),
     ("discovery-username", "discovery-user"),
     (
         "experimental-snapshot-catch-up-entries",
@@ -121,7 +122,7 @@ impl FileFlags {
             let renamed = RENAMED.iter().find(|(from, _)| *from == name);
             let name = renamed.map_or(name, |(_, flag)| (*flag).to_owned());
             match known(&name).zip(text(value)) {
-                Some((accepts, text)) => self.add_flag(name, accepts, value, text),
+                Some((accepts, text)) => self.add_flag(name, accepts, value, text)?,
                 None if ANCHOR_PREFIXES.iter().any(|it| key.starts_with(it)) => {}
                 None => {
                     check_spelling(key, value, keys, critical)?;
@@ -132,11 +133,23 @@ impl FileFlags {
         Ok(())
     }
 
-    fn add_flag(&mut self, name: String, accepts: Accepts, value: &Node, text: String) {
+    fn add_flag(
+        &mut self,
+        name: String,
+        accepts: Accepts,
+        value: &Node,
+        text: String,
+    ) -> Result<(), String> {
+        let has_comma = |item: &Node| matches!(item, Node::Text(item) if item.contains(','));
+        if name.ends_with("allowed-cn")
+            && matches!(value, Node::List(names) if names.iter().any(has_comma))
+        {
+            return Err("allowed-cn: a name must not contain a comma".to_owned());
+        }
         let text = match (accepts, integer(value)) {
             (Accepts::Bool, _) => boolean(&text).map_or(text, |value| value.to_string()),
             // Only in a file, this means the default.
-            (Accepts::Integer, Some(0)) if name == "self-signed-cert-validity" => return,
+            (Accepts::Integer, Some(0)) if name == "self-signed-cert-validity" => return Ok(()),
             (Accepts::Integer | Accepts::Duration, Some(number)) => {
                 if text.parse().is_ok_and(|decimal: i128| decimal != number) {
                     let warning = format!("{name}: {text} is an octal number, and means {number}");
@@ -156,7 +169,18 @@ impl FileFlags {
             }
             _ => text,
         };
+        if self
+            .flags
+            .iter()
+            .any(|(other, it)| *other == name && *it != text)
+        {
+            return Err(format!(
+                "{name} has different values inside and outside of its section; etcd uses the one \
+                 inside, so remove the other"
+            ));
+        }
         self.flags.push((name, text));
+        Ok(())
     }
 }
 
@@ -186,7 +210,8 @@ fn check_spelling(
     match is_off || is_repeated {
         true => Ok(()),
         false => Err(format!(
-            "unknown key {key:?} would be ignored, which may turn off a protection; write {meant},              or remove it"
+            "unknown key {key:?} would be ignored, which may turn off a protection; write {meant}, \
+             or remove it"
         )),
     }
 }
@@ -324,6 +349,20 @@ mod tests {
         ] {
             assert_eq!(parse(&client(harmless)).expect(harmless).unknown.len(), 1);
         }
+    }
+
+    #[test]
+    fn ambiguous_security_values_are_refused() {
+        let twice =
+            |outer| format!("client-transport-security: {{key-file: a}}\nkey-file: {outer}");
+        assert!(parse(&twice("a")).is_ok());
+        assert!(
+            parse(&twice("b"))
+                .expect_err("two keys")
+                .contains("different values")
+        );
+        let comma = parse("peer-transport-security: {allowed-cn: ['Doe, J']}");
+        assert!(comma.expect_err("it would admit Doe").contains("comma"));
     }
 
     #[test]

@@ -33,6 +33,9 @@ the file, because etcd ignores it. Unlike etcd, Quorate does not start in these 
 | A second document that is not empty | etcd ignores it |
 | A key is followed by a `<<` with another value for it | YAML and etcd take different values |
 | Two keys differ only in their letter case, and have different values | It is unclear which one is meant |
+| A key has different values inside and outside of its section | etcd ignores the one outside |
+| A name in the list `allowed-cn` contains a comma | It would count as two names |
+| A value with an unknown tag, such as `!secret` | etcd ignores the tag |
 | The data directory of the file has data, and that of the command line has none | The member would start empty |
 | A value that is not one of those listed below, such as `metrics: full` | etcd ignores it |
 ";
@@ -40,7 +43,7 @@ the file, because etcd ignores it. Unlike etcd, Quorate does not start in these 
 /// Returns the page as Markdown.
 pub fn reference() -> String {
     let mut page = format!(
-        "{INTRODUCTION}| More than {} KiB, {BRACKETS_MAX} opening brackets, or {DEPTH_MAX} levels of \
+        "{INTRODUCTION}| More than {} KiB (twice that after aliases), {BRACKETS_MAX} opening brackets, or {DEPTH_MAX} levels of \
          nesting | Parsing could take minutes |\n",
         FILE_BYTES_MAX >> 10
     );

@@ -89,7 +89,7 @@ impl Authorities {
             leaf, purpose, now, ..
         } = presented;
         let parsed = parse(leaf)?;
-        chain::check_leaf(&parsed, now)?;
+        chain::check_dates(&parsed, now)?;
         if self.certs.iter().any(|cert| cert == leaf) {
             return chain::check(&[leaf], purpose, now);
         }

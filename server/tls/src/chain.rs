@@ -54,13 +54,9 @@ pub(crate) enum Purpose {
     Client,
 }
 
-/// The checks that need no chain.
-pub(crate) fn check_leaf(leaf: &X509Certificate<'_>, now: UnixTime) -> Result<(), Error> {
-    check_dates(leaf, now)?;
-    check_content(leaf)
-}
-
-/// Checks a chain from a leaf that has passed [`check_leaf`] to a trusted certificate.
+/// Checks a chain that ends with a trusted certificate. The caller checks the dates of the leaf.
+///
+/// Errors quote the certificates, so this must come after the signatures: strangers could fill the log.
 pub(crate) fn check(
     chain: &[&CertificateDer<'_>],
     purpose: Purpose,
@@ -84,9 +80,15 @@ pub(crate) fn check(
                 name()
             )));
         }
-        check_content(parent)?;
+        if chain[..=below]
+            .iter()
+            .any(|cert| has_excluded_uri(cert, parent))
+        {
+            return Err(refused("excluded subtree violation"));
+        }
         check_signature_algorithm(child)?;
     }
+    chain.iter().try_for_each(check_content)?;
     match chain.iter().all(|cert| allows(cert, purpose)) {
         true => Ok(()),
         // For this error, rustls sends the same alert as Go for a wrong purpose.
@@ -100,7 +102,10 @@ pub(crate) fn has_policy_constraints(chain: &[&CertificateDer<'_>]) -> bool {
     parsed.any(|cert| cert.extensions().iter().any(is_it))
 }
 
-fn check_dates(cert: &X509Certificate<'_>, time: UnixTime) -> Result<(), CertificateError> {
+pub(crate) fn check_dates(
+    cert: &X509Certificate<'_>,
+    time: UnixTime,
+) -> Result<(), CertificateError> {
     let unix = |time: ASN1Time| {
         let seconds = u64::try_from(time.timestamp()).unwrap_or(0);
         UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds))
@@ -216,6 +221,27 @@ fn may_sign(cert: &X509Certificate<'_>, intermediates: usize, is_root: bool) -> 
     };
     let usage = cert.key_usage();
     is_authority && usage.is_ok_and(|it| it.is_none_or(|usage| usage.value.key_cert_sign()))
+}
+
+/// For Go, an excluded host of URIs also excludes its subdomains. For AWS-LC, it does not.
+fn has_excluded_uri(cert: &X509Certificate<'_>, authority: &X509Certificate<'_>) -> bool {
+    let uri = |name: &GeneralName<'_>| match name {
+        GeneralName::URI(uri) => Some(uri.to_ascii_lowercase()),
+        _ => None,
+    };
+    let (Ok(Some(names)), Ok(Some(constraints))) = (
+        cert.subject_alternative_name(),
+        authority.name_constraints(),
+    ) else {
+        return false;
+    };
+    let subtrees = constraints.value.excluded_subtrees.iter().flatten();
+    subtrees
+        .filter_map(|subtree| uri(&subtree.base))
+        .any(|host| {
+            let mut uris = names.value.general_names.iter().filter_map(uri);
+            uris.any(|uri| uri.contains(&format!(".{host}")))
+        })
 }
 
 fn allows(cert: &X509Certificate<'_>, purpose: Purpose) -> bool {

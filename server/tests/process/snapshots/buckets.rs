@@ -37,6 +37,8 @@ const LIMIT: Duration = Duration::from_secs(60);
 struct Objects {
     all: Mutex<BTreeMap<String, Bytes>>,
     refuses_deletes: AtomicBool,
+    /// Whether the permissions cover only prefixes that are not percent-encoded.
+    refuses_encoded: AtomicBool,
 }
 
 struct Bucket {
@@ -60,6 +62,9 @@ async fn answer(State(objects): State<Arc<Objects>>, request: Request) -> Respon
                     .find_map(|it| it.strip_prefix("prefix="))
                     .unwrap_or_default(),
             );
+            if prefix.contains('%') && objects.refuses_encoded.load(Relaxed) {
+                return StatusCode::FORBIDDEN.into_response();
+            }
             let mut listing = String::new();
             for (key, content) in all.iter().filter(|(key, _)| key.starts_with(&prefix)) {
                 let (size, time) = (
@@ -203,7 +208,11 @@ fn foreign_objects_stay_and_old_backups_are_removed_one_by_one() {
                 > 0.0
         );
 
-        let first = bucket.keys("main/000001_").pop().expect("the first backup");
+        let first = bucket
+            .keys("main/000001_")
+            .into_iter()
+            .find(|key| key.ends_with(".db"));
+        let first = first.expect("the first backup");
         bucket.objects.refuses_deletes.store(false, Relaxed);
         let is_removed = async || bucket.keys(&first).is_empty().then_some(());
         eventually("the first backup is removed", LIMIT, is_removed).await;
@@ -233,6 +242,9 @@ fn backups_below_a_percent_encoded_prefix_are_still_found() {
         let has_moved = async || bucket.keys("prod%7E1/").is_empty().then_some(());
         eventually("only the new place is used", LIMIT, has_moved).await;
         assert!(bucket.keys("prod~1/").len() >= 3);
+        bucket.objects.refuses_encoded.store(true, Relaxed);
+        let listed = bucket.ask("list", "s3://bucket/prod~1", &[]).await;
+        listed.expect("the old place needs no permission");
     });
 }
 
