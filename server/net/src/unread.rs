@@ -18,7 +18,7 @@ use super::RequestBody;
 /// How long a refusal waits for the end of its request.
 const DISCARD_TIME: Duration = Duration::from_secs(5);
 
-/// A body that returns to its [`Unread`] when it is dropped.
+/// The body of a request. If the handler drops it, the unread rest is sent to [`Unread`].
 pub(super) struct Lent(Option<(RequestBody, oneshot::Sender<RequestBody>)>);
 
 /// What a handler has left of a body.

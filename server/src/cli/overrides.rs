@@ -1,5 +1,5 @@
-//! Flags on the command line beside a configuration file. etcd ignores them, so units often have
-//! stale ones, which take effect here.
+//! Checks flags that are given together with `--config-file`. etcd ignores such flags, so systemd
+//! units often contain outdated ones. In Quorate, they take effect.
 
 use std::{collections::BTreeMap, ffi::OsString};
 

@@ -24,12 +24,12 @@ over the file. `quorate config show` prints the value and the origin of each fla
 
 The file is YAML or JSON, in UTF-8 or, with a byte order mark, UTF-16. As in etcd, keys may have any letter case, merge
 keys (`<<`) are applied, the last value of a repeated key counts, and numbers and booleans may be spelled as in YAML 1.1.
-An unknown key gets a warning, unless it begins with `x-` or `.`. So does a flag on the command line that differs from
-the file, because etcd ignores it. Unlike etcd, Quorate does not start in these cases:
+An unknown key gets a warning, unless it begins with `x-` or `.`. A flag on the command line that differs from
+the file also gets a warning, because etcd would ignore it. Unlike etcd, Quorate does not start in these cases:
 
 | Case | Reason |
 |---|---|
-| An unknown key resembles a security section, or a key in one | A typing error could turn off authentication |
+| An unknown key looks like a misspelled security setting, such as `client_cert_auth` | A typing error could turn off authentication |
 | A second document that is not empty | etcd ignores it |
 | A key is followed by a `<<` with another value for it | YAML and etcd take different values |
 | Two keys differ only in their letter case, and have different values | It is unclear which one is meant |
