@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use clap::Arg;
 
 use super::{
+    overrides::default_of,
     parse::{command, variable_of},
     unneeded,
     yaml::{BRACKETS_MAX, DEPTH_MAX, FILE_BYTES_MAX},
@@ -77,15 +78,14 @@ fn row(argument: &Arg) -> String {
         .map(ToString::to_string)
         .unwrap_or_default();
     let (help, rest) = help.split_once("\n[env: ").unwrap_or((&help, ""));
-    let defaults = argument.get_default_values().iter();
-    let defaults: Vec<_> = defaults.map(|value| value.to_string_lossy()).collect();
+    let value = default_of(argument);
     let described = rest
         .split_once("[default: ")
         .and_then(|(_, text)| text.strip_suffix(']'));
     let default = match described {
         Some(text) => text.to_owned(),
-        None if defaults.concat().is_empty() => String::new(),
-        None => format!("`{}`", defaults.join(",")),
+        None if value.is_empty() => String::new(),
+        None => format!("`{value}`"),
     };
     let help = help
         .replace('\n', " ")
