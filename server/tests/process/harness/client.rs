@@ -56,6 +56,9 @@ impl Client {
 
     fn of(port: u16, endpoint: Endpoint) -> Self {
         let channel_options = ChannelOptions {
+            // A new member answers a TLS handshake only after it has joined its cluster. Later calls
+            // wait for the same handshake, so it must not time out before they do.
+            connect_timeout: MESSAGE_TIMEOUT,
             backoff_max: DIAL_PAUSE_MAX,
             ..ChannelOptions::for_clients()
         };
