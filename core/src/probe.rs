@@ -191,6 +191,14 @@ points! {
     LockKeyExists = "lock-key-exists",
     /// A call ends before its turn, so its key is removed from the queue.
     LockCallCanceled = "lock-call-canceled",
+
+    // The data directory, and the takeover of etcd.
+    /// A file or directory has got or lost a name in the data directory, which is not synced yet.
+    LayoutChanged = "layout-changed",
+    /// etcd refuses the directory, but the member has not reported its log.
+    EtcdFenced = "etcd-fenced",
+    /// A member has stored whose log of etcd the cluster continues.
+    EtcdLogChosen = "etcd-log-chosen",
 }
 
 impl Point {

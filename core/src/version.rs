@@ -35,11 +35,14 @@ impl Version {
     /// Adds [`View::origin_nonce`](crate::View::origin_nonce).
     pub const ORIGINS: Self = Self::new(3, 5, 3);
 
+    /// Members keep their files below `member/` in the data directory.
+    pub const MEMBER_DIRECTORY: Self = Self::new(3, 5, 4);
+
     /// The newest version that this code supports.
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::ORIGINS;
+    pub const LATEST: Self = Self::MEMBER_DIRECTORY;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

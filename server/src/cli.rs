@@ -10,6 +10,7 @@ mod config_file;
 mod discovery;
 mod duration;
 mod error;
+mod export;
 mod feature_gates;
 mod gateway;
 mod installed;
@@ -29,6 +30,7 @@ pub use backup::{BackupCommand, BackupFlags, RestoreBackup};
 pub use discovery::DiscoveryFlags;
 pub use duration::GoDuration;
 pub use error::UsageError;
+pub use export::ExportCommand;
 pub(crate) use feature_gates::is_enabled as is_feature_enabled;
 pub use gateway::{GatewayAction, GatewayCommand};
 pub use installed::{completions, manual};
@@ -66,6 +68,14 @@ pub struct Options {
     /// Directory for the data of this member [default: <NAME>.etcd]
     #[arg(long, value_name = "DIR", help_heading = MEMBER)]
     pub data_dir: Option<String>,
+    /// Take over the data of etcd if --data-dir has it; otherwise such a directory is refused
+    #[arg(long, value_name = "BOOL", help_heading = MEMBER, default_value_t = true,
+          action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    pub take_over_etcd: bool,
+    /// Directory with the log of etcd, which a takeover reads; Quorate's own log is in --data-dir
+    #[arg(long, value_name = "DIR", help_heading = MEMBER)]
+    pub wal_dir: Option<String>,
     /// URLs to listen on for clients [default: http://localhost:2379]
     #[arg(long, value_name = "URLS", help_heading = MEMBER, value_parser = UrlList::parse)]
     pub listen_client_urls: Option<UrlList>,

@@ -51,6 +51,10 @@ pub struct Config {
     pub name: String,
     /// Directory for this member's data. Created if it does not exist.
     pub data_dir: PathBuf,
+    /// Whether the data of etcd in that directory is taken over.
+    pub takes_over_etcd: bool,
+    /// Where etcd has its log, if not in the data directory.
+    pub wal_dir: Option<PathBuf>,
     /// Listeners and TLS settings for clients.
     pub clients: PortConfig,
     /// Listeners and TLS settings for other members.
@@ -230,6 +234,11 @@ impl Config {
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial)?;
         Ok(Self {
             data_dir,
+            takes_over_etcd: options.take_over_etcd,
+            wal_dir: options
+                .wal_dir
+                .filter(|it| !it.is_empty())
+                .map(PathBuf::from),
             name: options.name,
             clients: ports.clients,
             peers: ports.peers,

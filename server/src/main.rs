@@ -45,6 +45,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Cert(command) => finish(command.run().map(print)),
         Subcommand::Completions { shell, .. } => success(cli::completions(shell)),
         Subcommand::Config(command) => configuration(command),
+        Subcommand::Export(command) => finish(tools::run(tools::export::run(command))),
         Subcommand::Gateway(command) => {
             logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
             finish(process::run_gateway(&command))

@@ -19,7 +19,7 @@ use quorate_storage::{InitialData, Provenance};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::{
-    admission::{Admission, NOT_JOINED, Relation},
+    admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN, Relation},
     node::{Node, PeerCalls},
 };
 
@@ -36,9 +36,6 @@ const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another h
 const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earlier release, which cannot \
                                take part in this cluster; upgrade it, or stop it if it belongs to a \
                                cluster that is no longer wanted";
-
-/// Message of the error for callers with another history.
-const OTHER_ORIGIN: &str = "origin mismatch";
 
 /// Implements the protocol between members.
 pub(crate) struct PeerService {
@@ -69,7 +66,7 @@ impl PeerService {
         let claim = Claim::of(request.metadata());
         if claim.cluster_id != Some(self.cluster_id) {
             self.warn_of_mismatch(claim, CLUSTER_ID_MISMATCH);
-            return Err(Status::failed_precondition("cluster ID mismatch"));
+            return Err(Status::failed_precondition(OTHER_CLUSTER));
         }
         let relation = self.admission.relation(claim);
         let may_be_removed = matches!(

@@ -5,9 +5,9 @@ use std::{future::Future, io, pin::Pin, sync::Arc, time::Duration};
 use quorate_auth::Auth;
 use quorate_core::command::MemberAttributes;
 use quorate_net::url::ListenAddr;
-use quorate_replication::{peers::Peers, raft::Consensus};
+use quorate_replication::raft::Consensus;
 use quorate_runtime::{Signal, clock, disk::Disk, task};
-use quorate_storage::{Log, Storage, StorageError};
+use quorate_storage::{Log, Storage};
 use tokio::sync::Notify;
 
 use crate::{
@@ -20,27 +20,32 @@ mod backups;
 mod certificates;
 mod discovery;
 mod error;
+mod files;
 mod inspection;
 mod joining;
 mod members;
+mod opening;
 mod options;
 mod recovery;
 mod restore;
 mod serving;
+mod takeover;
 
 pub use crate::metrics::Metrics;
 pub use error::StartError;
-pub use inspection::{Survivor, compare, inspect, stored_state};
+pub use inspection::{Survivor, compare, inspect, is_same_history, stored_state};
 pub use options::{Hooks, Tuning};
 pub use restore::{RestoreError, RestoredMember};
+pub use takeover::TakeoverError;
 
 use certificates::Certificates;
 use members::attributes;
+use opening::Opened;
 use options::node_options;
 use recovery::Recovered;
 use serving::{
-    CALLS_TIMEOUT, Port, client_calls, client_serve_options, client_services, serve_monitoring,
-    serve_peers, start_workers, warn_of_open_peer_port,
+    CALLS_TIMEOUT, Gates, Port, client_calls, client_services, monitoring_services, start_workers,
+    warn_of_open_peer_port,
 };
 
 /// How long a stopping leader waits until another member has taken over.
@@ -83,8 +88,8 @@ pub struct Server {
 }
 
 /// Starts the member that `config` describes, with the data in `disk`. When this returns, both
-/// ports are open, but clients are served only after [`Server::ready`]. If the disk is empty, this
-/// waits until the member has joined its cluster.
+/// ports are open, but clients are served only after [`Server::ready`]. If the disk is empty or has
+/// the data of etcd, this waits until the member has joined its cluster.
 ///
 /// # Errors
 /// See [`StartError`].
@@ -109,31 +114,27 @@ async fn start_member(
     let listeners = certificates.bind(config).await?;
     let client_addrs = listeners.client_addrs();
     let workers = start_workers(&tuning).map_err(StartError::System)?;
-
+    let mut gates = Gates::new(config, &tuning, listeners, &workers);
     let auth = Auth::new(&config.auth)?;
-    let instance = random_id().map_err(StartError::System)?;
-    let tls = certificates.peers.clone();
-    let (directory, initial) = members::claim(config, disk, instance, tls.clone()).await?;
-    let owner = directory.identity().owner.clone();
-    let attributes = attributes(config, directory.identity());
-    let provenance = directory.identity().provenance();
-    let peers = Peers::new(owner.cluster_id, owner.member_id, provenance, tls.clone());
-    let peers = Arc::new(peers);
     let check_certificates = Arc::new(Notify::new());
     task::spawn(certificates.clone().follow(check_certificates.clone()));
-    let admission = Admission::new(directory, &attributes, peers.clone());
-    let peer_port = serve_peers(listeners.peers, &workers, owner.cluster_id, &admission);
-    if let Some(initial) = &initial {
-        initial.admit(&peers, &admission).await?;
-    }
-    let storage = open_storage(&admission, &tuning, &hooks).await?;
-    let state = recovery::restore(&storage).await?;
-    peers.check_removal(state.members());
-    let cluster = members::recover(config, &owner, provenance, &storage, &state, initial, tls);
-    let cluster = cluster.await?.connect(config, &peers, &admission).await?;
+
+    let tls = certificates.peers.clone();
+    let (opened, peer_port) = opening::open(config, disk, &tuning, &hooks, &mut gates, tls).await?;
+    let Opened {
+        layout,
+        identity,
+        peers,
+        admission,
+        storage,
+        state,
+        cluster,
+        election,
+    } = opened;
+    let attributes = attributes(config, &identity);
     let unheard = check_return(config, &admission, &storage).await?;
     let recovered = Recovered {
-        options: node_options(config, &tuning, &owner),
+        options: node_options(config, &tuning, &identity.owner),
         state,
         cluster,
         instance: attributes.instance,
@@ -145,14 +146,16 @@ async fn start_member(
     admission.record_forced(config.force_new_cluster).await?;
     let part = admission.take_part(node.clone(), unheard, on_fatal.clone());
     part.await;
+    if let Some(election) = election {
+        task::spawn(election.hold(node.clone()));
+    }
+    task::spawn(files::keep_in_order(layout, node.clone(), on_fatal.clone()));
 
     let end_streams = Signal::new();
     let calls = client_calls(config, &node, &end_streams);
     let metrics = Metrics::new(node.clone(), calls, &storage, certificates.ports());
-    let services = client_services(config, &metrics);
-    let options = client_serve_options(config, &tuning);
-    let clients = Port::serve(listeners.clients, services, &workers, options);
-    let monitoring = serve_monitoring(listeners.metrics, &workers, metrics.clone());
+    let clients = gates.clients.serve(client_services(config, &metrics));
+    let monitoring = gates.monitoring.serve(monitoring_services(metrics.clone()));
     task::spawn(watch_for_failure(node.clone(), on_fatal.clone()));
     serve_when_ready(config, node.clone(), attributes, &clients, on_fatal);
     Ok(Server {
@@ -167,17 +170,6 @@ async fn start_member(
         metrics,
         check_certificates,
     })
-}
-
-/// Opens the data directory after the member has joined its cluster.
-async fn open_storage(
-    admission: &Admission,
-    tuning: &Tuning,
-    hooks: &Hooks,
-) -> Result<Storage, StartError> {
-    let on_fatal = hooks.on_fatal.clone();
-    let log_failed = Arc::new(move |error: &StorageError| on_fatal(error.to_string()));
-    Ok(admission.open(tuning.log.clone(), log_failed).await?)
 }
 
 /// Checks with the other members that this one may participate with its data. Returns the members

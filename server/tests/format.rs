@@ -30,9 +30,9 @@ use quorate_server::{
 use quorate_storage::LogOptions;
 
 /// The sample in the current formats.
-const NEWEST: &str = "v6";
+const NEWEST: &str = "v7";
 
-const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6"];
+const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7"];
 
 /// Small, so that a few entries fill several segments.
 const SEGMENT_BYTES: u64 = 4096;
@@ -62,17 +62,20 @@ fn sample(version: &str) -> PathBuf {
 fn copy(version: &str) -> PathBuf {
     let scratch = Path::new(env!("CARGO_TARGET_TMPDIR"))
         .join(format!("format-{version}-{}", std::process::id()));
-    fs::create_dir_all(&scratch).expect("create a directory");
-    for file in files(version) {
-        let name = file.file_name().expect("a file has a name");
-        fs::copy(&file, scratch.join(name)).expect("copy a file");
-    }
+    copy_directory(&sample(version), &scratch);
     scratch
 }
 
-fn files(version: &str) -> impl Iterator<Item = PathBuf> {
-    let entries = fs::read_dir(sample(version)).expect("read the sample");
-    entries.map(|entry| entry.expect("read the sample").path())
+fn copy_directory(from: &Path, to: &Path) {
+    fs::create_dir_all(to).expect("create a directory");
+    for entry in fs::read_dir(from).expect("read the sample") {
+        let entry = entry.expect("read the sample");
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        match from.is_dir() {
+            true => copy_directory(&from, &to),
+            false => drop(fs::copy(from, to).expect("copy a file")),
+        }
+    }
 }
 
 /// Starts a member with this data directory, runs `f`, and stops the member.
@@ -175,13 +178,17 @@ fn samples_of_supported_versions_are_read() {
         let scratch = copy(version);
         let expected = fs::read_to_string(sample(version).with_extension("txt"))
             .expect("read the description");
-        // The second start reads the checkpoint that the first one has written.
+        // The second start reads the checkpoint that the first one has written, and the files that it
+        // has moved.
         for start in ["first", "second"] {
             let found = with_member(&scratch, async |server| {
                 let node = server.node();
                 node.read_barrier().await.expect("the member is the leader");
                 let found = node.with_state(describe);
                 node.defragment().await.expect("write a checkpoint");
+                while scratch.join("identity").exists() {
+                    clock::sleep(Duration::from_millis(5)).await;
+                }
                 found
             });
             let found = found.expect("start the server");
@@ -267,5 +274,4 @@ fn write_sample() {
     });
     let described = described.expect("start the server");
     fs::write(data_dir.with_extension("txt"), described).expect("write the description");
-    fs::remove_file(data_dir.join("lock")).expect("remove the lock file");
 }

@@ -24,6 +24,10 @@ mod rot;
 
 pub use rot::Rot;
 
+/// How the paths of log segments and of checkpoints begin.
+const SEGMENTS: &str = "member/log-";
+const CHECKPOINTS: &str = "member/checkpoint-";
+
 /// Offset of the first batch in a log segment (`server/storage/FORMAT.md`).
 const SEGMENT_HEADER_BYTES: u64 = 512;
 
@@ -199,15 +203,22 @@ impl Disk for SimDisk {
             self.power().await;
             let file = self.content.open_file(name, create)?;
             let disk = self.clone();
-            let is_log = name.starts_with("log-");
+            let is_log = name.starts_with(SEGMENTS);
             Ok(Arc::new(SimFile { file, disk, is_log }) as Arc<dyn DiskFile>)
         })
     }
 
-    fn list(&self) -> DiskFuture<'_, Vec<String>> {
+    fn list_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, Vec<String>> {
         Box::pin(async move {
             self.power().await;
-            self.content.list().await
+            self.content.list_in(directory).await
+        })
+    }
+
+    fn create_dir<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {
+        Box::pin(async move {
+            self.power().await;
+            self.content.create_dir(name).await
         })
     }
 
@@ -225,7 +236,7 @@ impl Disk for SimDisk {
         })
     }
 
-    fn sync_dir(&self) -> DiskFuture<'_, ()> {
+    fn sync_in<'a>(&'a self, _directory: &'a str) -> DiskFuture<'a, ()> {
         Box::pin(async move {
             self.power().await;
             let mark = self.content.begin_sync_names();
@@ -234,8 +245,8 @@ impl Disk for SimDisk {
         })
     }
 
-    fn free_bytes(&self) -> DiskFuture<'_, u64> {
-        self.content.free_bytes()
+    fn free_bytes_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, u64> {
+        self.content.free_bytes_in(directory)
     }
 
     fn path(&self, name: &str) -> String {
@@ -271,6 +282,14 @@ impl DiskFile for SimFile {
 
     fn read_at(&self, offset: u64, len: usize) -> DiskFuture<'_, Bytes> {
         self.file.read_at(offset, len)
+    }
+
+    fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read_blocking(offset, buffer)
+    }
+
+    fn try_lock(&self) -> DiskFuture<'_, bool> {
+        self.file.try_lock()
     }
 
     fn write_at(&self, offset: u64, data: Bytes, sync: bool) -> DiskFuture<'_, ()> {

@@ -8,7 +8,7 @@ use std::{
     convert::Infallible,
     future::{self, Future},
     net::SocketAddr,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::UNIX_EPOCH,
 };
 
@@ -37,6 +37,7 @@ type Answer = BoxFuture<Response<Body>, Infallible>;
 pub struct Services {
     grpc: Arc<GrpcServices>,
     pages: Router,
+    successor: OnceLock<Box<Services>>,
 }
 
 /// gRPC services by name.
@@ -85,7 +86,14 @@ impl Services {
             grpc,
             // Recommended by axum for a router that is cloned for each request.
             pages: pages.with_state(()),
+            successor: OnceLock::new(),
         }
+    }
+
+    /// Lets `successor` answer all further requests, also those on open connections. Only the first call
+    /// has an effect.
+    pub fn hand_over(&self, successor: Self) {
+        let _ = self.successor.set(Box::new(successor));
     }
 
     /// gRPC calls are accepted only over HTTP/2 with gRPC's content type. A web page cannot send
@@ -98,14 +106,18 @@ impl Services {
         request: Request<Incoming>,
         origin: Origin,
     ) -> impl Future<Output = Response<ResponseBody>> + Send + use<> {
+        let current = self.successor.get().map_or(self, Box::as_ref);
         let mut request = request.map(RequestBody::received);
         if is_grpc(&request) {
-            return Either::Left(self.grpc.answer(request, origin));
+            return Either::Left(current.grpc.answer(request, origin));
         }
         request.extensions_mut().insert(origin);
         let (head, body) = request.into_parts();
         let (is_http2, (body, unread)) = (head.version == Version::HTTP_2, unread::lend(body));
-        let page = self.pages.clone().oneshot(Request::from_parts(head, body));
+        let page = current
+            .pages
+            .clone()
+            .oneshot(Request::from_parts(head, body));
         Either::Right(Box::pin(async move {
             let Ok(response) = page.await;
             if is_http2 && !response.status().is_success() {

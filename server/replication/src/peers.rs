@@ -12,7 +12,7 @@ use std::{
 use http::uri::Authority;
 use quorate_core::members::Members;
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
-use quorate_proto::peer::peer_client;
+use quorate_proto::peer::{peer_client, takeover_client::TakeoverClient};
 use quorate_runtime::Signal;
 use quorate_storage::Provenance;
 use quorate_tls::Tls;
@@ -52,6 +52,9 @@ pub struct PeerClient {
 
 /// A client for the service of the peer port.
 pub type PeerRpc = peer_client::PeerClient<InterceptedService<Channel, Caller>>;
+
+/// A client for the service with which members take over a cluster of etcd.
+pub type TakeoverRpc = TakeoverClient<InterceptedService<Channel, Caller>>;
 
 impl Peers {
     /// Creates an empty set of clients for a member of this cluster. `tls` is needed for members
@@ -101,7 +104,20 @@ impl Peers {
 
     /// Returns a client for a peer with these URLs.
     pub fn dial(&self, name: &str, peer_urls: &[String]) -> PeerClient {
-        let channel = Channel::new(endpoint(peer_urls, self.tls.as_ref()), channel_options());
+        self.dial_with(name, peer_urls, channel_options())
+    }
+
+    /// Returns a client for the takeover of etcd. It tries to connect at least once in each `interval`.
+    pub fn dial_for_takeover(&self, peer_urls: &[String], interval: Duration) -> TakeoverRpc {
+        let options = ChannelOptions {
+            backoff_max: interval,
+            ..channel_options()
+        };
+        TakeoverRpc::new(self.dial_with("", peer_urls, options).service)
+    }
+
+    fn dial_with(&self, name: &str, peer_urls: &[String], options: ChannelOptions) -> PeerClient {
+        let channel = Channel::new(endpoint(peer_urls, self.tls.as_ref()), options);
         PeerClient {
             name: name.into(),
             peer_urls: peer_urls.into(),

@@ -19,6 +19,8 @@ pub(crate) const REVISION: &[u8] = b"authRevision";
 
 /// Keys in the bucket `meta`.
 pub(crate) const APPLIED_INDEX: &[u8] = b"consistent_index";
+pub(crate) const APPLIED_TERM: &[u8] = b"term";
+pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 pub(crate) const SCHEDULED: &[u8] = b"scheduledCompactRev";
 pub(crate) const FINISHED: &[u8] = b"finishedCompactRev";
 

@@ -245,7 +245,7 @@ fn meta(view: &View) -> Content {
     let number = |name: &[u8], number: u64| (name.into(), number.to_be_bytes().to_vec());
     let mut meta = vec![
         number(buckets::APPLIED_INDEX, view.applied_index()),
-        number(b"term", view.applied_term()),
+        number(buckets::APPLIED_TERM, view.applied_term()),
     ];
     if view.compact_revision() >= 0 {
         let mut revision = Vec::new();

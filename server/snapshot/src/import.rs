@@ -11,8 +11,9 @@ use quorate_core::{
 use quorate_proto::{authpb, core_responses, etcdserverpb::AlarmMember, mvccpb::KeyValue};
 
 use crate::{
+    EtcdMembers,
     bolt::read::{Database, FileError},
-    buckets::{self, Lease, Member, RevisionKey},
+    buckets::{self, Lease, RevisionKey},
 };
 
 /// What an element is if its bucket cannot contain it.
@@ -37,10 +38,14 @@ pub struct Snapshot {
     pub data: Import,
     /// Log index of the last applied entry.
     pub applied_index: u64,
+    /// Its term; 0 in the files of etcd 3.4.
+    pub applied_term: u64,
+    /// Whether etcd 3.6 or later has written the file.
+    pub has_storage_version: bool,
     /// The raised alarms.
     pub alarms: Vec<AlarmMember>,
-    /// Each voter, as in `--initial-cluster`.
-    pub voters: Vec<String>,
+    /// The members. Before 3.6, the list may contain former ones.
+    pub members: EtcdMembers,
 }
 
 impl Snapshot {
@@ -67,7 +72,7 @@ impl Snapshot {
         self.data.leases.clear();
         self.data.auth = ImportedAuth::default();
         self.alarms.clear();
-        self.voters.clear();
+        self.members = EtcdMembers::default();
         for (name, root) in all {
             let name = String::from_utf8_lossy(&name);
             database.for_each(&root, |key, value| {
@@ -85,7 +90,14 @@ impl Snapshot {
                         number(value).map(|it| base = it.cast_signed())
                     }
                     (buckets::META, _) => self.read_meta(key, value),
-                    (buckets::MEMBERS, _) => self.read_member(value),
+                    (buckets::MEMBERS, _) => serde_json::from_slice(value)
+                        .ok()
+                        .map(|it| self.members.insert(it)),
+                    (buckets::MEMBERS_REMOVED, _) => {
+                        let id = u64::from_str_radix(&String::from_utf8_lossy(key), 16);
+                        self.members.removed.extend(id);
+                        Some(())
+                    }
                     _ => Some(()),
                 }
                 .ok_or(INVALID)
@@ -97,21 +109,11 @@ impl Snapshot {
         }
     }
 
-    fn read_member(&mut self, value: &[u8]) -> Option<()> {
-        let member: Member = serde_json::from_slice(value).ok()?;
-        if !member.is_learner {
-            let urls = member
-                .peer_urls
-                .iter()
-                .map(|url| format!("{}={url}", member.name));
-            self.voters.push(urls.collect::<Vec<_>>().join(","));
-        }
-        Some(())
-    }
-
     fn read_meta(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
         match key {
             buckets::APPLIED_INDEX => self.applied_index = number(value)?,
+            buckets::APPLIED_TERM => self.applied_term = number(value)?,
+            buckets::STORAGE_VERSION => self.has_storage_version = true,
             // A compaction counts as soon as it is scheduled.
             buckets::SCHEDULED | buckets::FINISHED => {
                 let (data, compacted) = (&mut self.data, RevisionKey::decode(value)?.main);

@@ -7,6 +7,7 @@ mod export;
 #[cfg(any(fuzzing, test))]
 pub mod fuzz;
 mod import;
+mod members;
 mod wal;
 
 pub use bolt::{
@@ -16,4 +17,5 @@ pub use bolt::{
 pub use digest::{DIGEST_BYTES, DigestCheck, DigestError};
 pub use export::Export;
 pub use import::{ImportError, Snapshot};
-pub use wal::{Wal, WalEntry, WalError};
+pub use members::{EtcdMembers, V2Store};
+pub use wal::{Wal, WalEntry, WalError, WalOwner, WalPosition, WalState, WalWriter};

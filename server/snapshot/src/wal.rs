@@ -2,6 +2,11 @@
 
 use bytes::Bytes;
 use prost::Message;
+use quorate_proto::etcd_log::V2Request;
+
+mod write;
+
+pub use write::WalWriter;
 
 /// Size of the length before each record. Records are padded to a multiple of it.
 const LENGTH_BYTES: usize = 8;
@@ -13,7 +18,9 @@ const LENGTH_MASK: u64 = u64::MAX >> 8;
 const SECTOR_BYTES: usize = 512;
 
 /// Types of records.
+const METADATA: i64 = 1;
 const ENTRY: i64 = 2;
+const STATE: i64 = 3;
 pub(crate) const CRC: i64 = 4;
 const SNAPSHOT: i64 = 5;
 
@@ -27,12 +34,40 @@ pub(crate) struct Record {
     pub(crate) data: Bytes,
 }
 
-#[derive(Message)]
-struct SnapshotRecord {
+/// The keys of clients of the v2 API have this prefix.
+const V2_KEYS: &[u8] = b"/1/";
+
+/// The member that has written a log.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct WalOwner {
+    /// Its ID.
     #[prost(uint64, tag = "1")]
-    index: u64,
+    pub member_id: u64,
+    /// The ID of its cluster.
     #[prost(uint64, tag = "2")]
-    term: u64,
+    pub cluster_id: u64,
+}
+
+/// The term and the commit index of a member.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct WalState {
+    /// The term of its vote.
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    /// Entries up to this index are committed. Later ones may be, too.
+    #[prost(uint64, tag = "3")]
+    pub commit_index: u64,
+}
+
+/// The position of an entry, or of the last one in a snapshot. Ordered as in Raft's elections.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct WalPosition {
+    /// Term of the entry.
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    /// Its log index.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
 }
 
 /// An entry of etcd's Raft log.
@@ -73,8 +108,16 @@ pub struct Wal {
     /// Checksum of all data so far. Unknown at first, since etcd removes old files.
     crc: Option<u32>,
     entries: Vec<WalEntry>,
-    snapshot_index: u64,
-    last_term: u64,
+    /// All changes of the members, also those that are applied.
+    member_changes: Vec<WalEntry>,
+    /// The first known entry of each term.
+    terms: Vec<WalPosition>,
+    last: WalPosition,
+    snapshots: Vec<WalPosition>,
+    owner: WalOwner,
+    state: WalState,
+    /// Log index of the last request that writes a key of the v2 API, or 0.
+    v2_index: u64,
 }
 
 impl Wal {
@@ -84,8 +127,13 @@ impl Wal {
             applied_index,
             crc: None,
             entries: Vec::new(),
-            snapshot_index: 0,
-            last_term: 0,
+            member_changes: Vec::new(),
+            terms: Vec::new(),
+            last: WalPosition::default(),
+            snapshots: Vec::new(),
+            owner: WalOwner::default(),
+            state: WalState::default(),
+            v2_index: 0,
         }
     }
 
@@ -123,34 +171,94 @@ impl Wal {
             return None;
         }
         self.crc = Some(crc);
-        if kind == ENTRY {
-            // An entry replaces those with the same or a higher index.
-            let entry = WalEntry::decode(data).ok()?;
-            let kept = self.entries.partition_point(|it| it.index < entry.index);
-            self.entries.truncate(kept);
-            self.last_term = entry.term;
-            if entry.index > self.applied_index {
-                self.entries.push(entry);
-            }
-        } else if kind == SNAPSHOT {
-            // A snapshot from the leader replaces the entries that contradict it.
-            let SnapshotRecord { index, term } = Message::decode(data).ok()?;
-            self.entries
-                .retain(|it| it.index <= index || it.term >= term);
-            self.snapshot_index = self.snapshot_index.max(index);
-            self.last_term = self.last_term.max(term);
+        match kind {
+            METADATA => self.owner = Message::decode(data).ok()?,
+            ENTRY => self.add_entry(Message::decode(data).ok()?),
+            STATE => self.state = Message::decode(data).ok()?,
+            SNAPSHOT => self.add_snapshot(Message::decode(data).ok()?),
+            _ => {}
         }
         Some(())
     }
 
-    /// Log index of the newest snapshot that the member has taken or received.
-    pub fn snapshot_index(&self) -> u64 {
-        self.snapshot_index
+    /// An entry replaces those with the same or a higher index.
+    fn add_entry(&mut self, entry: WalEntry) {
+        let (term, index) = (entry.term, entry.index);
+        self.truncate(index);
+        self.extend_to(WalPosition { term, index });
+        if entry.is_member_change {
+            self.member_changes.push(entry.clone());
+        } else if writes_v2_key(&entry.data) {
+            self.v2_index = index;
+        }
+        if index > self.applied_index {
+            self.entries.push(entry);
+        }
     }
 
-    /// Term of the last entry.
-    pub fn last_term(&self) -> u64 {
-        self.last_term
+    /// A snapshot from the leader replaces the whole log, unless that has its last entry.
+    fn add_snapshot(&mut self, at: WalPosition) {
+        // Each log begins with an empty one.
+        if at.index == 0 {
+            return;
+        }
+        self.snapshots.push(at);
+        let term = self.terms.iter().rfind(|first| first.index <= at.index);
+        if at.index > self.last.index || term.is_some_and(|it| it.term != at.term) {
+            self.truncate(0);
+            self.extend_to(at);
+        }
+    }
+
+    /// Removes the entries from this index on.
+    fn truncate(&mut self, index: u64) {
+        for entries in [&mut self.entries, &mut self.member_changes] {
+            entries.truncate(entries.partition_point(|it| it.index < index));
+        }
+        self.terms.retain(|first| first.index < index);
+    }
+
+    fn extend_to(&mut self, last: WalPosition) {
+        if self.terms.last().is_none_or(|it| it.term != last.term) {
+            self.terms.push(last);
+        }
+        self.last = last;
+    }
+
+    /// The member that has written the log.
+    pub fn owner(&self) -> WalOwner {
+        self.owner
+    }
+
+    /// The last state that it has stored.
+    pub fn state(&self) -> WalState {
+        self.state
+    }
+
+    /// The position of the last entry.
+    pub fn last(&self) -> WalPosition {
+        self.last
+    }
+
+    /// The snapshots that the member has taken or received.
+    pub fn snapshots(&self) -> &[WalPosition] {
+        &self.snapshots
+    }
+
+    /// Log index of the newest one, or 0.
+    pub fn snapshot_index(&self) -> u64 {
+        self.snapshots.iter().map(|it| it.index).max().unwrap_or(0)
+    }
+
+    /// The entries after `index` that change the members.
+    pub fn member_changes(&self, index: u64) -> &[WalEntry] {
+        let changes = &self.member_changes;
+        &changes[changes.partition_point(|it| it.index <= index)..]
+    }
+
+    /// Whether an entry after `index` writes a key of the v2 API.
+    pub fn has_v2_keys(&self, index: u64) -> bool {
+        self.v2_index > index
     }
 
     /// Returns all entries after `applied_index`. This includes those that are not marked as committed,
@@ -167,11 +275,16 @@ impl Wal {
                 return Err(WalError::Missing(last));
             }
         }
-        match last < self.snapshot_index {
+        match last < self.snapshot_index() {
             true => Err(WalError::Missing(last + 1)),
             false => Ok(self.entries),
         }
     }
+}
+
+fn writes_v2_key(request: &Bytes) -> bool {
+    let request = V2Request::decode(request.clone()).unwrap_or_default();
+    matches!(&*request.method, b"PUT" | b"POST") && request.path.starts_with(V2_KEYS)
 }
 
 /// Whether a sector of the record at this offset was never written. The files are filled with zeros.
@@ -187,22 +300,20 @@ mod tests {
 
     /// Returns a file with entries of these indexes and terms.
     fn file(entries: &[(u64, u64)]) -> Vec<u8> {
-        let entries = entries.iter().map(|&(index, term)| WalEntry {
-            is_member_change: false,
-            term,
-            index,
-            data: vec![1; 3 * SECTOR_BYTES].into(),
-        });
-        let records = entries.map(|entry| (ENTRY, entry.encode_to_vec().into()));
-        let (mut file, mut crc) = (Vec::new(), 7);
-        for (kind, data) in [(CRC, Bytes::new())].into_iter().chain(records) {
-            crc = crc32c::crc32c_append(crc, &data);
-            let record = Record { kind, crc, data }.encode_to_vec();
-            file.extend((record.len() as u64).to_le_bytes());
-            file.extend(record);
-            file.resize(file.len().next_multiple_of(LENGTH_BYTES), 0);
+        with_entries(entries).content().to_vec()
+    }
+
+    fn with_entries(entries: &[(u64, u64)]) -> WalWriter {
+        let mut writer = WalWriter::new(WalOwner::default());
+        for &(index, term) in entries {
+            writer.entry(&WalEntry {
+                is_member_change: false,
+                term,
+                index,
+                data: vec![1; 3 * SECTOR_BYTES].into(),
+            });
         }
-        file
+        writer
     }
 
     fn read(file: &[u8], applied_index: u64) -> Result<Vec<(u64, u64)>, WalError> {
@@ -218,6 +329,26 @@ mod tests {
         assert_eq!(read(&file, 5), Ok(vec![(6, 1), (7, 2)]));
         assert_eq!(read(&file, 7), Ok(vec![]));
         assert_eq!(read(&file, 3), Err(WalError::Missing(4)));
+    }
+
+    #[test]
+    fn a_snapshot_replaces_a_log_that_lacks_its_last_entry() {
+        for (snapshot, last) in [
+            ((4, 1), (8, 4)),
+            ((5, 2), (8, 4)),
+            ((7, 4), (8, 4)),
+            ((7, 3), (7, 3)),
+            ((9, 3), (9, 3)),
+        ] {
+            let position = |(index, term)| WalPosition { term, index };
+            let mut writer = with_entries(&[(5, 2), (6, 4), (7, 4), (8, 4)]);
+            writer.snapshot(position(snapshot));
+            let mut wal = Wal::new(0);
+            wal.read(writer.content(), true).unwrap();
+            assert_eq!(wal.last(), position(last), "{snapshot:?}");
+            let entries = wal.into_entries(snapshot.0).unwrap();
+            assert_eq!(entries.len() as u64, last.0 - snapshot.0);
+        }
     }
 
     #[test]

@@ -12,21 +12,20 @@ use quorate_runtime::clock;
 use quorate_storage::{Ballot, InitialData, Pledge, Provenance};
 use tonic::Status;
 
-use super::{ANSWER_TIMEOUT, Admission, random_nonce};
+use super::{ANSWER_TIMEOUT, Admission};
 
 impl Admission {
-    /// Makes one attempt with these other founders, of which `majority` - 1 have to agree. `round` is
-    /// the highest one that earlier attempts have seen. Returns the nonce if it is chosen.
-    pub(super) async fn agree(
+    /// Makes one attempt to choose `nonce` with these other founders. `round` is the highest one that
+    /// earlier attempts have seen. Returns the nonce that is chosen, which may be that of another attempt.
+    pub(crate) async fn agree(
         &self,
         data: InitialData,
+        nonce: u64,
         others: &[u64],
-        majority: usize,
+        is_quorum: impl Fn(&[u64]) -> bool,
         round: &mut u64,
     ) -> Option<u64> {
-        if majority == 1 {
-            return random_nonce().ok();
-        }
+        let own_id = self.introduction.member_id;
         let promised = self.directory.lock().await.identity().pledge.promised;
         let ballot = Ballot {
             round: promised.round.max(*round).saturating_add(1),
@@ -35,19 +34,20 @@ impl Admission {
         let mut ask = async |nonce| {
             // The own promise comes first, so that this ballot is not used again after a crash.
             let own = self.pledge(data, ballot, nonce).await.ok()?;
-            let asked = others.iter().map(|id| self.ask_founder(*id, ballot, nonce));
-            let answers = join_all(asked).await.into_iter().flatten();
-            let mut pledges: Vec<Pledge> = iter::once(own).chain(answers).collect();
-            let rounds = pledges.iter().map(|pledge| pledge.promised.round);
+            let ask = async |id: u64| Some((id, self.ask_founder(id, ballot, nonce).await?));
+            let answers = join_all(others.iter().copied().map(ask)).await;
+            let answers = answers.into_iter().flatten();
+            let mut pledges: Vec<(u64, Pledge)> =
+                iter::once((own_id, own)).chain(answers).collect();
+            let rounds = pledges.iter().map(|(_, pledge)| pledge.promised.round);
             *round = rounds.fold(*round, u64::max);
-            pledges.retain(|pledge| pledge.promised == ballot);
-            (pledges.len() >= majority).then_some(pledges)
+            pledges.retain(|(_, pledge)| pledge.promised == ballot);
+            let (ids, pledges): (Vec<u64>, Vec<Pledge>) = pledges.into_iter().unzip();
+            is_quorum(&ids).then_some(pledges)
         };
         let promises = ask(None).await?;
-        let nonce = match promises.iter().filter_map(|pledge| pledge.accepted).max() {
-            Some((_, nonce)) => nonce,
-            None => random_nonce().ok()?,
-        };
+        let accepted = promises.iter().filter_map(|pledge| pledge.accepted).max();
+        let nonce = accepted.map_or(nonce, |(_, nonce)| nonce);
         ask(Some(nonce)).await.map(|_| nonce)
     }
 

@@ -28,6 +28,9 @@ impl Admission {
         if let Relation::Newcomer(data) = caller {
             request.note &= origin::may_join(data, provenance);
         }
+        if caller == Relation::Same {
+            self.contacts.established(request.member_id);
+        }
         let history = node.filter(|node| node.consensus().has_history());
         let member_id = request.member_id;
         let acknowledged = node.map_or(Progress::default(), |node| {
@@ -74,6 +77,12 @@ impl Admission {
         let mut directory = self.directory.lock().await;
         let noted = directory.record_founder(member_id, instance).await;
         noted.map_err(|error| Status::unavailable(error.to_string()))
+    }
+
+    /// Returns the instance that this member has recorded for another one.
+    pub(crate) async fn instance_of(&self, member_id: u64) -> Option<u64> {
+        let noted = self.node.get().and_then(|it| it.directory_id_of(member_id));
+        noted.or(self.met(member_id).await)
     }
 
     async fn met(&self, member_id: u64) -> Option<u64> {

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use quorate_core::members::{Members, Role};
 use quorate_runtime::clock;
-use quorate_storage::{Origin, Provenance};
+use quorate_storage::{InitialData, Origin, Provenance};
 
 use super::{
     ANSWER_TIMEOUT, Admission, AdmissionError, Answer,
     decision::{Decision, NO_LEADER, decide},
     origin::{self, OTHERS_DIFFER},
+    random_nonce,
 };
 
 /// Pause between two rounds of requests to the peers.
@@ -83,6 +84,22 @@ impl Admission {
         asked
     }
 
+    /// Makes one attempt to agree on a random nonce with a majority of the founders.
+    async fn draw_nonce(
+        &self,
+        data: InitialData,
+        others: &[u64],
+        founders_count: usize,
+        round: &mut u64,
+    ) -> Option<u64> {
+        let nonce = random_nonce().ok()?;
+        if founders_count == 1 {
+            return Some(nonce);
+        }
+        let is_majority = |ids: &[u64]| 2 * ids.len() > founders_count;
+        self.agree(data, nonce, others, is_majority, round).await
+    }
+
     async fn ask(&self, application: &Application) -> Result<Provenance, AdmissionError> {
         let mut request = self.introduction.clone();
         let (others, own) = (self.others(), self.peers.provenance());
@@ -106,11 +123,11 @@ impl Admission {
                     // Only founders that would refuse another directory of this member take part.
                     let knowing = answers.iter().filter(|it| it.known_instance != 0);
                     let knowing: Vec<u64> = knowing.map(|answer| answer.peer_id).collect();
-                    let founders_count = application.voters.len() + 1;
-                    let majority = founders_count / 2 + 1;
                     attempts += 1;
                     let started = clock::now();
-                    let agreed = self.agree(data, &knowing, majority, &mut round).await;
+                    let founders_count = application.voters.len() + 1;
+                    let agreed = self.draw_nonce(data, &knowing, founders_count, &mut round);
+                    let agreed = agreed.await;
                     // With slow disks, another founder's attempt takes as long as this one.
                     pause = pause.max(started.elapsed() * attempts.min(PAUSE_FACTOR_MAX));
                     match agreed {
@@ -137,8 +154,13 @@ impl Admission {
                 said = reason;
             }
             // With a random part, founders do not interrupt each other's attempts again and again.
-            let random = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
-            clock::sleep(pause.mul_f64(0.5 + random)).await;
+            clock::sleep(with_jitter(pause)).await;
         }
     }
+}
+
+/// Returns a random time between half of `pause` and one and a half times it.
+pub(crate) fn with_jitter(pause: Duration) -> Duration {
+    let random = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
+    pause.mul_f64(0.5 + random)
 }

@@ -37,8 +37,8 @@ use quorate_proto::peer;
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{
-    Directory, InitialData, LogOptions, LogPosition, OnFatal, Origin, Progress, Provenance,
-    Storage, StorageError,
+    Checkpoints, Directory, InitialData, LogOptions, LogPosition, OnFatal, Origin, Progress,
+    Provenance, Storage, StorageError,
 };
 use tokio::sync::Mutex;
 use tonic::Status;
@@ -48,6 +48,7 @@ use crate::node::Node;
 mod agreement;
 mod answers;
 mod application;
+mod contacts;
 mod decision;
 mod displaced;
 mod error;
@@ -55,6 +56,8 @@ mod forced;
 mod origin;
 mod restart_check;
 
+pub(crate) use application::with_jitter;
+pub(crate) use contacts::{Contacts, OTHER_CLUSTER, OTHER_ORIGIN};
 pub(crate) use error::AdmissionError;
 pub(crate) use origin::{Relation, judge as judge_origin};
 pub(crate) use restart_check::PendingPeers;
@@ -75,6 +78,7 @@ pub(crate) struct Admission {
     is_member: bool,
     introduction: peer::IntroduceRequest,
     peers: Arc<Peers>,
+    contacts: Contacts,
     node: OnceLock<Arc<Node>>,
     /// Raised when this member has to give way to another cluster.
     displaced: Signal,
@@ -99,6 +103,7 @@ impl Admission {
                 note: false,
             },
             peers,
+            contacts: Contacts::new(attributes.member_id),
             node: OnceLock::new(),
             displaced: Signal::new(),
         })
@@ -193,6 +198,11 @@ impl Admission {
         }
     }
 
+    /// Opens only the checkpoints of the data directory.
+    pub(crate) async fn checkpoints(&self) -> Result<Checkpoints, StorageError> {
+        self.directory.lock().await.checkpoints().await
+    }
+
     /// Opens the data directory. Must be called after the member was admitted.
     pub(crate) async fn open(
         &self,
@@ -211,7 +221,7 @@ impl Admission {
     ) -> Vec<Answer> {
         let asked = others
             .iter()
-            .map(|id| introduce(&self.peers, *id, request, patience));
+            .map(|id| introduce(self, *id, request, patience));
         join_all(asked).await.into_iter().flatten().collect()
     }
 
@@ -272,15 +282,19 @@ fn random_nonce() -> io::Result<u64> {
 }
 
 async fn introduce(
-    peers: &Peers,
+    admission: &Admission,
     peer_id: u64,
     request: &peer::IntroduceRequest,
     patience: Duration,
 ) -> Option<Answer> {
+    let Admission {
+        peers, contacts, ..
+    } = admission;
     let mut rpc = peers.get(peer_id)?.rpc();
     let answer = clock::timeout(patience, rpc.introduce(request.clone())).await;
     match answer.ok()? {
         Ok(answer) => {
+            contacts.established(peer_id);
             let answer = answer.into_inner();
             let last = answer.last_log_id.map(|last| LogPosition {
                 term: last.term,
@@ -299,6 +313,7 @@ async fn introduce(
         }
         Err(status) => {
             peers.failed(&status);
+            contacts.failed(peer_id, status.message());
             tracing::debug!(peer_id, %status, "cannot introduce this member to a peer");
             None
         }

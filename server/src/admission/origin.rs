@@ -9,13 +9,16 @@
 //! 1. A member stores its origin before it starts Raft, and sends it with every call.
 //! 2. The receiver compares it with its own before it looks at anything else, including the term, and
 //!    refuses the call if they differ ([`judge`]). So no answer crosses between histories either.
-//! 3. A member gets an origin in one of four ways:
+//! 3. A member gets an origin in one of five ways:
 //!    * A majority of the founders, all with the same data and without a history, agree on a new
 //!      nonce (`agreement`).
 //!    * A member without a history adopts that of its cluster ([`select`]). If it was restored, the
 //!      origin must have its data. If it is empty, it writes the founding entry only if the origin is
 //!      empty, too; otherwise its log stays empty until the leader sends it the state.
 //!    * `--force-new-cluster` makes a new one.
+//!    * Members that take over a cluster of etcd agree on whose log it continues
+//!      (`server/src/server/takeover`). Only that member begins with a state; the others have an empty
+//!      log.
 //!    * A cluster that is older than origins derives one from its replicated state when its version
 //!      rises to [`Version::ORIGINS`](quorate_core::Version::ORIGINS).
 //!

@@ -6,7 +6,7 @@ use clap::{Arg, Args, Command, CommandFactory as _, FromArgMatches as _, Parser}
 use clap_complete::Shell;
 use quorate_tls::cert::CertCommand;
 
-use super::{BackupCommand, GatewayCommand, MigrateCommand, RestoreCommand, parse};
+use super::{BackupCommand, ExportCommand, GatewayCommand, MigrateCommand, RestoreCommand, parse};
 
 /// Follows the flags in the help and in the manual page.
 pub(super) const NOTES: &str = "\
@@ -51,6 +51,8 @@ pub enum Subcommand {
     /// Show or check the flags without starting a member
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Write a snapshot with all writes from the data directories of stopped members
+    Export(ExportCommand),
     /// Run a TCP proxy that distributes connections over the members of a cluster
     Gateway(GatewayCommand),
     /// A subcommand of etcd, which is refused with advice

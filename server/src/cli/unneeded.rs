@@ -54,7 +54,6 @@ const UNNEEDED: &[(&str, Form, &str)] = &[
     ("socket-reuse-port", Off, "each member needs its own ports"),
     ("unsafe-no-fsync", Off, "writes are always synced"),
     ("v2-deprecation", Value, "there is no v2 store"),
-    ("wal-dir", Value, "the log is in --data-dir"),
 ];
 
 /// Flags that must not be ignored, and what to do instead.

@@ -13,9 +13,7 @@ use crate::{api, node::Node};
 /// only has to respond. In both cases an alarm makes it unhealthy, unless `?exclude=` contains its
 /// name.
 pub(super) async fn health(node: Arc<Node>, query: Option<String>) -> Response {
-    let serializable = query
-        .as_deref()
-        .is_some_and(|query| has(query, "serializable", "true"));
+    let serializable = is_serializable(query.as_deref());
     let alarm = raised_alarm(&node, query.as_deref().unwrap_or_default());
     let reason = match alarm {
         Some(kind) => Some(format!("ALARM {kind}")),
@@ -23,6 +21,15 @@ pub(super) async fn health(node: Arc<Node>, query: Option<String>) -> Response {
     };
     let health = &node.metrics().health;
     health.checked("health", "", reason.is_none());
+    respond(reason)
+}
+
+pub(super) fn is_serializable(query: Option<&str>) -> bool {
+    query.is_some_and(|query| has(query, "serializable", "true"))
+}
+
+/// Returns the page of a member that is unhealthy for this reason, or healthy.
+pub(super) fn respond(reason: Option<String>) -> Response {
     match reason {
         None => {
             let body = render("true", String::new());

@@ -6,6 +6,7 @@ mod debug;
 mod health;
 mod metrics;
 mod peer_port;
+mod starting;
 mod version;
 
 use std::{future::Future, sync::Arc};
@@ -21,7 +22,10 @@ use http::{HeaderName, Method, StatusCode, header};
 use quorate_gateway::Gateway;
 use quorate_net::CommonName;
 
-pub(crate) use self::peer_port::peer_pages;
+pub(crate) use self::{
+    peer_port::peer_pages,
+    starting::{Activity, starting_pages},
+};
 use crate::{api, config::Config, metrics::Metrics, node::Node};
 
 const TEXT: &str = "text/plain; charset=utf-8";

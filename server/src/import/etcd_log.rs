@@ -5,7 +5,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use prost::Message as _;
 use quorate_core::{
     Command, Entry, Error, Import, StateMachine, Valid,
-    alarm::{Alarm, AlarmAction},
+    alarm::{Alarm, AlarmAction, AlarmKind},
     auth::{AuthRequest, Author, Credential},
     codec::DecodeError,
     kv::{KeyRange, LeaseId},
@@ -28,7 +28,7 @@ const LEASE_TTL_MIN_S: i64 = 2;
 
 /// Why the log of etcd cannot be applied.
 #[derive(Debug, thiserror::Error)]
-pub enum ReplayError {
+pub(super) enum ReplayError {
     /// The parts of the database contradict each other.
     #[error("the database is invalid: {0}")]
     Database(#[from] DecodeError),
@@ -42,11 +42,19 @@ pub enum ReplayError {
 /// The effect of a request is not known.
 struct Unsupported;
 
-/// Returns the data of `database` after `entries`.
+/// Returns the data of `database` after `entries`, and whether the alarm CORRUPT is raised then.
 ///
 /// # Errors
 /// See [`ReplayError`].
-pub fn replay(database: Snapshot, entries: &[WalEntry]) -> Result<Import, ReplayError> {
+pub(super) fn replay(
+    database: Snapshot,
+    entries: &[WalEntry],
+) -> Result<(Import, bool), ReplayError> {
+    if entries.is_empty() {
+        let mut alarms = database.alarms.iter();
+        let is_corrupt = alarms.any(|it| it.alarm() == AlarmType::Corrupt);
+        return Ok((database.data, is_corrupt));
+    }
     let mut state = database.data.finish(Vec::new())?;
     let alarms = database.alarms.iter();
     for command in alarms.filter_map(|it| alarm(AlarmAction::Activate, it.alarm(), it.member_id)) {
@@ -61,7 +69,8 @@ pub fn replay(database: Snapshot, entries: &[WalEntry]) -> Result<Import, Replay
             _ => return Err(ReplayError::Entry(entry.index)),
         }
     }
-    Ok(Import::of(&state))
+    let is_corrupt = state.alarms().any(|it| it.kind == AlarmKind::Corrupt);
+    Ok((Import::of(&state), is_corrupt))
 }
 
 fn apply(state: &mut StateMachine, author: Author, command: Command) {

@@ -1,5 +1,10 @@
-//! Converts the data of etcd to that of Quorate. Reads no files, so that the simulator can link it.
+//! Converts the data of etcd to that of Quorate.
 
+mod election;
+mod etcd_dir;
 mod etcd_log;
+mod fingerprint;
 
-pub use etcd_log::{ReplayError, replay as replay_etcd_log};
+pub use election::{EtcdLog, winner};
+pub use etcd_dir::{EtcdDirectory, EtcdPaths, ReadError};
+pub use fingerprint::fingerprint;

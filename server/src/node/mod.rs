@@ -54,7 +54,10 @@ pub use self::{
 pub(crate) use self::{
     members::{
         Changed,
-        changes::{members_from_wire, request as member_request, result as member_result},
+        changes::{
+            members_from_wire, request as member_request, result as member_result,
+            to_wire as members_to_wire,
+        },
     },
     peer_calls::PeerCalls,
     space::{lease_cost, put_cost},

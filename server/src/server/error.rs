@@ -7,11 +7,8 @@ use quorate_runtime::disk::DirectoryError;
 use quorate_storage::{REPLACE_REMEDY, StorageError};
 use quorate_tls::TlsError;
 
-use super::{discovery::DiscoveryError, joining::JoinError};
-use crate::{
-    admission::AdmissionError,
-    config::{ClusterError, Config},
-};
+use super::{TakeoverError, discovery::DiscoveryError, joining::JoinError};
+use crate::{admission::AdmissionError, config::ClusterError};
 
 /// Why a member cannot start. The message is a single line and contains a remedy.
 #[derive(Debug, thiserror::Error)]
@@ -22,14 +19,9 @@ pub enum StartError {
     /// The data in the directory cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
-    /// The directory contains the data of etcd.
-    #[error("{error}; give another --data-dir, or import the data with: {command}")]
-    NotImported {
-        /// What was found.
-        error: Box<StorageError>,
-        /// The command that imports it.
-        command: String,
-    },
+    /// The directory contains data of etcd that is not taken over.
+    #[error(transparent)]
+    Takeover(#[from] TakeoverError),
     /// The location of backups cannot be used.
     #[error("--backup-to {0}")]
     BackupStore(io::Error),
@@ -99,20 +91,6 @@ impl StartError {
             Self::AdmissionError(AdmissionError::Removed)
                 | Self::Storage(StorageError::Retired { .. })
         )
-    }
-
-    /// Adds a remedy to an error of the data directory, if it depends on the flags.
-    pub(super) fn directory(error: StorageError, config: &Config) -> Self {
-        if !matches!(error, StorageError::EtcdDirectory(_)) {
-            return error.into();
-        }
-        let (directory, flags) = (config.data_dir.display(), config.initial.to_flags());
-        let command =
-            format!("quorate restore {directory} --data-dir {directory} --bump-revision 0 {flags}");
-        Self::NotImported {
-            error: Box::new(error),
-            command,
-        }
     }
 
     pub(super) fn listen(flag: &'static str, addr: &ListenAddr, error: io::Error) -> Self {

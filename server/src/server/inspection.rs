@@ -6,9 +6,10 @@ use std::{fmt::Write as _, path::PathBuf, sync::Arc};
 use quorate_core::StateMachine;
 use quorate_replication::raft::Consensus;
 use quorate_runtime::disk::Disk;
-use quorate_storage::{Directory, LogOptions, LogPosition, StorageError};
+use quorate_storage::{Directory, Layout, LogOptions, LogPosition, Provenance, StorageError};
 
 use super::{StartError, recovery};
+use crate::admission::{Relation, judge_origin};
 
 /// The state of a stopped member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +22,8 @@ pub struct Survivor {
     pub member_id: u64,
     /// ID of its cluster.
     pub cluster_id: u64,
+    /// The origin of its history.
+    pub provenance: Provenance,
     /// The last entry of its log, if there is one.
     pub last: Option<LogPosition>,
     /// The revision after all entries of its log.
@@ -44,7 +47,7 @@ pub async fn stored_state(
     directory: PathBuf,
     disk: Arc<dyn Disk>,
 ) -> Result<(Survivor, StateMachine), StartError> {
-    let Some(mut data) = Directory::open_joined(disk).await? else {
+    let Some(mut data) = Directory::open_joined(Layout::open(disk).await?).await? else {
         return Err(StartError::NoData(directory));
     };
     // A failed write is reported by the calls below.
@@ -61,10 +64,16 @@ pub async fn stored_state(
         name: owner.name.clone(),
         member_id: owner.member_id,
         cluster_id: owner.cluster_id,
+        provenance: data.identity().provenance(),
         last: storage.recovered.last,
         revision: state.revision(),
     };
     Ok((survivor, state))
+}
+
+/// Whether members with these provenances have the same history, so that their logs can be compared.
+pub fn is_same_history(one: Provenance, other: Provenance) -> bool {
+    one == other || judge_origin(one, other) == Relation::Same
 }
 
 /// Returns a table of members, and which one has the newest data.
@@ -114,6 +123,7 @@ mod tests {
             name: name.to_owned(),
             member_id: 1,
             cluster_id: 2,
+            provenance: Provenance::Missing,
             last: Some(LogPosition { term, index }),
             revision: 3,
         };

@@ -16,6 +16,7 @@ use quorate_tls::Tls;
 use super::{
     StartError, discovery,
     joining::{self, Joined},
+    random_id,
 };
 use crate::{
     admission::{Admission, AdmissionError},
@@ -36,6 +37,8 @@ pub(super) enum Source {
     Founded,
     /// A running cluster with this origin has listed them. This member has no data yet.
     Joined(Provenance),
+    /// They are those of the cluster of etcd that was taken over. This member has no data yet.
+    TakenOver,
     /// They are in the data directory.
     Stored,
     /// This member has removed all others from an existing cluster.
@@ -60,7 +63,8 @@ impl KnownCluster {
         if let Source::Joined(provenance) = self.source {
             admission.record_provenance(provenance).await?;
         }
-        let may_found = !matches!(self.source, Source::Joined(_));
+        let votes = self.members.voters().any(|id| id == peers.member_id());
+        let may_found = votes && !matches!(self.source, Source::Joined(_));
         let provenance = admission.wait_for_admission(&self.members, may_found);
         Ok(admission.record_provenance(provenance.await?).await?)
     }
@@ -129,15 +133,13 @@ impl KnownCluster {
 }
 
 /// Opens the data directory. If it is empty, it is initialized for the member that the flags
-/// describe, with the random number `instance`. Only then is its cluster returned.
+/// describe. Only then is its cluster returned.
 pub(super) async fn claim(
     config: &Config,
     disk: Arc<dyn Disk>,
-    instance: u64,
     tls: Option<Arc<Tls>>,
 ) -> Result<(Directory, Option<KnownCluster>), StartError> {
-    let joined = Directory::open_joined(disk.clone()).await;
-    if let Some(directory) = joined.map_err(|error| StartError::directory(error, config))? {
+    if let Some(directory) = Directory::open_joined(disk.clone()).await? {
         let Owner {
             member_id, name, ..
         } = &directory.identity().owner;
@@ -151,6 +153,7 @@ pub(super) async fn claim(
         }
         return Ok((directory, None));
     }
+    let instance = random_id().map_err(StartError::System)?;
     // After an interrupted start, the cluster may know it already.
     let instance = Directory::instance(disk.clone()).await?.unwrap_or(instance);
     let (owner, initial) = first_start(config, instance, tls).await?;

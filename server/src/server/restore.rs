@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use quorate_core::{Import, StateMachine, View, codec::DecodeError};
-use quorate_replication::raft;
+use quorate_replication::raft::{self, FOUNDING_TERM};
 use quorate_runtime::{BoxFuture, disk::Disk};
-use quorate_storage::{Directory, InitialData, LogOptions, Owner, Provenance, StorageError};
+use quorate_storage::{
+    Directory, InitialData, Layout, LogOptions, Owner, Provenance, StorageError,
+};
 
 use super::{members::founded, random_id};
 use crate::config::{ClusterError, Config};
@@ -74,17 +76,19 @@ impl RestoredMember {
     /// [`RestoreError::Storage`] and [`RestoreError::Write`]. The content of `disk` is then incomplete.
     pub fn write(&self, disk: Arc<dyn Disk>) -> BoxFuture<'_, Result<(), RestoreError>> {
         Box::pin(async move {
-            let mut directory = Directory::claim(disk, &self.owner, random_id()?).await?;
+            let layout = Layout::open(disk).await?;
+            let mut directory = Directory::claim(layout, &self.owner, random_id()?).await?;
             let data = InitialData::Restored(self.hash);
             directory
                 .record_provenance(Provenance::Undecided(data))
                 .await?;
+            let checkpoints = directory.checkpoints().await?;
+            raft::found_with(&checkpoints, FOUNDING_TERM, self.state.clone()).await?;
             // A failed write is reported by the calls below.
             let on_fatal = Arc::new(|_: &StorageError| {});
             let storage = directory
                 .open(LogOptions::new(random_id()?), on_fatal)
                 .await?;
-            raft::found_with(&storage, self.owner.member_id, self.state.clone()).await?;
             Ok(storage.log.close().await?)
         })
     }

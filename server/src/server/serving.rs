@@ -10,7 +10,7 @@ use quorate_runtime::{
     task::{self, JoinHandle, Workers},
 };
 
-use super::options::Tuning;
+use super::{certificates::Bound, options::Tuning, takeover::Standing};
 use crate::{
     admission::Admission, api, config::Config, http, metrics::Metrics, node::Node, peer_service,
     slow_requests::SlowRequests, traces::Traces,
@@ -41,35 +41,106 @@ pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {
     Ok(workers)
 }
 
-/// The running listeners for clients, or those for other members.
-pub(super) struct Port {
-    pub(super) phases: PortSignals,
-    serving: Vec<JoinHandle<()>>,
+/// The listeners of a port until the member serves on them.
+pub(super) struct Gate {
+    listeners: Vec<(Listener, Security)>,
+    workers: Workers,
+    options: ServeOptions,
+    /// Whether calls are served before the member is ready.
+    is_open_at_once: bool,
+    /// The port if it has provisional services.
+    port: Option<Port>,
 }
 
-impl Port {
-    pub(super) fn serve(
-        listeners: Vec<(Listener, Security)>,
-        services: Services,
-        workers: &Workers,
-        options: ServeOptions,
-    ) -> Self {
+/// The ports of a starting member.
+pub(super) struct Gates {
+    pub(super) clients: Gate,
+    pub(super) peers: Gate,
+    pub(super) monitoring: Gate,
+}
+
+impl Gates {
+    pub(super) fn new(config: &Config, tuning: &Tuning, bound: Bound, workers: &Workers) -> Self {
+        let gate = |listeners, workers, options, is_open_at_once| Gate {
+            listeners,
+            workers,
+            options,
+            is_open_at_once,
+            port: None,
+        };
+        // Members keep streams open permanently and can handle broken connections, so these ports do
+        // not wait for open requests when they are stopped.
+        let impatient = ServeOptions {
+            grace: Duration::ZERO,
+            ..ServeOptions::default()
+        };
+        // Other members are served on the caller's thread, which also runs Raft. Their messages therefore
+        // stay on one thread and do not wait behind client requests. TLS handshakes run on `workers`, so
+        // that unauthenticated callers cannot delay Raft with them.
+        let for_peers = ServeOptions {
+            handshakes: Some(workers.clone()),
+            ..impatient.clone()
+        };
+        let for_monitoring = ServeOptions {
+            connections: ConnectionLimit::new(MONITORING_CONNECTIONS_MAX),
+            ..impatient
+        };
+        let for_clients = client_serve_options(config, tuning);
+        Self {
+            clients: gate(bound.clients, workers.clone(), for_clients, false),
+            peers: gate(bound.peers, Workers::current(), for_peers, true),
+            monitoring: gate(bound.metrics, workers.clone(), for_monitoring, true),
+        }
+    }
+}
+
+impl Gate {
+    /// Serves `services` until [`Self::serve`] replaces them. Connections stay open then.
+    pub(super) fn serve_meanwhile(&mut self, services: Services) {
+        self.port = Some(self.open(services));
+    }
+
+    /// Serves `services` for good.
+    pub(super) fn serve(&mut self, services: Services) -> Port {
+        match self.port.take() {
+            Some(port) => {
+                port.services.hand_over(services);
+                port
+            }
+            None => self.open(services),
+        }
+    }
+
+    fn open(&mut self, services: Services) -> Port {
         let (services, phases) = (Arc::new(services), PortSignals::default());
+        if self.is_open_at_once {
+            phases.ready.raise();
+        }
         let serve = |(listener, security)| {
-            let (services, workers) = (services.clone(), workers.clone());
+            let (services, workers) = (services.clone(), self.workers.clone());
             let options = ServeOptions {
                 security,
-                ..options.clone()
+                ..self.options.clone()
             };
             let serving = quorate_net::serve(listener, services, workers, phases.clone(), options);
             task::spawn(serving)
         };
-        Self {
-            serving: listeners.into_iter().map(serve).collect(),
+        Port {
+            serving: self.listeners.drain(..).map(serve).collect(),
             phases,
+            services,
         }
     }
+}
 
+/// The running listeners for clients, or those for other members.
+pub(super) struct Port {
+    pub(super) phases: PortSignals,
+    services: Arc<Services>,
+    serving: Vec<JoinHandle<()>>,
+}
+
+impl Port {
     /// Waits until all connections are closed. May be canceled and called again.
     pub(super) async fn closed(&mut self) {
         while let Some(serving) = self.serving.last_mut() {
@@ -79,7 +150,7 @@ impl Port {
     }
 }
 
-pub(super) fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOptions {
+fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOptions {
     ServeOptions {
         keep_alive_interval: config.keep_alive.interval,
         keep_alive_timeout: config.keep_alive.timeout,
@@ -93,23 +164,6 @@ pub(super) fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOpt
 
 /// Maximum number of connections to `--listen-metrics-urls`. They use the files that clients cannot.
 const MONITORING_CONNECTIONS_MAX: usize = 50;
-
-/// Serves other members, or health checks: from the beginning, and without waiting for open requests
-/// when the port is stopped. Members keep streams open permanently and can handle broken connections.
-fn serve_at_once(
-    listeners: Vec<(Listener, Security)>,
-    services: Services,
-    workers: &Workers,
-    options: ServeOptions,
-) -> Port {
-    let options = ServeOptions {
-        grace: Duration::ZERO,
-        ..options
-    };
-    let port = Port::serve(listeners, services, workers, options);
-    port.phases.ready.raise();
-    port
-}
 
 /// The gRPC services for clients.
 pub(super) fn client_calls(
@@ -134,36 +188,18 @@ pub(super) fn client_services(config: &Config, metrics: &Arc<Metrics>) -> Servic
     Services::new(metrics.calls.clone(), http::pages(config, metrics))
 }
 
-pub(super) fn serve_monitoring(
-    listeners: Vec<(Listener, Security)>,
-    workers: &Workers,
-    metrics: Arc<Metrics>,
-) -> Port {
-    let services = Services::new(Arc::default(), http::monitoring_pages(metrics));
-    let options = ServeOptions {
-        connections: ConnectionLimit::new(MONITORING_CONNECTIONS_MAX),
-        ..ServeOptions::default()
-    };
-    serve_at_once(listeners, services, workers, options)
+pub(super) fn monitoring_services(metrics: Arc<Metrics>) -> Services {
+    Services::new(Arc::default(), http::monitoring_pages(metrics))
 }
 
-/// Serves other members on the caller's thread, which also runs Raft. Their messages therefore stay
-/// on one thread and do not wait behind client requests. TLS handshakes run on `workers`, so that
-/// unauthenticated callers cannot delay Raft with them.
-pub(super) fn serve_peers(
-    listeners: Vec<(Listener, Security)>,
-    workers: &Workers,
+pub(super) fn peer_services(
     cluster_id: u64,
     admission: &Arc<Admission>,
-) -> Port {
+    standing: Arc<Standing>,
+) -> Services {
     let service = peer_service::service(cluster_id, admission.clone());
-    let services = Arc::new(GrpcServices::default().with(service));
-    let services = Services::new(services, http::peer_pages(admission.clone()));
-    let options = ServeOptions {
-        handshakes: Some(workers.clone()),
-        ..ServeOptions::default()
-    };
-    serve_at_once(listeners, services, &Workers::current(), options)
+    let services = standing.services().with(service);
+    Services::new(Arc::new(services), http::peer_pages(admission.clone()))
 }
 
 /// Warns if authentication suggests a protection that the open peer port does not have.

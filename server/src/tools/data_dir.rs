@@ -2,34 +2,41 @@
 
 use std::{
     ffi::OsStr,
-    fs::{self, File},
-    io,
+    fs::{self, DirEntry, File},
+    io::{self, Write as _},
     path::Path,
     sync::Arc,
 };
 
-use quorate_runtime::disk::{LOCK_FILE, RealDisk};
-use quorate_server::{cli::NewMemberFlags, config::Config, server::RestoredMember};
-use quorate_storage::IDENTITY_FILE;
+use quorate_runtime::disk::{Disk as _, RealDisk};
+use quorate_server::{
+    cli::NewMemberFlags,
+    config::Config,
+    import::{EtcdPaths, fingerprint},
+    server::RestoredMember,
+};
+use quorate_storage::{
+    ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY, REPLACES_FILE,
+};
 
-use super::{Result, at, etcd_dir, say};
+use super::{Result, at, say};
 
 /// Directory in the data directory for files while they are written.
 const PARTIAL: &str = ".restoring";
 
-/// What an empty data directory may contain: its lock, an interrupted attempt, the data of etcd,
-/// automatic certificates, and what the root of a file system has.
+/// What an empty data directory may contain: the lock of an earlier release, an interrupted attempt,
+/// the data of etcd, automatic certificates, and what the root of a file system has.
 const IGNORED: [&str; 5] = [
     LOCK_FILE,
     PARTIAL,
-    etcd_dir::MEMBER,
+    MEMBER_DIRECTORY,
     "fixtures",
     "lost+found",
 ];
 
 /// Whether a directory contains the data of a member, of Quorate or of etcd.
 pub(crate) fn has_data(directory: &Path) -> bool {
-    let names = [IDENTITY_FILE, etcd_dir::MEMBER];
+    let names = [IDENTITY_FILE, MEMBER_DIRECTORY];
     names.iter().any(|name| directory.join(name).exists())
 }
 
@@ -38,7 +45,9 @@ pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
     let config = Config::from_flags(member.to_flags().iter().map(String::as_str))?;
     config.initial.cluster()?;
     let mut files = config.data_dir.read_dir().into_iter().flatten().flatten();
-    match files.all(|file| IGNORED.iter().any(|name| file.file_name() == *name)) {
+    let is_ignored = |file: DirEntry| IGNORED.iter().any(|name| file.file_name() == *name);
+    let own = [FENCE_FILE, &format!("{MEMBER_DIRECTORY}/{IDENTITY_FILE}")];
+    match files.all(is_ignored) && !own.iter().any(|it| config.data_dir.join(it).is_file()) {
         true => Ok(config),
         false => Err(format!(
             "data-dir {:?} not empty or could not be read",
@@ -50,7 +59,7 @@ pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
 
 /// Writes the data of a member. After an error, no member can start with a part of it.
 pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result {
-    let _lock = RealDisk::open(directory)?;
+    let disk = RealDisk::open(directory)?;
     let partial = directory.join(PARTIAL);
     let clean = || match partial.exists() {
         true => fs::remove_dir_all(&partial).map_err(at(&partial)),
@@ -59,7 +68,27 @@ pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result 
     clean()?;
     let created = async {
         member.write(Arc::new(RealDisk::open(&partial)?)).await?;
-        Ok(publish(&partial, directory).map_err(at(directory))?)
+        let files = partial.join(MEMBER_DIRECTORY);
+        if ![FENCE_FILE, ETCD_WAL]
+            .iter()
+            .any(|it| directory.join(it).exists())
+        {
+            disk.create_dir(MEMBER_DIRECTORY)
+                .await
+                .map_err(at(directory))?;
+            disk.sync_dir().await.map_err(at(directory))?;
+            return Ok(publish(&files, &directory.join(MEMBER_DIRECTORY)).map_err(at(directory))?);
+        }
+        // etcd may still run, or be needed again. The first start sets its files aside.
+        let replaced = fingerprint(&disk, &EtcdPaths::new(EtcdFiles::InPlace, None)).await;
+        let beside_etcd = || {
+            fs::remove_file(partial.join(FENCE_FILE))?;
+            let mut record = File::create(files.join(REPLACES_FILE))?;
+            record.write_all(replaced.unwrap_or_default().as_bytes())?;
+            record.sync_all()?;
+            publish(&files, directory)
+        };
+        Ok(beside_etcd().map_err(at(directory))?)
     };
     let created = created.await;
     // What remains is ignored.
@@ -82,7 +111,7 @@ fn publish(partial: &Path, directory: &Path) -> io::Result<()> {
     let move_file = |name: &OsStr| fs::rename(partial.join(name), directory.join(name));
     for file in partial.read_dir()? {
         let name = file?.file_name();
-        if name != IDENTITY_FILE && name != LOCK_FILE {
+        if name != IDENTITY_FILE {
             move_file(&name)?;
         }
     }

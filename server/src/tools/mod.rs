@@ -1,8 +1,9 @@
-//! Subcommands that move data into a new cluster.
+//! Subcommands that move data into a new cluster, or out of a stopped one.
 
 pub(crate) mod backup;
 mod data_dir;
 mod etcd_dir;
+pub(crate) mod export;
 pub(crate) mod migrate;
 mod progress;
 pub(crate) mod restore;

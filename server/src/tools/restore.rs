@@ -32,7 +32,7 @@ pub(crate) async fn run(command: RestoreCommand) -> Result {
             false => config.initial.cluster()?.members.len(),
         };
         (
-            etcd_dir::read(path, members_max)?,
+            etcd_dir::import(path, members_max).await?,
             Input::Varying(advice.to_owned()),
         )
     } else {

@@ -21,7 +21,7 @@ use super::{
     space::{Need, SPACE_RETRY_INTERVAL, Space},
 };
 
-const BALLAST_FILE: &str = "ballast";
+pub(super) const BALLAST_FILE: &str = "ballast";
 
 /// Maximum size of a single write.
 const PIECE_BYTES: u64 = 1 << 20;

@@ -73,7 +73,7 @@ pub enum StorageError {
 
     /// The member was removed from its cluster.
     #[error(
-        "the member of data directory {directory} has been permanently removed from the cluster; \
+        "data directory {directory}: the member has been permanently removed from the cluster; \
          empty the directory before this machine is added again with `etcdctl member add`"
     )]
     Retired {
@@ -81,9 +81,23 @@ pub enum StorageError {
         directory: String,
     },
 
-    /// The data directory belongs to an etcd member.
-    #[error("data directory holds the data of an etcd member ({0})")]
-    EtcdDirectory(String),
+    /// Another process has locked a file of the directory.
+    #[error(
+        "data directory {0}: in use by another process; stop that process, or give another --data-dir"
+    )]
+    Locked(String),
+
+    /// The directory has two sets of data.
+    #[error(
+        "the data directory has the files of Quorate ({own}) and other data ({other}), and either may be \
+         the newer one; move the one that is not wanted out of the data directory"
+    )]
+    Ambiguous {
+        /// Where the files of Quorate are.
+        own: String,
+        /// Where the others are.
+        other: String,
+    },
 
     /// The directory contains data, but its identity file is missing.
     #[error(

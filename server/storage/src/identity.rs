@@ -40,9 +40,6 @@ const DISPLACED: &str = "displaced";
 /// Maximum size of an identity file in bytes. Only the member's name has a variable length.
 const IDENTITY_BYTES_MAX: usize = 64 * 1024;
 
-/// The directory in which etcd keeps its data.
-const ETCD_DIRECTORY: &str = "member";
-
 /// The member that a directory belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
@@ -94,16 +91,13 @@ impl Identity {
     }
 
     /// Reads the identity; returns `None` for an empty directory. Fails if the directory contains
-    /// data of etcd, or data without an identity.
+    /// data without an identity.
     pub(super) async fn load(disk: &dyn Disk) -> Result<Option<Self>, StorageError> {
         if let Some(content) = file::read(disk, IDENTITY_FILE, IDENTITY_BYTES_MAX).await? {
             return Self::decode(&disk.path(IDENTITY_FILE), &content).map(Some);
         }
         let directory = disk.path("");
         for name in disk.list().await.context("list", &directory)? {
-            if name == ETCD_DIRECTORY {
-                return Err(StorageError::EtcdDirectory(disk.path(ETCD_DIRECTORY)));
-            }
             if super::is_data(&name) {
                 let (file, data) = (disk.path(IDENTITY_FILE), disk.path(&name));
                 return Err(StorageError::IdentityMissing { file, data });

@@ -4,7 +4,7 @@
 //! is checksummed. If acknowledged data is damaged, the member stops with a [`StorageError`] that
 //! names the file, the offset and a remedy. `FORMAT.md` describes the file formats.
 //!
-//! [`Directory`] is the entry point. No function blocks the calling thread: the log and the
+//! [`Layout`] finds the files, and [`Directory`] opens them. No function blocks the calling thread: the log and the
 //! checkpoints have their own threads.
 
 use std::sync::Arc;
@@ -23,6 +23,7 @@ mod checkpoint;
 mod error;
 mod file;
 mod identity;
+mod layout;
 mod log;
 mod metrics;
 mod origin;
@@ -40,6 +41,9 @@ pub use checkpoint::{Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints
 pub use error::StorageError;
 pub use error::{REPLACE_REMEDY, is_out_of_space};
 pub use identity::{IDENTITY_FILE, Identity, Owner};
+pub use layout::{
+    ETCD_WAL, EtcdFiles, FENCE_FILE, LOCK_FILE, Layout, MEMBER_DIRECTORY, REPLACES_FILE, lock_soon,
+};
 pub use log::{
     Log, LogEntry, LogOptions, LogPosition, OnDurable, OnFatal, Recovered, TruncatedTail,
 };
@@ -221,6 +225,11 @@ impl Directory {
         Ok(())
     }
 
+    /// Opens only the checkpoints, to store the state that a member begins with.
+    pub fn checkpoints(&self) -> BoxFuture<'_, Result<Checkpoints, StorageError>> {
+        Box::pin(Checkpoints::open(self.disk.clone(), Space::default()))
+    }
+
     /// Opens the log and the checkpoints; the first call creates the log. Call this only after the
     /// member was admitted to its cluster.
     ///
@@ -280,4 +289,15 @@ pub struct Storage {
 /// Whether this is a file of the log or of a checkpoint, which shows that the directory is in use.
 fn is_data(name: &str) -> bool {
     checkpoint::is_checkpoint_file(name) || log::is_segment_file(name)
+}
+
+/// Whether storage has written this file, complete or not.
+fn is_own_file(name: &str) -> bool {
+    let complete = name.strip_suffix(file::TEMPORARY_SUFFIX).unwrap_or(name);
+    let small = [
+        IDENTITY_FILE,
+        progress::ACKNOWLEDGED_FILE,
+        ballast::BALLAST_FILE,
+    ];
+    is_data(name) || small.contains(&complete)
 }

@@ -24,6 +24,8 @@ pub enum InitialData {
     Forced(u64),
     /// Unknown: an earlier release founded the cluster, and an upgrade added the origin.
     Upgraded,
+    /// The data of a cluster of etcd. The nonce is the instance of the member whose log was chosen.
+    Etcd,
 }
 
 /// What a member knows about the origin of its history.
@@ -85,6 +87,7 @@ impl fmt::Display for InitialData {
             Self::Restored(hash) => write!(out, "restored:{hash:016x}"),
             Self::Forced(nonce) => write!(out, "forced:{nonce:016x}"),
             Self::Upgraded => out.write_str("upgraded"),
+            Self::Etcd => out.write_str("etcd"),
         }
     }
 }
@@ -96,6 +99,7 @@ impl FromStr for InitialData {
         match text.split_once(':') {
             None if text == "empty" => Ok(Self::Empty),
             None if text == "upgraded" => Ok(Self::Upgraded),
+            None if text == "etcd" => Ok(Self::Etcd),
             Some(("restored", hash)) => number(hash).map(Self::Restored),
             Some(("forced", nonce)) => number(nonce).map(Self::Forced),
             _ => Err(NotAnOrigin),
@@ -173,6 +177,8 @@ mod tests {
             "restored:00000000000000a1/00000000000000b2",
             "forced:0000000000000000/00000000000000b2",
             "upgraded/00000000000000b2",
+            "etcd",
+            "etcd/00000000000000b2",
         ] {
             assert_eq!(text.parse::<Provenance>().unwrap().to_string(), text);
         }

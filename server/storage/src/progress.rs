@@ -10,7 +10,7 @@ use quorate_runtime::disk::Disk;
 use super::{LogPosition, error::StorageError, file};
 
 /// A text file with a line for each member and a checksum.
-const ACKNOWLEDGED_FILE: &str = "acknowledged";
+pub(super) const ACKNOWLEDGED_FILE: &str = "acknowledged";
 
 const TITLE: &str = "quorate acknowledged 1";
 

@@ -60,10 +60,10 @@ fn data_survives_a_crash_after_defragmentation() {
                 .filter(|name| name.to_string_lossy().starts_with("checkpoint-"))
                 .count()
         };
-        assert_eq!(checkpoints(member.data_dir()), 0);
+        assert_eq!(checkpoints(member.files()), 0);
         let defragment = member.client().call(DefragmentRequest {}).await;
         defragment.expect("done");
-        assert_eq!(checkpoints(member.data_dir()), 1);
+        assert_eq!(checkpoints(member.files()), 1);
         member.crash().await;
         let found = member.client().get("a").await.expect("get");
         assert_eq!(found.expect("a key").value, "1");

@@ -71,7 +71,7 @@ fn mount(options: &[&str], place: &Path) -> bool {
 /// Waits until a new member has created all files in advance. The ballast is the last one.
 async fn is_prepared(data_dir: &Path) {
     eventually("the ballast", LIMIT, async || {
-        let found = fs::metadata(data_dir.join("ballast")).ok()?;
+        let found = fs::metadata(data_dir.join("member/ballast")).ok()?;
         (found.len() == SEGMENT_BYTES).then_some(())
     })
     .await;

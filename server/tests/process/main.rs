@@ -39,6 +39,7 @@ mod srv_records;
 mod start_errors;
 mod storage_faults;
 mod supervised;
+mod takeover;
 mod tls;
 mod token_keys;
 mod tokens;

@@ -18,7 +18,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 /// The names of the checkpoints, including those that are being written.
 fn checkpoints(member: &Member) -> Vec<String> {
-    let entries = std::fs::read_dir(member.data_dir()).expect("readable");
+    let entries = std::fs::read_dir(member.files()).expect("readable");
     let names = entries.flat_map(|entry| entry.expect("readable").file_name().into_string());
     names.filter(|it| it.starts_with("checkpoint-")).collect()
 }

@@ -96,19 +96,15 @@ fn addresses_in_use_are_refused() {
 }
 
 #[test]
-fn data_directory_of_etcd_is_refused() {
+fn log_of_etcd_without_its_database_is_refused() {
     run(async |directory| {
         let etcd = directory.join("of-etcd");
         fs::create_dir_all(etcd.join("member/wal")).expect("writable");
-        fs::write(
-            etcd.join("member/wal/0000000000000000-0000000000000000.wal"),
-            b"x",
-        )
-        .expect("writable");
+        let log = etcd.join("member/wal/0000000000000000-0000000000000000.wal");
+        fs::write(log, b"x").expect("writable");
         let line = refusal(&directory, &[format!("--data-dir={}", etcd.display())]).await;
         let expected = format!(
-            "data directory holds the data of an etcd member ({0}/member); give another --data-dir, or \
-             import the data with: quorate restore {0} --data-dir {0} --bump-revision 0 --name ",
+            "cannot take over the data of etcd: {}/member/snap/db: ",
             etcd.display()
         );
         assert!(line.contains(&expected), "{line}");

@@ -42,7 +42,7 @@ impl Stopped {
         let mut cluster = Cluster::start(directory, 1, &flags).await;
         let writers = Writers::start(&cluster.clients(), 8, "w/");
         eventually("writes", WRITE_LIMIT, async || {
-            let checkpoints = files(&cluster.members[0].data_dir(), "checkpoint-");
+            let checkpoints = files(&cluster.members[0].files(), "checkpoint-");
             let enough = writers.count() >= WRITES_MIN && checkpoints.len() >= CHECKPOINTS_MIN;
             enough.then_some(())
         })
@@ -50,7 +50,7 @@ impl Stopped {
         let acknowledged = writers.stop().await;
         assert!(cluster.members[0].stop().await.success());
         let sound = directory.join("sound");
-        copy_directory(&cluster.members[0].data_dir(), &sound);
+        copy_directory(&cluster.members[0].files(), &sound);
         Self {
             cluster,
             acknowledged,
@@ -60,7 +60,7 @@ impl Stopped {
 
     /// Restores the undamaged data directory and returns its path.
     fn restore(&self) -> PathBuf {
-        let data_dir = self.cluster.members[0].data_dir();
+        let data_dir = self.cluster.members[0].files();
         fs::remove_dir_all(&data_dir).expect("remove the directory");
         copy_directory(&self.sound, &data_dir);
         data_dir

@@ -46,6 +46,7 @@ async fn upgrade(cluster: &mut Cluster, old: &Path, while_mixed: impl AsyncFn(&C
     ] {
         if program == old || member > 0 {
             while_mixed(cluster).await;
+            assert!(cluster.members.iter().all(|it| !it.files().exists()));
         }
         let member = &mut cluster.members[member];
         assert!(member.stop().await.success());
@@ -57,7 +58,11 @@ async fn upgrade(cluster: &mut Cluster, old: &Path, while_mixed: impl AsyncFn(&C
     let all_have_one = async || cluster.members.iter().map(origin).collect();
     let origins: Vec<String> = eventually("all have an origin", LIMIT, all_have_one).await;
     assert!(origins.iter().all(|it| *it == origins[0]), "{origins:?}");
-    writers.write(WRITES).await;
+    for member in &mut cluster.members {
+        member.wait_for_log("the files were moved to member/").await;
+        writers.write(WRITES).await;
+        member.crash().await;
+    }
     let acknowledged = writers.stop().await;
     cluster.wait_until_caught_up().await;
     for member in &cluster.members {
@@ -67,7 +72,9 @@ async fn upgrade(cluster: &mut Cluster, old: &Path, while_mixed: impl AsyncFn(&C
 
 /// The line with the origin in the identity file of a member.
 pub(crate) fn origin(member: &Member) -> Option<String> {
-    let identity = fs::read_to_string(member.data_dir().join("identity")).expect("readable");
+    let read = |directory: PathBuf| fs::read_to_string(directory.join("identity"));
+    let identity = read(member.data_dir()).or_else(|_| read(member.files()));
+    let identity = identity.expect("readable");
     let line = identity.lines().find(|line| line.starts_with("origin "));
     line.map(str::to_owned)
 }

@@ -1,6 +1,6 @@
 //! Bit rot: flips single bits in files.
 
-use super::{SEGMENT_HEADER_BYTES, SimDisk};
+use super::{CHECKPOINTS, SEGMENT_HEADER_BYTES, SEGMENTS, SimDisk};
 
 /// First bytes of a log batch.
 const BATCH_MAGIC: &[u8] = b"QBAT";
@@ -67,7 +67,7 @@ impl SimDisk {
         names.retain(|name| !self.health().rotten.contains(name));
         let in_use = |name: &&String| {
             let content = self.content.content(name);
-            name.starts_with("log-") && content.is_some_and(|content| has_batches(&content))
+            name.starts_with(SEGMENTS) && content.is_some_and(|content| has_batches(&content))
         };
         let segments = names.iter().filter(in_use).cloned().collect();
         names.retain(|name| checkpoint_index(name).is_some());
@@ -94,7 +94,7 @@ impl SimDisk {
 /// Returns the last log index in a checkpoint, taken from its name `checkpoint-INDEX-TERM`. Returns
 /// `None` for other files and for incomplete checkpoints.
 fn checkpoint_index(name: &str) -> Option<u64> {
-    let (index, term) = name.strip_prefix("checkpoint-")?.split_once('-')?;
+    let (index, term) = name.strip_prefix(CHECKPOINTS)?.split_once('-')?;
     let number = |digits| u64::from_str_radix(digits, 16).ok();
     number(term).and(number(index))
 }

@@ -89,6 +89,15 @@ pub enum Incident {
         /// The error.
         reason: String,
     },
+    /// A cluster of etcd acknowledges [a put](super::etcd_write).
+    EtcdAcknowledges {
+        /// The lineage that takes the cluster over.
+        lineage: u64,
+        /// The revision of the put.
+        revision: i64,
+        /// The term of its entry.
+        term: u64,
+    },
     /// An event without a duration that no oracle needs to tell from others, such as a request to
     /// defragment. Texts in a trace that no other variant has are read as this one.
     Note(String),

@@ -37,6 +37,13 @@ pub enum Procedure {
     Forced,
     /// The only founder of the parent, which has this number, has lost its data directory.
     Founded(u64),
+    /// A cluster of etcd began with the promised revision, and was taken over after further writes.
+    TakenOver,
+}
+
+/// Returns the key and the value of the put to such a cluster that takes this revision in this term.
+pub fn etcd_write(revision: i64, term: u64) -> (String, String) {
+    (format!("etcd/{revision}"), format!("term{term}"))
 }
 
 /// The records of one lineage, and those that concern all of them.

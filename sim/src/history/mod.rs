@@ -19,7 +19,7 @@ mod validate;
 pub mod text;
 
 pub use incident::{DiskFault, Incident, Partition, ProcessEvent, SlowLinks};
-pub use lineages::{Beginning, FIRST_LINEAGE, Lineage, Procedure};
+pub use lineages::{Beginning, FIRST_LINEAGE, Lineage, Procedure, etcd_write};
 pub use op::{Body, Range, Request, Response, without_password, without_prev};
 pub use operations::Operation;
 pub use queue::{Observation, Place, QueueAnswer, QueueCall, Queueing, below};

@@ -3,6 +3,8 @@
 //!
 //! * No Raft message of one lineage reaches Raft in another one.
 //! * A lineage begins with the keys that its parent had at the promised revision.
+//! * After a takeover, it also has every write that etcd has acknowledged, and its leaders have later
+//!   terms than those writes.
 //! * A founder that has lost its directory and begun a second cluster stops, if the real one recovers
 //!   and still lists it.
 //! * Tokens of an earlier lineage are refused without delay. [`auth`](super::auth) checks that they
@@ -14,7 +16,7 @@ use std::collections::BTreeSet;
 use super::{Finding, ledger::Ledger, seconds};
 use crate::history::{
     Beginning, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _, What,
-    reason,
+    etcd_write, reason,
 };
 
 /// Time limit for the refusal of a token after the last fault. It is enough for an election, and
@@ -32,7 +34,9 @@ pub(super) fn check(lineages: &[Lineage<'_>]) -> Result<(), Finding> {
             .and_then(|()| match parent {
                 Some((beginning, record, parent)) => match beginning.how {
                     Procedure::Founded(member) => check_founder(member, history, record, parent),
-                    _ => check_keys(beginning, record, parent).and(check_tokens(history)),
+                    _ => check_keys(beginning, record, parent)
+                        .and(check_etcd(lineage, beginning, record))
+                        .and(check_tokens(history)),
                 },
                 None => Ok(()),
             })
@@ -78,7 +82,11 @@ fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<
             _ => Finding::err(format!("revision {promised} was never committed"), [record]),
         };
     }
-    match ledger.difference(promised, &beginning.kvs) {
+    let mut kvs = beginning.kvs.clone();
+    if beginning.how == Procedure::TakenOver {
+        kvs.retain(|kv| kv.create_revision <= promised);
+    }
+    match ledger.difference(promised, &kvs) {
         None => Ok(()),
         Some((found, expected)) => {
             let (found, expected) = (found.text(), expected.text());
@@ -86,6 +94,40 @@ fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<
             Finding::err(text, [record])
         }
     }
+}
+
+/// Checks the writes that etcd has acknowledged, also those after the takeover.
+fn check_etcd(lineage: &Lineage<'_>, beginning: &Beginning, begin: usize) -> Result<(), Finding> {
+    let records = || lineage.history.records().iter().enumerate();
+    let first_leader = records().find_map(|(at, entry)| match entry.what {
+        What::Leader { term, .. } => Some((at, term)),
+        _ => None,
+    });
+    for (record, entry) in records() {
+        let What::Fault(Incident::EtcdAcknowledges {
+            lineage: number,
+            revision,
+            term,
+        }) = entry.what
+        else {
+            continue;
+        };
+        if number != lineage.number {
+            continue;
+        }
+        let (key, value) = etcd_write(revision, term);
+        let mut kvs = beginning.kvs.iter();
+        if !kvs.any(|kv| kv.mod_revision == revision && kv.key == key && kv.value == value) {
+            let text =
+                format!("the cluster lacks revision {revision}, which etcd has acknowledged");
+            return Finding::err(text, [record, begin]);
+        }
+        if let Some((at, first)) = first_leader.filter(|(_, first)| *first <= term) {
+            let text = format!("the first leader has term {first}, but etcd had term {term}");
+            return Finding::err(text, [record, at]);
+        }
+    }
+    Ok(())
 }
 
 /// `begin` is the record at which `member` founds the second cluster.

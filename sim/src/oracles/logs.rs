@@ -19,7 +19,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 25] = [
+const EXPECTED: [Expected; 27] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_server::peer_service",
@@ -29,6 +29,17 @@ const EXPECTED: [Expected; 25] = [
     warning(
         "quorate_server::peer_service",
         "request origin mismatch",
+        Reason::Lineages,
+    ),
+    warning(
+        "quorate_server::admission::contacts",
+        "request sent was ignored",
+        Reason::Lineages,
+    ),
+    // Other members still run etcd, or are down.
+    warning(
+        "quorate_server::server::takeover::choice",
+        "takeover: ",
         Reason::Lineages,
     ),
     // The flag takes effect, and stays in the configuration.
@@ -92,7 +103,7 @@ const EXPECTED: [Expected; 25] = [
     // Recovery truncates a batch that was being written when the power failed.
     warning(
         "quorate_storage::log::recovery",
-        "log-",
+        "member/log-",
         Reason::Own(&[PowerLoss, FailedWrite]),
     ),
     // A client used a wrong password, or one that was changed in the meantime.
@@ -110,13 +121,13 @@ const EXPECTED: [Expected; 25] = [
     error("quorate_storage::space", "write ", Reason::Own(&[FullDisk])),
     error(
         "quorate_storage::space",
-        "create ballast",
+        "create member/ballast",
         Reason::Own(&[FullDisk]),
     ),
     // Corrupted files are reported by name.
     error(
         "quorate_storage::checkpoint",
-        "checkpoint-",
+        "member/checkpoint-",
         Reason::Own(&[Rot]),
     ),
     error(

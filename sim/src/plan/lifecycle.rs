@@ -2,13 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Focus, Plan, Span, Stream, Target, generate::WARM_UP_MS, mix};
+use super::{Fault, Focus, Plan, Span, Stream, Takeover, Target, generate::WARM_UP_MS, mix};
 
 /// Number of machines in these plans.
 pub(super) const MACHINES: u64 = 6;
 
 /// A connection counts as stable for changes of the members after this time, in milliseconds.
 const STABLE_MS: u64 = 5_500;
+
+/// Share of the plans in which one episode is a takeover of etcd, in percent.
+const TAKEOVER_PERCENT: u64 = 35;
 
 /// A procedure of the operator. Procedures run one after the other, and apply to the newest cluster.
 /// One that would destroy a correct cluster, such as the loss of the second of three voters, is
@@ -66,6 +69,8 @@ pub enum Step {
         /// Whether the others are then started with their old directories.
         others_return: bool,
     },
+    /// Quorate takes over a cluster of etcd.
+    TakeOver(Takeover),
 }
 
 /// What happens to a founder of a restored cluster.
@@ -103,13 +108,19 @@ impl Step {
                 ("restore-cluster", 0, vec![last])
             }
             Self::Force { target, .. } => ("force-new-cluster", 0, vec![target]),
+            Self::TakeOver(ref takeover) => {
+                let last = Target::Member(takeover.machines());
+                ("take-over", takeover.lasts_ms(), vec![last])
+            }
         }
     }
 
     /// Returns what is wrong with the step.
     pub(super) fn problem(&self) -> Option<&'static str> {
-        let Self::Restore { founders, .. } = self else {
-            return None;
+        let founders = match self {
+            Self::Restore { founders, .. } => founders,
+            Self::TakeOver(takeover) => return takeover.problem(),
+            _ => return None,
         };
         let restored = founders.iter().filter(|it| **it == Founder::Restored);
         if restored.count() <= founders.len() / 2 {
@@ -140,8 +151,16 @@ impl Plan {
             next: self.cluster.members + 1,
             steps: Vec::new(),
         };
-        for _ in 0..operator.stream.between(1, 3) {
-            operator.episode();
+        let episodes = operator.stream.between(1, 3);
+        let mut of_takeover = self.stream("takeover");
+        let replaced = of_takeover
+            .chance(TAKEOVER_PERCENT)
+            .then(|| of_takeover.between(1, episodes));
+        for episode in 1..=episodes {
+            match replaced == Some(episode) {
+                true => operator.take_over(&mut of_takeover),
+                false => operator.episode(),
+            }
         }
         let (stream, end_ms) = (&mut operator.stream, operator.at_ms);
         self.add_mix(Focus::Lifecycle);
@@ -318,6 +337,17 @@ impl Operator {
         }
     }
 
+    fn take_over(&mut self, stream: &mut Stream) {
+        let takeover = Takeover::generate(stream);
+        self.wait(500, 3_000);
+        let crashes = takeover.crashes(stream).into_iter();
+        self.steps.extend(crashes.map(|crash| (self.at_ms, crash)));
+        (self.founders, self.voters) = (takeover.voters, takeover.voters);
+        self.next = takeover.machines() + 1;
+        self.push(Step::TakeOver(takeover));
+        self.wait(500, 3_000);
+    }
+
     fn force(&mut self) {
         if self.stream.chance(50) {
             self.grow();
@@ -379,7 +409,7 @@ mod tests {
                     .or_default() += 1;
             }
         }
-        assert_eq!(counts.len(), 2 * 7, "{counts:?}");
+        assert_eq!(counts.len(), 2 * 8, "{counts:?}");
         assert!(counts.values().all(|count| *count >= 10), "{counts:?}");
     }
 

@@ -16,6 +16,7 @@ mod loss;
 mod mix;
 mod series;
 mod stream;
+mod takeover;
 mod target;
 mod workload;
 
@@ -34,6 +35,7 @@ pub use knobs::Limits;
 pub use lifecycle::{Founder, Step};
 pub use loss::{Loss, LossKind};
 pub use stream::{Span, Stream};
+pub use takeover::{EtcdChange, Switch, Takeover};
 pub use target::Target;
 pub use text::ReadError;
 pub use workload::{Large, Weights, Workload};

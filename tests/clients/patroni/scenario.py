@@ -7,6 +7,8 @@ import time
 from itertools import pairwise
 from pathlib import Path
 
+from runner.cluster import is_healthy
+
 from .nodes import Nodes, until
 from .store import Store
 
@@ -52,8 +54,9 @@ class Writer:
         return max(after - before for before, after in pairwise(times) if after > begin)
 
 
-def run(store: Store, nodes: Nodes, directory: Path):
-    """Prints a line after each step. Raises an exception if one fails."""
+def run(store: Store, nodes: Nodes, directory: Path, server: Path):
+    """Prints a line after each step. Raises an exception if one fails. If the store runs another
+    program than `server`, that takes it over."""
     begin = time.monotonic()
 
     def report(text: str):
@@ -67,6 +70,8 @@ def run(store: Store, nodes: Nodes, directory: Path):
         third = failover(nodes, writer, second, report)
         if errors := exceptions(nodes):
             raise RuntimeError(f"a log of Patroni has a traceback: {errors[0]}")
+        if store.cluster.server != server:
+            take_over(store, nodes, writer, third, server, report)
         lose_store_leader(store, nodes, writer, third, report)
         writer.wait()
     check(nodes, writer, report)
@@ -95,6 +100,25 @@ def failover(nodes: Nodes, writer: Writer, leader: str, report) -> str:
         raise RuntimeError(f"{successor} does not lead after {leader} has returned")
     report(f"{leader} is a replica again")
     return successor
+
+
+def take_over(store: Store, nodes: Nodes, writer: Writer, leader: str, server: Path, report):
+    at, cluster = time.monotonic(), store.cluster
+    cluster.server = server
+    for member, process in enumerate(cluster.processes):
+        process.terminate()
+        process.wait()
+        cluster.start(member)
+        if member > 0:
+            until(lambda: is_healthy(cluster.client_urls[member]), "a switched member is not healthy")
+    cluster.settle()
+    # Patroni notices a lower term only when it renews its lock.
+    since = time.monotonic()
+    until(lambda: max(writer.acknowledged().values()) > since + STORE_DOWN_SECONDS, "no write is acknowledged")
+    pause = writer.pause(at)
+    if nodes.settle(timeline=3) != leader or pause > PAUSE_SECONDS_MAX:
+        raise RuntimeError(f"{leader} does not lead after the takeover, or did not write for {pause:.1f} s")
+    report(f"the store was taken over: {leader} still leads, longest pause {pause:.1f} s")
 
 
 def lose_store_leader(store: Store, nodes: Nodes, writer: Writer, leader: str, report):

@@ -199,8 +199,15 @@ impl Consensus {
     pub fn elect_if_sole_voter(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if self.leaders.is_alone() && self.leading_term().is_none() {
-                let _ = self.raft.trigger().elect(false).await;
+                self.elect().await;
             }
+        })
+    }
+
+    /// Starts an election without waiting for the election timeout.
+    pub fn elect(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let _ = self.raft.trigger().elect(false).await;
         })
     }
 

@@ -22,7 +22,7 @@ use quorate_core::{
 };
 use quorate_proto::peer;
 use quorate_runtime::BoxFuture;
-use quorate_storage::{CheckpointReader, Storage};
+use quorate_storage::{CheckpointReader, Checkpoints};
 
 use super::{
     config::ConsensusOptions,
@@ -35,7 +35,7 @@ use super::{
 use crate::replica;
 
 /// Term of the first entry. No member leads in it, so that the first leader has term 2, as in etcd.
-const FOUNDING_TERM: u64 = 1;
+pub const FOUNDING_TERM: u64 = 1;
 
 /// Writes the first entry if the log is empty and there are founders. Returns whether it did.
 pub(super) async fn begin(
@@ -54,6 +54,12 @@ pub(super) async fn begin(
         };
         let log_id = convert::log_id(FOUNDING_TERM, 0);
         log_store.write(Entry { log_id, payload }).await?;
+    }
+    // The checkpoint of `found_with` must not have a later term than the vote, either.
+    if let (None, Some(last)) = (log_store.saved_vote(), log_store.progress().last) {
+        log_store
+            .save_vote(&Vote::new(last.term, member_id))
+            .await?;
     }
     // All founders have written the same entry, so no leader can replace it. As a committed entry, it
     // is applied at once, and members know each other before there is a leader.
@@ -121,33 +127,29 @@ pub(super) fn founders(wire: &peer::Membership) -> Vec<Member> {
     wire.members.iter().map(founder).collect()
 }
 
-/// Lets a new cluster begin with `state`, which must contain its members and no entries. Each member
-/// needs the same state.
+/// Lets a new cluster begin in `term` with `state`, which must contain its members and no entries. Each
+/// founder with data needs the same state and term. Returns the state as the checkpoint has it.
 ///
 /// # Errors
 /// The checkpoint cannot be written.
 pub fn found_with(
-    storage: &Storage,
-    member_id: u64,
+    checkpoints: &Checkpoints,
+    term: u64,
     mut state: StateMachine,
-) -> BoxFuture<'_, io::Result<()>> {
+) -> BoxFuture<'_, io::Result<StateMachine>> {
     Box::pin(async move {
-        let first = convert::log_id(FOUNDING_TERM, 0);
-        state.skip(convert::entry_index(&first), FOUNDING_TERM);
+        let first = convert::log_id(term, 0);
+        state.skip(convert::entry_index(&first), term);
         let configuration = configuration(state.members().iter())?;
         let membership = StoredMembership::new(Some(first), configuration);
         let membership = convert::stored_membership_to_wire(&membership);
-        let mut log_store = LogStore::new(storage)?;
-        // The checkpoint must not have a later term than the vote.
-        let vote = Vote::new(FOUNDING_TERM, member_id);
-        log_store.save_vote(&vote).await?;
-        let mut writer = snapshot::begin(&storage.checkpoints, Some(first), &membership).await?;
+        let mut writer = snapshot::begin(checkpoints, Some(first), &membership).await?;
         writer.sync_once();
         for chunk in state.checkpoint() {
             writer.write(chunk).await?;
         }
         writer.commit().await?;
-        Ok(())
+        Ok(state)
     })
 }
 

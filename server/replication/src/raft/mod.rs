@@ -44,7 +44,7 @@ mod unapplied;
 
 pub use config::ConsensusOptions;
 pub use consensus::{Consensus, NotAccepted};
-pub use founding::{found_with, restore};
+pub use founding::{FOUNDING_TERM, found_with, restore};
 pub use leadership::Leadership;
 pub use members::{LastChange, NotChanged};
 pub use read_index::{ReadIndex, ReadIndexError};

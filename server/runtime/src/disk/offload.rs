@@ -72,9 +72,19 @@ impl Disk for Offloaded {
         })
     }
 
-    fn list(&self) -> DiskFuture<'_, Vec<String>> {
-        let disk = self.disk.clone();
-        Box::pin(run(&self.operations, async move { disk.list().await }))
+    fn list_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, Vec<String>> {
+        let (disk, name) = (self.disk.clone(), directory.to_owned());
+        Box::pin(run(
+            &self.operations,
+            async move { disk.list_in(&name).await },
+        ))
+    }
+
+    fn create_dir<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {
+        let (disk, name) = (self.disk.clone(), name.to_owned());
+        Box::pin(run(&self.operations, async move {
+            disk.create_dir(&name).await
+        }))
     }
 
     fn rename<'a>(&'a self, from: &'a str, to: &'a str) -> DiskFuture<'a, ()> {
@@ -92,17 +102,19 @@ impl Disk for Offloaded {
         ))
     }
 
-    fn sync_dir(&self) -> DiskFuture<'_, ()> {
-        let disk = self.disk.clone();
-        Box::pin(run(&self.operations, async move { disk.sync_dir().await }))
-    }
-
-    fn free_bytes(&self) -> DiskFuture<'_, u64> {
-        let disk = self.disk.clone();
+    fn sync_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, ()> {
+        let (disk, name) = (self.disk.clone(), directory.to_owned());
         Box::pin(run(
             &self.operations,
-            async move { disk.free_bytes().await },
+            async move { disk.sync_in(&name).await },
         ))
+    }
+
+    fn free_bytes_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, u64> {
+        let (disk, name) = (self.disk.clone(), directory.to_owned());
+        Box::pin(run(&self.operations, async move {
+            disk.free_bytes_in(&name).await
+        }))
     }
 
     fn path(&self, name: &str) -> String {
@@ -129,6 +141,15 @@ impl DiskFile for OffloadedFile {
         Box::pin(run(&self.operations, async move {
             file.read_at(offset, len).await
         }))
+    }
+
+    fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read_blocking(offset, buffer)
+    }
+
+    fn try_lock(&self) -> DiskFuture<'_, bool> {
+        let file = self.file.clone();
+        Box::pin(run(&self.operations, async move { file.try_lock().await }))
     }
 
     fn write_at(&self, offset: u64, data: Bytes, sync: bool) -> DiskFuture<'_, ()> {

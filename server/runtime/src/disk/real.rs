@@ -11,12 +11,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use rustix::io::Errno;
+use rustix::{
+    fs::{Access, AtFlags, CWD},
+    io::Errno,
+};
 
 use super::{Disk, DiskFile, DiskFuture, in_place};
-
-/// Locked while a process uses the directory.
-pub const LOCK_FILE: &str = "lock";
 
 /// Only the owner may read the data.
 const DIRECTORY_MODE: u32 = 0o700;
@@ -62,8 +62,8 @@ pub enum DirectoryError {
 /// spawn_thread thread or through [`super::Offloaded`].
 pub struct RealDisk {
     directory: PathBuf,
-    /// The directory is locked until this is dropped.
-    _lock: File,
+    /// The directory is locked until this is dropped. `None` if it is only read.
+    lock: Option<File>,
 }
 
 impl RealDisk {
@@ -84,24 +84,32 @@ impl RealDisk {
                 })?;
             }
         }
-        let lock = open_file(&directory.join(LOCK_FILE), true).map_err(|source| {
-            DirectoryError::NotWritable {
-                path: path.clone(),
-                source,
-            }
-        })?;
+        // A file for the lock would keep `etcdutl` from restoring into a directory without data.
+        let writable = rustix::fs::accessat(CWD, directory, Access::WRITE_OK, AtFlags::empty());
+        let opened = writable.map_err(io::Error::from);
+        let lock = match opened.and_then(|()| when_possible(|| File::open(directory))) {
+            Ok(lock) => lock,
+            Err(source) => return Err(DirectoryError::NotWritable { path, source }),
+        };
         match lock.try_lock() {
             Ok(()) => Ok(Self {
                 directory: directory.to_owned(),
-                _lock: lock,
+                lock: Some(lock),
             }),
             Err(TryLockError::WouldBlock) => Err(DirectoryError::Locked(path)),
             Err(TryLockError::Error(source)) => Err(DirectoryError::NotWritable { path, source }),
         }
     }
 
+    /// A directory whose files are opened only for reading. It is neither created nor locked.
+    pub fn read_only(directory: &Path) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            lock: None,
+        }
+    }
+
     fn file(&self, name: &str) -> PathBuf {
-        debug_assert!(!name.contains('/'), "a disk is one flat directory");
         self.directory.join(name)
     }
 }
@@ -117,10 +125,7 @@ fn warn_if_others_can_read(path: &str, mode: u32) {
 
 /// Creates the directory and makes its name durable.
 fn create(directory: &Path) -> io::Result<()> {
-    DirBuilder::new()
-        .recursive(true)
-        .mode(DIRECTORY_MODE)
-        .create(directory)?;
+    create_all(directory)?;
     let parent = match directory.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),
@@ -133,11 +138,12 @@ fn create(directory: &Path) -> io::Result<()> {
     }
 }
 
-fn open_file(path: &Path, create: bool) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.read(true).write(true).create(create);
-    options.mode(FILE_MODE);
-    when_possible(|| options.open(path))
+fn create_all(directory: &Path) -> io::Result<()> {
+    let mut builder = DirBuilder::new();
+    builder
+        .recursive(true)
+        .mode(DIRECTORY_MODE)
+        .create(directory)
 }
 
 /// Repeats `open` while too many files are open. Then the member has to wait, but its data is intact,
@@ -167,20 +173,26 @@ fn is_lack_of_files(error: &io::Error) -> bool {
 impl Disk for RealDisk {
     fn open<'a>(&'a self, name: &'a str, create: bool) -> DiskFuture<'a, Arc<dyn DiskFile>> {
         Box::pin(async move {
-            let file = open_file(&self.file(name), create)?;
+            let (mut options, is_writable) = (OpenOptions::new(), self.lock.is_some());
+            options.read(true).write(is_writable).create(create);
+            let file = when_possible(|| options.mode(FILE_MODE).open(self.file(name)))?;
             Ok(Arc::new(RealFile(file)) as Arc<dyn DiskFile>)
         })
     }
 
-    fn list(&self) -> DiskFuture<'_, Vec<String>> {
+    fn list_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, Vec<String>> {
         Box::pin(async move {
             let mut names = Vec::new();
-            for entry in when_possible(|| fs::read_dir(&self.directory))? {
+            for entry in when_possible(|| fs::read_dir(self.file(directory)))? {
                 names.push(entry?.file_name().to_string_lossy().into_owned());
             }
             names.sort();
             Ok(names)
         })
+    }
+
+    fn create_dir<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {
+        Box::pin(async move { create_all(&self.file(name)) })
     }
 
     fn rename<'a>(&'a self, from: &'a str, to: &'a str) -> DiskFuture<'a, ()> {
@@ -191,13 +203,13 @@ impl Disk for RealDisk {
         Box::pin(async move { fs::remove_file(self.file(name)) })
     }
 
-    fn sync_dir(&self) -> DiskFuture<'_, ()> {
-        Box::pin(async move { when_possible(|| File::open(&self.directory))?.sync_all() })
+    fn sync_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, ()> {
+        Box::pin(async move { when_possible(|| File::open(self.file(directory)))?.sync_all() })
     }
 
-    fn free_bytes(&self) -> DiskFuture<'_, u64> {
+    fn free_bytes_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, u64> {
         Box::pin(async move {
-            let found = rustix::fs::statvfs(&self.directory)?;
+            let found = rustix::fs::statvfs(self.file(directory))?;
             // Some file systems report no sizes.
             let is_known = found.f_blocks > 0;
             let free_bytes = found.f_bavail.saturating_mul(found.f_frsize);
@@ -231,6 +243,26 @@ impl DiskFile for RealFile {
             }
             data.truncate(filled);
             Ok(data.into())
+        })
+    }
+
+    fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read_at(buffer, offset)
+    }
+
+    fn try_lock(&self) -> DiskFuture<'_, bool> {
+        // NFS grants an exclusive lock only for a file that is open for writing.
+        let is_read_only = |error: &io::Error| Errno::from_io_error(error) == Some(Errno::BADF);
+        Box::pin(async move {
+            let locked = match self.0.try_lock() {
+                Err(TryLockError::Error(error)) if is_read_only(&error) => self.0.try_lock_shared(),
+                locked => locked,
+            };
+            match locked {
+                Ok(()) => Ok(true),
+                Err(TryLockError::WouldBlock) => Ok(false),
+                Err(TryLockError::Error(error)) => Err(error),
+            }
         })
     }
 

@@ -119,7 +119,11 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
         };
         let members = cluster.members.iter().map(member).collect();
         let state = Import::of(&StateMachine::new()).finish(members);
-        let founded = raft::found_with(&storage, cluster.member_id, state.expect("valid"));
+        let founded = raft::found_with(
+            &storage.checkpoints,
+            raft::FOUNDING_TERM,
+            state.expect("valid"),
+        );
         founded.await.expect("a checkpoint");
     }
     storage.log.close().await.expect("it closes");

@@ -162,7 +162,7 @@ fn is_request(change: &MemberChange) -> bool {
 }
 
 /// Encodes the members as the change that would create them.
-pub(in crate::node) fn to_wire(cluster_id: u64, changed: &Changed) -> MembersResponse {
+pub(crate) fn to_wire(cluster_id: u64, changed: &Changed) -> MembersResponse {
     let members = changed.members.iter().cloned().collect();
     MembersResponse {
         cluster_id,

@@ -115,9 +115,14 @@ impl Checkpoints {
         self.kept().last().copied()
     }
 
+    /// The oldest checkpoint that is kept.
+    pub fn oldest(&self) -> Option<Checkpoint> {
+        self.kept().first().copied()
+    }
+
     /// Position up to which the log may be purged: all kept checkpoints cover it.
     pub fn purgeable(&self) -> Option<LogPosition> {
-        self.kept().first().map(|checkpoint| checkpoint.position)
+        self.oldest().map(|checkpoint| checkpoint.position)
     }
 
     /// Starts a checkpoint that covers the log up to `position`. Readers get the description
@@ -168,6 +173,11 @@ impl Checkpoints {
             remove(self.disk(), &checkpoint_name(old.position)).await;
         }
     }
+}
+
+/// Whether this is the name of a complete checkpoint.
+pub(super) fn is_complete(name: &str) -> bool {
+    checkpoint_position(name).is_some()
 }
 
 /// Finds the usable checkpoints, oldest first, and removes incomplete files.

@@ -90,17 +90,12 @@ fn waiting_member_keeps_its_instance_and_can_be_replaced() {
 }
 
 #[test]
-fn refuses_directories_with_other_data() {
+fn refuses_data_without_an_identity() {
     run(async {
-        for (name, expected) in [
-            ("member", "etcd member"),
-            ("log-0000000000000001", "identity"),
-        ] {
-            let disk = disk(1);
-            disk.open_file(name, true).unwrap();
-            let error = Identity::claim(&disk, &infra1(), 1).await.unwrap_err();
-            assert!(error.to_string().contains(expected), "{error}");
-        }
+        let disk = disk(1);
+        disk.open_file("log-0000000000000001", true).unwrap();
+        let error = Identity::claim(&disk, &infra1(), 1).await.unwrap_err();
+        assert!(error.to_string().contains("identity"), "{error}");
     });
 }
 

@@ -129,7 +129,10 @@ fn a_member_survives_a_full_btrfs() {
 #[test]
 fn a_member_survives_a_full_btrfs_with_shared_log_blocks() {
     survives_a_full_disk("btrfs", |data_dir| {
-        for entry in fs::read_dir(data_dir).expect("readable").flatten() {
+        for entry in fs::read_dir(data_dir.join("member"))
+            .expect("readable")
+            .flatten()
+        {
             let name = entry.file_name().to_string_lossy().into_owned();
             if name.starts_with("log-") {
                 let segment = File::open(entry.path()).expect("readable");

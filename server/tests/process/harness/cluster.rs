@@ -110,6 +110,11 @@ impl Member {
         self.spec.directory.join(&self.spec.name)
     }
 
+    /// The directory with its files.
+    pub(crate) fn files(&self) -> PathBuf {
+        self.data_dir().join("member")
+    }
+
     /// The log output since the first start.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.log_path()).unwrap_or_default()

@@ -64,7 +64,11 @@ pub(crate) fn provide(script: &str, arguments: &[&OsStr]) -> Option<String> {
 pub(crate) fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir(to).expect("writable");
     for entry in fs::read_dir(from).expect("readable").flatten() {
-        fs::copy(entry.path(), to.join(entry.file_name())).expect("copied");
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        match from.is_dir() {
+            true => copy_directory(&from, &to),
+            false => drop(fs::copy(from, to).expect("copied")),
+        }
     }
 }
 

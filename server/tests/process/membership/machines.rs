@@ -226,7 +226,7 @@ fn a_member_that_was_not_reached_yet_does_not_form_a_cluster() {
         let member = &mut cluster.members[1];
         member.add_flags(&[&format!("--initial-advertise-peer-urls={unreachable}")]);
         member.start();
-        let identity = member.data_dir().join("identity");
+        let identity = member.files().join("identity");
         eventually("the member has joined", LIMIT, async || {
             let identity = fs::read_to_string(&identity).ok()?;
             identity.contains("standing member").then_some(())

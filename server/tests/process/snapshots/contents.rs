@@ -23,7 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The data of a member without writers.
 #[derive(Default)]
-pub(super) struct Contents {
+pub(crate) struct Contents {
     keys: Vec<KeyValue>,
     history: Vec<Event>,
     /// Hashes, leases, users and roles.
@@ -32,7 +32,7 @@ pub(super) struct Contents {
 
 impl Contents {
     /// If authentication is enabled, the password of `root` must be `pw`.
-    pub(super) async fn of(client: &Client) -> Self {
+    pub(crate) async fn of(client: &Client) -> Self {
         let client = client.with_timeout(TIMEOUT);
         let client = client.with_token(client.log_in("root", "pw").await.ok().as_deref());
         let mut contents = Self::default();
@@ -42,7 +42,7 @@ impl Contents {
         contents
     }
 
-    pub(super) fn assert_same(&self, expected: &Self, what: &str) {
+    pub(crate) fn assert_same(&self, expected: &Self, what: &str) {
         assert_same(&self.keys, &expected.keys, what);
         assert_same(&self.history, &expected.history, what);
         assert_same(&self.lines, &expected.lines, what);

@@ -22,6 +22,8 @@ use quorate_runtime::task;
 
 use crate::harness::{Client, Cluster, Member, QUORATE, put, run};
 
+pub(crate) use contents::Contents;
+
 /// Flags that a restored member has at its first start and at its restore.
 const FLAGS: [&str; 4] = [
     "--name=",
@@ -31,14 +33,14 @@ const FLAGS: [&str; 4] = [
 ];
 
 /// Creates a directory for the members of a cluster.
-fn create(parent: &Path, name: &str) -> PathBuf {
+pub(crate) fn create(parent: &Path, name: &str) -> PathBuf {
     let directory = parent.join(name);
     fs::create_dir(&directory).expect("writable");
     directory
 }
 
 /// Puts, replaces and deletes keys, and compacts some of the history.
-async fn fill(client: &Client) {
+pub(crate) async fn fill(client: &Client) {
     let lease = client.grant(7, 600).await.expect("grant").id;
     for number in 0..300 {
         let key = format!("k{}", number % 100);
@@ -67,7 +69,7 @@ async fn fill(client: &Client) {
     client.call(user).await.expect("user");
 }
 
-async fn save(client: &Client, file: &Path) {
+pub(crate) async fn save(client: &Client, file: &Path) {
     let mut blobs = client.call(SnapshotRequest {}).await.expect("a snapshot");
     let mut content = Vec::new();
     while let Some(part) = blobs.message().await.expect("no error") {
@@ -77,7 +79,7 @@ async fn save(client: &Client, file: &Path) {
 }
 
 /// Returns a command that creates the data directory of a member, which was not started yet.
-fn creating(program: &[&str], member: &Member) -> Command {
+pub(crate) fn creating(program: &[&str], member: &Member) -> Command {
     let start = member.command();
     // Later flags override earlier ones.
     let own = FLAGS.iter().filter_map(|flag| {
@@ -90,7 +92,7 @@ fn creating(program: &[&str], member: &Member) -> Command {
 }
 
 /// Runs a command while the tasks of the test continue. Returns what it has printed.
-async fn execute(mut command: Command) -> Result<String, String> {
+pub(crate) async fn execute(mut command: Command) -> Result<String, String> {
     let output = task::run_blocking(move || command.output()).await;
     let output = output.expect("it runs");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
@@ -100,7 +102,7 @@ async fn execute(mut command: Command) -> Result<String, String> {
     }
 }
 
-fn text(path: &Path) -> &str {
+pub(crate) fn text(path: &Path) -> &str {
     path.to_str().expect("valid UTF-8")
 }
 

@@ -160,6 +160,7 @@ fn the_printed_command_imports_a_killed_etcd() {
         let acknowledged = writers.stop().await;
 
         member.set_program(QUORATE.as_ref());
+        member.add_flags(&["--take-over-etcd=false"]);
         let refusal = execute(member.command()).await.expect_err("not imported");
         let (_, printed) = refusal.split_once("with: quorate ").expect("a command");
         let (printed, _) = printed.split_once('"').expect("a JSON string");

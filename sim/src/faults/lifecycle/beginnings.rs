@@ -17,6 +17,7 @@ use crate::{
     cluster::{BUMP_REVISION, Flags, Lineage, Start},
     history::{Beginning, DiskFault, Procedure, ProcessEvent, What},
     plan::{Founder, Target},
+    recorder::Recorder,
     workload::{Clients, Users},
 };
 
@@ -24,7 +25,7 @@ use crate::{
 const EARLIER: Duration = Duration::from_millis(500);
 
 /// The log index of the entry that founds a cluster.
-const FOUNDING_INDEX: u64 = 1;
+pub(super) const FOUNDING_INDEX: u64 = 1;
 
 impl Injector {
     pub(super) async fn restore_cluster(
@@ -91,7 +92,7 @@ impl Injector {
     }
 
     /// Saves a snapshot of the member that has applied most, and reads it again.
-    fn snapshot(&self) -> Option<Import> {
+    pub(super) fn snapshot(&self) -> Option<Import> {
         let view = self.newest_server()?.view();
         if view.revision() < self.cluster.lineage().recorder.inherited_revision() {
             return None;
@@ -215,6 +216,27 @@ impl Injector {
 
     /// Records the beginning of a lineage with this state.
     fn begin(&self, how: Procedure, promised: i64, state: &View, first_index: u64) -> Arc<Lineage> {
+        let recorder = self.new_recorder();
+        self.record_beginning(&recorder, how, promised, state);
+        Lineage::new(&self.plan, recorder, first_index)
+    }
+
+    /// Returns the recorder of a further lineage.
+    pub(super) fn new_recorder(&self) -> Recorder {
+        let recorder = self.recorder.new_lineage();
+        recorder.push(What::Cluster {
+            members: (1..=self.cluster.len()).collect(),
+        });
+        recorder
+    }
+
+    pub(super) fn record_beginning(
+        &self,
+        recorder: &Recorder,
+        how: Procedure,
+        promised: i64,
+        state: &View,
+    ) {
         let all = RangeRequest::new(KeyRange::From("\0".into()));
         let all = Valid::<RangeRequest>::check(all).expect("a valid range");
         let beginning = Beginning {
@@ -224,16 +246,11 @@ impl Injector {
             revision: state.revision(),
             kvs: state.range(&all).expect("the newest revision").kvs,
         };
-        let recorder = self.recorder.new_lineage();
-        recorder.push(What::Cluster {
-            members: (1..=self.cluster.len()).collect(),
-        });
         recorder.begins(beginning, state.leases().map(|(id, ..)| id.get()));
-        Lineage::new(&self.plan, recorder, first_index)
     }
 
     /// Makes a lineage that begins with this state the newest cluster, and starts its clients.
-    fn take_over(&self, lineage: &Arc<Lineage>, state: &View) {
+    pub(super) fn take_over(&self, lineage: &Arc<Lineage>, state: &View) {
         let parent = self.cluster.replace_lineage(lineage.clone());
         parent.recorder.push(What::Abandoned);
         let mut members = self.cluster.members();
@@ -251,7 +268,7 @@ impl Injector {
         Lineage::new(&self.plan, recorder, FOUNDING_INDEX)
     }
 
-    fn start_machine(&self, number: u64, flags: Flags) {
+    pub(super) fn start_machine(&self, number: u64, flags: Flags) {
         self.recorder.process(number, ProcessEvent::StartsAgain);
         self.cluster.member(number).start_with(flags);
     }

@@ -2,9 +2,12 @@
 //!
 //! * `members`: joins, losses and removals within one lineage.
 //! * `beginnings`: restores, `--force-new-cluster` and lost directories, which begin new ones.
+//! * `takeover`: so does the switch from a cluster of `etcd`.
 
 mod beginnings;
+mod etcd;
 mod members;
+mod takeover;
 
 use std::time::Duration;
 
@@ -53,6 +56,7 @@ impl Injector {
                 target,
                 others_return,
             } => self.force(&members, target, others_return).await,
+            Step::TakeOver(takeover) => self.take_over_etcd(&takeover).await,
         }
     }
 
@@ -138,18 +142,22 @@ impl Injector {
 
     /// Switches a machine off until the operator starts it again.
     fn switch_off(&self, number: u64) {
-        let member = self.cluster.member(number);
-        if member.was_invited() && !member.has_failed() {
-            member.fail();
-            self.recorder.process(number, ProcessEvent::Fails);
-        }
+        self.cut_power(number);
         // The clients of a lineage stop with its last member.
-        let lineage = member.lineage();
+        let lineage = self.cluster.member(number).lineage();
         let mut others = self.cluster.members().map(|(_, other)| other);
         if lineage.number() != self.cluster.lineage().number()
             && !others.any(|it| it.lineage().number() == lineage.number() && it.server().is_some())
         {
             lineage.recorder.close();
+        }
+    }
+
+    fn cut_power(&self, number: u64) {
+        let member = self.cluster.member(number);
+        if member.was_invited() && !member.has_failed() {
+            member.fail();
+            self.recorder.process(number, ProcessEvent::Fails);
         }
     }
 

@@ -36,6 +36,7 @@ text_form!(Incident(write, read) {
     AlarmRaised { alarm, member } = "alarm {} of n{} is raised",
     AlarmDisarmed { alarm, member } = "alarm {} of n{} is disarmed",
     ChangeRefused { reason } = "a change of the members is refused: {}",
+    EtcdAcknowledges { lineage, revision, term } = "etcd before history {} acknowledges revision {} of term {}",
     Process { member, event } = "n{} {}",
 });
 
@@ -157,6 +158,7 @@ what n1 sends to n2 hangs no more
 no delay around n1
 alarm CORRUPT of n1 is raised
 alarm NOSPACE of n1 is disarmed
+etcd before history 2 acknowledges revision 7 of term 6
 a change of the members is refused: unhealthy cluster";
 
     #[test]

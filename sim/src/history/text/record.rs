@@ -65,6 +65,7 @@ text_form!(What(write, read) {
 text_form!(struct Beginning { how, parent, promised, revision, kvs } = "{} from={} @{} as @{} {}");
 
 text_form!(Procedure {
+    TakenOver = "taken-over",
     Restored = "restored",
     Forced = "forced",
     Founded(member) = "founded-by-n{}",

@@ -133,7 +133,10 @@ pub(super) fn record(trial: &mut Trial<'_>, title: &str, outcome: &Outcome, dura
 fn settle(data_dir: &Path) -> Result<(), LoadError> {
     thread::sleep(SETTLE);
     poll("the end of a checkpoint", CHECKPOINT_LIMIT, || {
-        let names = fs::read_dir(data_dir).into_iter().flatten().flatten();
+        let names = fs::read_dir(data_dir.join("member"))
+            .into_iter()
+            .flatten()
+            .flatten();
         let is_written = names
             .filter_map(|entry| entry.file_name().into_string().ok())
             .any(|name| name.starts_with("checkpoint-") && name.ends_with(".tmp"));

@@ -109,6 +109,16 @@ impl DiskFile for MemoryFile {
         Box::pin(async move { self.read(offset, len) })
     }
 
+    fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        let data = self.read(offset, buffer.len())?;
+        buffer[..data.len()].copy_from_slice(&data);
+        Ok(data.len())
+    }
+
+    fn try_lock(&self) -> DiskFuture<'_, bool> {
+        Box::pin(async { Ok(true) })
+    }
+
     fn write_at(&self, offset: u64, data: Bytes, sync: bool) -> DiskFuture<'_, ()> {
         Box::pin(async move {
             if !data.is_empty() {

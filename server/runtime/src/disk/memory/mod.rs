@@ -5,13 +5,12 @@
 //! random decisions are made by the [`RandomBelow`] passed to the constructor, so runs are reproducible.
 //!
 //! A power failure keeps a *prefix* of the unsynced name changes, because journalling file systems
-//! order them. For each file, it keeps none, all, or a random part of the unsynced sectors, in any
+//! order them, also across directories. For each file, it keeps none, all, or a random part of the unsynced sectors, in any
 //! order. Sectors are atomic. After a failed sync, the data can still be read but is never written,
 //! even if a later sync succeeds; Linux behaves in the same way. Disks that lose synced data are
 //! not simulated, except for damaged bytes ([`MemoryDisk::flip_bits`]).
 
 use std::{
-    collections::BTreeMap,
     io,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard},
@@ -22,12 +21,14 @@ use super::{Disk, DiskFile, DiskFuture};
 
 mod file;
 mod inode;
+mod names;
 #[cfg(test)]
 mod tests;
 
 pub use file::MemoryFile;
 
 use inode::Inode;
+use names::{NameChange, Names};
 
 /// Returns a random number below its argument.
 pub type RandomBelow = Box<dyn FnMut(u64) -> u64 + Send>;
@@ -54,16 +55,8 @@ struct State {
     fail_next_write: bool,
 }
 
-type Names = BTreeMap<String, Arc<Mutex<Inode>>>;
-
 /// The files of a disk.
 pub struct Files(Names);
-
-enum NameChange {
-    Create(String, Arc<Mutex<Inode>>),
-    Remove(String),
-    Rename(String, String),
-}
 
 /// Marks the start of a sync. The sync does not cover later changes.
 #[derive(Clone, Copy, Debug)]
@@ -195,7 +188,7 @@ impl MemoryDisk {
             .map(|inode| lock(inode).cached.clone())
     }
 
-    /// Returns all names, sorted.
+    /// Returns the paths of all files and directories, sorted. Those of directories end with a slash.
     pub fn names(&self) -> Vec<String> {
         self.lock().names.keys().cloned().collect()
     }
@@ -206,6 +199,7 @@ impl MemoryDisk {
         let inode = match state.names.get(name) {
             Some(inode) => inode.clone(),
             None if create => {
+                names::check_free(&state.names, name)?;
                 let inode = Arc::<Mutex<Inode>>::default();
                 state.change_names(NameChange::Create(name.to_owned(), inode.clone()));
                 inode
@@ -221,8 +215,17 @@ impl MemoryDisk {
 
     /// Same as [`Disk::rename`], without waiting.
     pub fn rename_file(&self, from: &str, to: &str) -> io::Result<()> {
-        self.lock()
-            .change_existing(from, NameChange::Rename(from.to_owned(), to.to_owned()))
+        let state = &mut *self.lock();
+        let directory = names::directory(from);
+        if state.names.contains_key(&directory) {
+            names::check_free(&state.names, to)?;
+            state.change_names(NameChange::Rename(directory, names::directory(to)));
+            return Ok(());
+        }
+        if !state.names.contains_key(to) {
+            names::check_free(&state.names, to)?;
+        }
+        state.change_existing(from, NameChange::Rename(from.to_owned(), to.to_owned()))
     }
 
     /// Same as [`Disk::remove`], without waiting.
@@ -301,24 +304,6 @@ impl State {
     }
 }
 
-impl NameChange {
-    fn apply_to(&self, names: &mut Names) {
-        match self {
-            Self::Create(name, inode) => {
-                names.insert(name.clone(), inode.clone());
-            }
-            Self::Remove(name) => {
-                names.remove(name);
-            }
-            Self::Rename(from, to) => {
-                if let Some(inode) = names.remove(from) {
-                    names.insert(to.clone(), inode);
-                }
-            }
-        }
-    }
-}
-
 impl Disk for MemoryDisk {
     fn open<'a>(&'a self, name: &'a str, create: bool) -> DiskFuture<'a, Arc<dyn DiskFile>> {
         Box::pin(async move {
@@ -327,8 +312,20 @@ impl Disk for MemoryDisk {
         })
     }
 
-    fn list(&self) -> DiskFuture<'_, Vec<String>> {
-        Box::pin(async move { Ok(self.names()) })
+    fn list_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, Vec<String>> {
+        Box::pin(async move { names::list(&self.lock().names, directory) })
+    }
+
+    fn create_dir<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {
+        Box::pin(async move {
+            Turn::default().await;
+            let (state, directory) = (&mut *self.lock(), names::directory(name));
+            if !state.names.contains_key(&directory) {
+                names::check_free(&state.names, name)?;
+                state.change_names(NameChange::Create(directory, Arc::default()));
+            }
+            Ok(())
+        })
     }
 
     fn rename<'a>(&'a self, from: &'a str, to: &'a str) -> DiskFuture<'a, ()> {
@@ -345,7 +342,7 @@ impl Disk for MemoryDisk {
         })
     }
 
-    fn sync_dir(&self) -> DiskFuture<'_, ()> {
+    fn sync_in<'a>(&'a self, _directory: &'a str) -> DiskFuture<'a, ()> {
         Box::pin(async move {
             let mark = self.begin_sync_names();
             Turn::default().await;
@@ -353,7 +350,7 @@ impl Disk for MemoryDisk {
         })
     }
 
-    fn free_bytes(&self) -> DiskFuture<'_, u64> {
+    fn free_bytes_in<'a>(&'a self, _directory: &'a str) -> DiskFuture<'a, u64> {
         Box::pin(async move { Ok(self.lock().free_bytes()) })
     }
 

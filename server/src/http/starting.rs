@@ -1,0 +1,56 @@
+//! The pages of a member that waits before it has a state: it is live, but not ready.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use axum::{
+    Router,
+    extract::State,
+    response::{IntoResponse as _, Response},
+};
+use http::StatusCode;
+
+use super::{get_only, health, text_error, text_headers};
+
+/// What a starting member is doing.
+#[derive(Default)]
+pub(crate) struct Activity(Mutex<String>);
+
+impl Activity {
+    /// Replaces the text. Returns whether it has changed.
+    pub(crate) fn set(&self, text: &str) -> bool {
+        let mut current = self.text();
+        let is_new = *current != text;
+        text.clone_into(&mut current);
+        is_new
+    }
+
+    fn text(&self) -> MutexGuard<'_, String> {
+        self.0.lock().expect("no holder of this lock panics")
+    }
+}
+
+/// The pages of the client port and of `--listen-metrics-urls`. Those that need a state fail at once, so
+/// that clients try another member.
+pub(crate) fn starting_pages(activity: Arc<Activity>) -> Router {
+    Router::new()
+        .route("/livez", get_only(live))
+        .route("/livez/serializable_read", get_only(live))
+        .route("/health", get_only(health))
+        .fallback(not_ready)
+        .with_state(activity)
+}
+
+async fn live(_activity: Arc<Activity>, _query: Option<String>) -> Response {
+    (text_headers(), "ok\n").into_response()
+}
+
+/// The serializable form is the liveness probe of older versions of kubeadm.
+async fn health(activity: Arc<Activity>, query: Option<String>) -> Response {
+    let is_live = health::is_serializable(query.as_deref());
+    health::respond((!is_live).then(|| activity.text().clone()))
+}
+
+async fn not_ready(State(activity): State<Arc<Activity>>) -> Response {
+    let line = format!("[-]not ready: {}", activity.text());
+    text_error(StatusCode::SERVICE_UNAVAILABLE, &line)
+}

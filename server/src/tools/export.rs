@@ -1,0 +1,147 @@
+//! `quorate export`: writes a snapshot from the data directories of stopped members.
+//!
+//! Every acknowledged write is in the most advanced log of a majority, as in an election. Its last entries
+//! may not be committed, but no client was told that they failed.
+//!
+//! A member whose takeover has not begun or is unfinished has only the log of etcd. It has acknowledged
+//! nothing to Quorate, so it counts as one with an empty log. If no member has more, the rule of the
+//! takeover chooses among these logs.
+
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use quorate_core::StateMachine;
+use quorate_runtime::disk::RealDisk;
+use quorate_server::{
+    cli::ExportCommand,
+    import::{EtcdLog, winner},
+    server::{StartError, is_same_history, stored_state},
+};
+use quorate_snapshot::WalPosition;
+use quorate_storage::Provenance;
+
+use super::{Result, at, etcd_dir, say, snapshot_file};
+
+/// A stopped member.
+struct Stopped {
+    directory: PathBuf,
+    cluster_id: u64,
+    /// `None` if it has only the log of etcd.
+    provenance: Option<Provenance>,
+    /// In Quorate, a change of the members counts as soon as it is in the log.
+    log: EtcdLog,
+}
+
+pub(crate) async fn run(command: ExportCommand) -> Result {
+    // Only one state is in memory at a time, and the last one is often the right one.
+    let (mut members, mut last) = (BTreeMap::new(), None);
+    for directory in &command.directories {
+        drop(last.take());
+        let (id, member, state) = read(directory).await?;
+        check_fits(id, &member, &members)?;
+        members.insert(id, member);
+        last = Some((id, state));
+    }
+    let id = choose(&members, command.allow_minority)?;
+    let directory = &members[&id].directory;
+    let state = match last.filter(|(read, _)| *read == id) {
+        Some((_, state)) => state,
+        None => read(directory).await?.2,
+    };
+    snapshot_file::write(&command.output, &state)?;
+    say(format!(
+        "exported revision {} from {} to {}",
+        state.revision(),
+        directory.display(),
+        command.output.display()
+    ));
+    Ok(())
+}
+
+/// Returns the ID of the member in a directory, and its state after all entries.
+async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
+    let no_data = || StartError::NoData(directory.to_owned());
+    // Opening it would create it.
+    if !directory.exists() {
+        return Err(no_data().into());
+    }
+    let stopped = |cluster_id, provenance, log| Stopped {
+        directory: directory.to_owned(),
+        cluster_id,
+        provenance,
+        log,
+    };
+    let disk = Arc::new(RealDisk::open(directory)?);
+    match stored_state(directory.to_owned(), disk.clone()).await {
+        Ok((found, state)) if found.last.is_some() || etcd_dir::locate(directory).is_none() => {
+            let (term, index) = found.last.map_or((0, 0), |it| (it.term, it.entry_index()));
+            let log = EtcdLog {
+                last: WalPosition { term, index },
+                before: state.members().clone(),
+                after: state.members().clone(),
+            };
+            let member = stopped(found.cluster_id, Some(found.provenance), log);
+            Ok((found.member_id, member, state))
+        }
+        Ok(_) | Err(StartError::NoData(_)) => {
+            let found = etcd_dir::find(directory).await?.ok_or_else(no_data)?;
+            let state = found.data.finish(found.log.after.iter().cloned().collect());
+            let member = stopped(found.owner.cluster_id, None, found.log);
+            Ok((found.owner.member_id, member, state.map_err(at(directory))?))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+fn check_fits(id: u64, member: &Stopped, others: &BTreeMap<u64, Stopped>) -> Result {
+    for (other_id, other) in others {
+        let origins = member.provenance.zip(other.provenance);
+        let problem = if other.cluster_id != member.cluster_id {
+            "belong to different clusters"
+        } else if origins.is_some_and(|(one, other)| !is_same_history(one, other)) {
+            "have different histories"
+        } else if *other_id == id {
+            "belong to the same member"
+        } else {
+            continue;
+        };
+        let (one, other) = (other.directory.display(), member.directory.display());
+        return Err(format!("{one} and {other} {problem}; give only one of them").into());
+    }
+    Ok(())
+}
+
+/// Returns the member with the most advanced log.
+fn choose(members: &BTreeMap<u64, Stopped>, allows_minority: bool) -> Result<u64> {
+    let rank = |(_, it): &(&u64, &Stopped)| (it.provenance.is_some(), it.log.last);
+    let (&id, newest) = members
+        .iter()
+        .max_by_key(rank)
+        .ok_or("no directory was given")?;
+    let ids: Vec<u64> = members.keys().copied().collect();
+    let chosen = match newest.provenance {
+        Some(_) => newest.log.is_quorum(&ids).then_some(id),
+        None => winner(&members.iter().map(|(id, it)| (*id, &it.log)).collect()),
+    };
+    if let Some(chosen) = chosen {
+        return Ok(chosen);
+    }
+    let absent = newest
+        .log
+        .after
+        .iter()
+        .filter(|it| it.is_voter() && !ids.contains(&it.id));
+    let absent: Vec<String> = absent.map(|it| format!("{:?}", it.name)).collect();
+    let problem = format!(
+        "these directories are no majority of the voters, so the last writes may be only in those of {}",
+        absent.join(", ")
+    );
+    if !allows_minority {
+        return Err(format!("{problem}; add directories, or give --allow-minority").into());
+    }
+    say(format!("warning: {problem}"));
+    Ok(id)
+}

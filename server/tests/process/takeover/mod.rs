@@ -1,0 +1,111 @@
+//! Quorate is started on the directories of etcd, and the procedures of etcd's operators are used on it.
+
+mod kills;
+mod refusals;
+mod runbooks;
+mod switching;
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use quorate_proto::etcdserverpb::HashKvRequest;
+
+use crate::{
+    harness::{Acknowledged, Cluster, FAST, Member, Port, QUORATE, assert_kept, eventually, peers},
+    snapshots::{creating, execute, text},
+};
+
+/// Environment variable with a directory that has `etcd`, and `etcdutl` or `etcdctl`, of another version
+/// than the reference.
+const OTHER_VERSION: &str = "QUORATE_ETCD";
+
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// Part of the log and of `/readyz` while a member waits for others.
+const WAITING: &str = "waiting until a majority of etcd's members runs Quorate";
+
+/// The programs of etcd.
+struct Etcd {
+    server: PathBuf,
+    restorer: PathBuf,
+}
+
+impl Etcd {
+    fn find() -> Option<Self> {
+        let reference = || Some(peers()?.etcd.parent()?.to_owned());
+        let directory = env::var_os(OTHER_VERSION)
+            .map(PathBuf::from)
+            .or_else(reference)?;
+        let tools = ["etcdutl", "etcdctl"].map(|name| directory.join(name));
+        Some(Self {
+            server: directory.join("etcd"),
+            restorer: tools.into_iter().find(|tool| tool.exists())?,
+        })
+    }
+
+    async fn start(&self, directory: &Path, count: usize, flags: &[&str]) -> Cluster {
+        Cluster::start_program(&self.server, directory, count, &[FAST, flags].concat()).await
+    }
+
+    fn stopped(&self, directory: &Path, count: usize) -> Cluster {
+        Cluster::new(&self.server, directory, Port::pairs(count), FAST)
+    }
+
+    /// Returns the command that restores a snapshot for this member.
+    fn restore(&self, file: &Path, member: &Member) -> Command {
+        creating(
+            &[text(&self.restorer), "snapshot", "restore", text(file)],
+            member,
+        )
+    }
+
+    /// Checks that etcd does not start with the directory of a stopped member.
+    async fn assert_refuses(&self, member: &mut Member) {
+        member.set_program(&self.server);
+        member.start();
+        assert!(!member.ends(LIMIT).await.success());
+        member.set_program(QUORATE.as_ref());
+    }
+}
+
+/// Kills a member, and starts Quorate with the same flags.
+fn switch(member: &mut Member) {
+    member.kill();
+    member.set_program(QUORATE.as_ref());
+    member.start();
+}
+
+/// Runs `quorate export`. Returns what it has printed.
+async fn export(members: &[Member], file: &Path, flags: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(QUORATE);
+    command
+        .arg("export")
+        .args(members.iter().map(Member::data_dir));
+    command.args(["--output", text(file)]).args(flags);
+    execute(command).await
+}
+
+/// Checks that all members have the acknowledged writes and the same keys.
+async fn assert_all_kept(acknowledged: &Acknowledged, cluster: &Cluster) {
+    cluster.wait_until_caught_up().await;
+    eventually("the hashes are equal", LIMIT, async || {
+        let mut hashes = Vec::new();
+        for member in &cluster.members {
+            // A learner answers only reads.
+            if member.status().await?.is_learner {
+                continue;
+            }
+            let hashed = member.client().call(HashKvRequest::default()).await.ok()?;
+            hashes.push((hashed.header?.revision, hashed.hash));
+        }
+        hashes.iter().all(|hash| *hash == hashes[0]).then_some(())
+    })
+    .await;
+    for member in &cluster.members {
+        assert_kept(acknowledged, member).await;
+    }
+}

@@ -1,0 +1,107 @@
+//! Directories of etcd that are not taken over. etcd can still start with them.
+
+use std::fs;
+
+use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
+
+use super::Etcd;
+use crate::{
+    harness::{Cluster, Member, QUORATE, run},
+    snapshots::{create, creating, execute, text},
+};
+
+/// Checks the error of Quorate, and that etcd starts afterwards.
+async fn assert_refused(etcd: &Etcd, member: &mut Member, flags: &[&str], expected: &str) {
+    member.kill();
+    member.set_program(QUORATE.as_ref());
+    let mut command = member.command();
+    command.args(flags);
+    let said = execute(command).await.expect_err("refused");
+    assert!(said.contains(expected), "{said}");
+    member.set_program(&etcd.server);
+    member.start();
+    member.serves().await;
+}
+
+#[test]
+fn unsafe_takeovers_are_refused() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let wal_dir = format!("--wal-dir={}", directory.join("wal").display());
+        let mut cluster = etcd.start(&directory, 1, &[&wal_dir]).await;
+        let member = &mut cluster.members[0];
+        member.client().put("a", "b").await.expect("put");
+
+        let mut beside = Cluster::stopped(&create(&directory, "beside"), 1, &[&wal_dir]);
+        let beside = &mut beside.members[0];
+        beside.add_flags(&[&format!("--data-dir={}", member.data_dir().display())]);
+        assert!(beside.fails_to_start().await.contains("in use by etcd"));
+
+        let off = "--take-over-etcd=false";
+        assert_refused(&etcd, member, &[off], "--take-over-etcd is false").await;
+        assert_refused(&etcd, member, &["--wal-dir="], "no log files").await;
+        let stale = create(&member.files(), "wal").join("0000000000000000-0000000000000000.wal");
+        fs::write(&stale, "").expect("writable");
+        assert_refused(&etcd, member, &[], "have different logs of etcd").await;
+        fs::remove_file(stale).expect("removed");
+
+        let fence = AlarmRequest {
+            action: AlarmAction::Activate.into(),
+            member_id: member.id().await,
+            alarm: AlarmType::Corrupt.into(),
+        };
+        member.client().call(fence).await.expect("raised");
+        assert_refused(&etcd, member, &[], "it has the alarm CORRUPT").await;
+    });
+}
+
+#[test]
+fn writes_to_etcd_after_an_import_in_place_are_not_dropped() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let mut cluster = etcd.start(&directory, 1, &[]).await;
+        let member = &mut cluster.members[0];
+        member.client().put("a", "imported").await.expect("put");
+        member.kill();
+        let data_dir = member.data_dir();
+        let import = [QUORATE, "restore", text(&data_dir), "--bump-revision=0"];
+        execute(creating(&import, member)).await.expect("imported");
+        member.start();
+        member.serves().await;
+        member.client().put("b", "later").await.expect("put");
+        let both = format!(
+            "{0} has the files of Quorate, and {0}/member has",
+            data_dir.display()
+        );
+        assert_refused(&etcd, member, &[], &both).await;
+    });
+}
+
+#[test]
+fn the_imported_files_of_etcd_are_set_aside() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        for is_recorded in [true, false] {
+            let mut cluster = etcd
+                .start(&create(&directory, &is_recorded.to_string()), 1, &[])
+                .await;
+            let member = &mut cluster.members[0];
+            member.client().put("a", "imported").await.expect("put");
+            member.kill();
+            let data_dir = member.data_dir();
+            let import = creating(&[QUORATE, "restore", text(&data_dir)], member);
+            execute(import).await.expect("imported");
+            if !is_recorded {
+                // As an earlier release has left the directory.
+                fs::remove_file(data_dir.join("replaces")).expect("removed");
+            }
+            member.set_program(QUORATE.as_ref());
+            member.start();
+            member.wait_for_log("the files were moved to member/").await;
+            member.crash().await;
+            assert!(member.client().get("a").await.expect("read").is_some());
+            assert!(member.files().join("etcd/snap/db").exists());
+            assert_eq!(fs::read_dir(&data_dir).expect("readable").count(), 1);
+        }
+    });
+}

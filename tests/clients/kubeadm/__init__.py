@@ -1,0 +1,1 @@
+"""Kubernetes on the members that kubeadm sets up; ci/kubernetes runs it."""
