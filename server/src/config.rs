@@ -53,7 +53,7 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// Whether the data of etcd in that directory is taken over.
     pub takes_over_etcd: bool,
-    /// Where etcd has its log, if not in the data directory.
+    /// Where etcd has its log, unless this is empty.
     pub wal_dir: Option<PathBuf>,
     /// Listeners and TLS settings for clients.
     pub clients: PortConfig,
@@ -235,10 +235,7 @@ impl Config {
         Ok(Self {
             data_dir,
             takes_over_etcd: options.take_over_etcd,
-            wal_dir: options
-                .wal_dir
-                .filter(|it| !it.is_empty())
-                .map(PathBuf::from),
+            wal_dir: options.wal_dir.map(PathBuf::from),
             name: options.name,
             clients: ports.clients,
             peers: ports.peers,

@@ -25,6 +25,9 @@ pub enum ImportError {
     /// The file cannot be read, or is damaged.
     #[error(transparent)]
     File(#[from] FileError),
+    /// The file is a database without the bucket of the keys.
+    #[error("not a database of etcd")]
+    NoKeys,
     /// The file is incremental, and earlier changes are missing.
     #[error("the file contains only the changes after revision {0}, and earlier ones are missing")]
     MissingBase(i64),
@@ -66,7 +69,7 @@ impl Snapshot {
         let (known, mut base) = (self.data.revision, 0);
         let all = database.buckets()?;
         if !all.iter().any(|(name, _)| name == buckets::KEY.as_bytes()) {
-            return Err(FileError::NotADatabase.into());
+            return Err(ImportError::NoKeys);
         }
         // Each file contains all of these.
         self.data.leases.clear();

@@ -11,7 +11,9 @@ use bytes::Bytes;
 use quorate_core::Import;
 use quorate_replication::raft::FOUNDING_TERM;
 use quorate_runtime::disk::{Disk, DiskFile};
-use quorate_snapshot::{EtcdMembers, Snapshot, V2Store, Wal, WalOwner, WalPosition};
+use quorate_snapshot::{
+    EtcdMembers, FileError, ImportError, Snapshot, V2Store, Wal, WalOwner, WalPosition,
+};
 use quorate_storage::{ETCD_WAL, EtcdFiles, lock_soon};
 
 use super::{EtcdLog, etcd_log::replay};
@@ -61,6 +63,7 @@ pub struct EtcdPaths {
 impl EtcdPaths {
     /// `wal_dir` is the value of `--wal-dir`.
     pub fn new(files: EtcdFiles, wal_dir: Option<&Path>) -> Self {
+        let wal_dir = wal_dir.filter(|it| !it.as_os_str().is_empty());
         let absolute = wal_dir.map(|it| path::absolute(it).unwrap_or_else(|_| it.to_owned()));
         Self {
             snap: files.snap(),
@@ -113,9 +116,13 @@ impl EtcdDirectory {
         if !lock_soon(&*file).await.map_err(at(disk, &name))? {
             return Err(ReadError::InUse(disk.path("")));
         }
-        let mut database = read_database(disk, &name, &*file).await?;
         // The list may have changed while etcd had the lock.
         let segments = find_log(disk, paths).await?;
+        let mut database = match read_database(&*file).await {
+            // etcd creates the file before it has found its cluster.
+            Err(ImportError::NoKeys) if segments.is_empty() => return Ok(None),
+            read => read.map_err(at(disk, &name))?,
+        };
         let Some(last_segment) = segments.last() else {
             return match database.applied_index == 0 && database.data.revision <= 1 {
                 true => Ok(None),
@@ -133,7 +140,7 @@ impl EtcdDirectory {
         if wal.snapshot_index() > database.applied_index
             && let Ok(file) = disk.open(&received, false).await
         {
-            database = read_database(disk, &received, &*file).await?;
+            database = read_database(&*file).await.map_err(at(disk, &received))?;
         }
         let (log, has_v2_keys) = read_members(disk, paths, &database, &wal, learners_max).await?;
         let (owner, term) = (wal.owner(), wal.state().term.max(log.last.term));
@@ -255,19 +262,13 @@ async fn read_all(disk: &dyn Disk, name: &str) -> Result<Bytes, ReadError> {
     read.await.map_err(at(disk, name))
 }
 
-async fn read_database(
-    disk: &dyn Disk,
-    name: &str,
-    file: &dyn DiskFile,
-) -> Result<Snapshot, ReadError> {
-    let bytes = file.size_bytes().await.map_err(at(disk, name))?;
-    let offset = 0;
+async fn read_database(file: &dyn DiskFile) -> Result<Snapshot, ImportError> {
+    let (bytes, offset) = (file.size_bytes().await.map_err(FileError::Io)?, 0);
     Snapshot::read(Cursor {
         file,
         bytes,
         offset,
     })
-    .map_err(at(disk, name))
 }
 
 /// A position in a file.

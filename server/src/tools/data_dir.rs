@@ -88,7 +88,11 @@ pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result 
             record.sync_all()?;
             publish(&files, directory)
         };
-        Ok(beside_etcd().map_err(at(directory))?)
+        beside_etcd().map_err(at(directory))?;
+        say(
+            "From the first start on, member/ has the data of Quorate, and member/etcd that of etcd.",
+        );
+        Ok(())
     };
     let created = created.await;
     // What remains is ignored.

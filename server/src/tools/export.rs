@@ -21,7 +21,7 @@ use quorate_server::{
     server::{StartError, is_same_history, stored_state},
 };
 use quorate_snapshot::WalPosition;
-use quorate_storage::Provenance;
+use quorate_storage::{IDENTITY_FILE, InitialData, Provenance};
 
 use super::{Result, at, etcd_dir, say, snapshot_file};
 
@@ -75,8 +75,14 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
         log,
     };
     let disk = Arc::new(RealDisk::open(directory)?);
+    let has_etcd_files = etcd_dir::locate(directory).is_some();
+    if has_etcd_files && directory.join(IDENTITY_FILE).exists() {
+        let both =
+            "has the files of Quorate, and others of etcd in member/; move the outdated ones away";
+        return Err(at(directory)(both).into());
+    }
     match stored_state(directory.to_owned(), disk.clone()).await {
-        Ok((found, state)) if found.last.is_some() || etcd_dir::locate(directory).is_none() => {
+        Ok((found, state)) if found.last.is_some() || !has_etcd_files => {
             let (term, index) = found.last.map_or((0, 0), |it| (it.term, it.entry_index()));
             let log = EtcdLog {
                 last: WalPosition { term, index },
@@ -88,6 +94,11 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
         }
         Ok(_) | Err(StartError::NoData(_)) => {
             let found = etcd_dir::find(directory).await?.ok_or_else(no_data)?;
+            if found.is_corrupt {
+                let corrupt = "etcd has the alarm CORRUPT, so its data may be damaged, or outdated after \
+                               `quorate migrate`; give the directory of the copy, or resolve the alarm";
+                return Err(at(directory)(corrupt).into());
+            }
             let state = found.data.finish(found.log.after.iter().cloned().collect());
             let member = stopped(found.owner.cluster_id, None, found.log);
             Ok((found.owner.member_id, member, state.map_err(at(directory))?))
@@ -98,10 +109,16 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
 
 fn check_fits(id: u64, member: &Stopped, others: &BTreeMap<u64, Stopped>) -> Result {
     for (other_id, other) in others {
-        let origins = member.provenance.zip(other.provenance);
+        let is_same = match (member.provenance, other.provenance) {
+            (Some(one), Some(other)) => is_same_history(one, other),
+            (Some(Provenance::Known(origin)), None) | (None, Some(Provenance::Known(origin))) => {
+                origin.data == InitialData::Etcd
+            }
+            (one, other) => one == other,
+        };
         let problem = if other.cluster_id != member.cluster_id {
             "belong to different clusters"
-        } else if origins.is_some_and(|(one, other)| !is_same_history(one, other)) {
+        } else if !is_same {
             "have different histories"
         } else if *other_id == id {
             "belong to the same member"

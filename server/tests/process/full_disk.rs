@@ -31,11 +31,11 @@ const LIMIT: Duration = Duration::from_secs(60);
 const REFUSED: &str = "etcdserver: mvcc: database space exceeded";
 
 /// A mounted file system. Dropping it unmounts it.
-struct Mounted<'a>(&'a Path);
+pub(crate) struct Mounted<'a>(&'a Path);
 
 impl<'a> Mounted<'a> {
     /// Mounts a tmpfs. If this is not possible, prints that the test is skipped and returns `None`.
-    fn new(place: &'a Path, mib: u32) -> Option<Self> {
+    pub(crate) fn new(place: &'a Path, mib: u32) -> Option<Self> {
         fs::create_dir_all(place).expect("writable");
         let done = mount(
             &["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"],
@@ -47,7 +47,7 @@ impl<'a> Mounted<'a> {
         done.then_some(Self(place))
     }
 
-    fn resize(&self, mib: u32) {
+    pub(crate) fn resize(&self, mib: u32) {
         assert!(mount(&["-o", &format!("remount,size={mib}m")], self.0));
     }
 }

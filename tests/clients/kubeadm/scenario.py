@@ -8,7 +8,15 @@ from itertools import pairwise
 from pathlib import Path
 
 from .api import Api, Load
-from .nodes import ADDRESSES, Node, Programs, add_addresses, initial_cluster, output, until
+from .nodes import (
+    ADDRESSES,
+    Node,
+    Programs,
+    add_addresses,
+    initial_cluster,
+    output,
+    until,
+)
 
 
 def run(server: Path, programs: Programs, etcdctl: Path, directory: Path) -> None:

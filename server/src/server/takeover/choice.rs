@@ -53,9 +53,18 @@ struct Answers {
     own: Vec<Answer>,
     /// A member with the same cluster ID that does not.
     stranger: Option<u64>,
+    /// Whether the cluster does not list this member, or a member has gone on without the others.
+    is_removed: bool,
 }
 
 impl Answers {
+    fn check_not_removed(&self) -> Result<(), AdmissionError> {
+        match self.is_removed {
+            true => Err(AdmissionError::Removed),
+            false => Ok(()),
+        }
+    }
+
     /// The origin, if a member knows the choice.
     fn origin(&self) -> Option<Provenance> {
         let mut all = self.own.iter().map(|answer| answer.provenance);
@@ -98,7 +107,7 @@ impl Choice {
         let mut waiting = Waiting::new(&self.activity);
         loop {
             let answers = self.answers(UNDECIDED, None);
-            self.check_listed(answers.members())?;
+            answers.check_not_removed()?;
             let logs = self.logs(&answers, |_| true);
             if answers.origin().is_some() || winner(&logs).is_some() {
                 return Ok(());
@@ -125,12 +134,12 @@ impl Choice {
         loop {
             let provenance = admission.provenance();
             let answers = self.answers(provenance, Some(instance));
+            answers.check_not_removed()?;
             let reports = self.logs(&answers, |answer| answer.is_report);
             let mut origin = answers.origin();
             if provenance == own_origin {
                 return Ok(Chosen::Own);
             } else if provenance != UNDECIDED {
-                self.check_listed(answers.members())?;
                 if let Some(members) = answers.members() {
                     return Ok(Chosen::Another(members.clone()));
                 }
@@ -207,7 +216,23 @@ impl Choice {
             }
         }
         let stranger = others.first().map(|answer| answer.owner.member_id);
-        Answers { own, stranger }
+        let is_forced = |answer: &&Answer| {
+            matches!(
+                answer.provenance,
+                Provenance::Known(Origin {
+                    data: InitialData::Forced(_),
+                    ..
+                })
+            )
+        };
+        let deciding = own.iter().chain(others.iter().filter(is_forced));
+        let mut lists = deciding.filter_map(|answer| answer.members.as_ref());
+        let is_removed = lists.any(|members| members.get(self.member_id).is_none());
+        Answers {
+            own,
+            stranger,
+            is_removed,
+        }
     }
 
     /// Returns this member's log, and those in the answers that count.
@@ -219,13 +244,6 @@ impl Choice {
         let counted = answers.own.iter().filter(|answer| counts(answer));
         let logs = counted.filter_map(|it| Some((it.owner.member_id, it.log.as_ref()?)));
         logs.chain([(self.member_id, &self.log)]).collect()
-    }
-
-    fn check_listed(&self, members: Option<&Members>) -> Result<(), AdmissionError> {
-        match members.is_some_and(|members| members.get(self.member_id).is_none()) {
-            true => Err(AdmissionError::Removed),
-            false => Ok(()),
-        }
     }
 
     pub(super) fn into_election(self) -> FirstElection {

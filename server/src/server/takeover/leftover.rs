@@ -26,13 +26,15 @@ pub(super) async fn check(
 ) -> Result<(), StartError> {
     let (layout, learners_max) = (layout.clone(), config.member_rules.learners_max);
     let both = TakeoverError::Both(config.data_dir.clone());
+    // An interrupted restore has replaced nothing.
+    let has_state = layout.has_state().await?;
     apart(async move {
         let root = layout.root().clone();
         let read = EtcdDirectory::read(&*root, &paths, learners_max).await;
         if let Err(in_use @ ReadError::InUse(_)) = read {
             return Err(TakeoverError::Read(in_use).into());
         }
-        if is_recorded(&*root, &paths).await {
+        if has_state && is_recorded(&*root, &paths).await {
             return Ok(());
         }
         let theirs = match read {
@@ -72,5 +74,7 @@ fn has_same_data(imported: &View, theirs: &View) -> bool {
     let is_bumped = imported.compact_revision() == imported.revision();
     (imported.revision() == theirs.revision() || is_bumped)
         && imported.auth_revision() == theirs.auth_revision()
+        && imported.auth_enabled() == theirs.auth_enabled()
+        && theirs.leases().all(|(id, ..)| imported.has_lease(id))
         && keys(imported) == keys(theirs)
 }

@@ -79,7 +79,11 @@ impl Layout {
         self.create_dir_durably(PENDING, MEMBER_DIRECTORY).await?;
         if is_in_place {
             self.mark(PROXY_FILE, "").await?;
-            self.relocate(FENCE_FILE, PENDING_SNAP).await?;
+            if let Err(error) = self.relocate(FENCE_FILE, PENDING_SNAP).await {
+                // etcd still has all its files.
+                self.unmark(PROXY_FILE, "").await?;
+                return Err(error);
+            }
             self.sync(PENDING).await?;
         }
         self.fence().await?;

@@ -4,8 +4,9 @@ use std::fs;
 
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 
-use super::Etcd;
+use super::{Etcd, export, switch};
 use crate::{
+    full_disk::Mounted,
     harness::{Cluster, Member, QUORATE, run},
     snapshots::{create, creating, execute, text},
 };
@@ -56,6 +57,39 @@ fn unsafe_takeovers_are_refused() {
 }
 
 #[test]
+fn a_takeover_needs_space_beside_the_files_of_etcd() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let place = directory.join("m1");
+        // The log of etcd takes 128 MB, and that of Quorate 67 MB.
+        let Some(mounted) = Mounted::new(&place, 160) else {
+            return;
+        };
+        let mut cluster = etcd.start(&directory, 1, &[]).await;
+        let member = &mut cluster.members[0];
+        assert_refused(&etcd, member, &[], "MB beside its files, but only").await;
+        mounted.resize(240);
+        switch(member);
+        member.serves().await;
+    });
+}
+
+#[test]
+fn a_failed_first_start_of_etcd_counts_as_no_data() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let member = &mut etcd.stopped(&directory, 1).members[0];
+        member.add_flags(&["--initial-cluster-state=existing"]);
+        member.fails_to_start().await;
+        assert!(member.files().join("snap/db").exists());
+        member.add_flags(&["--initial-cluster-state=new"]);
+        member.set_program(QUORATE.as_ref());
+        member.start();
+        member.serves().await;
+    });
+}
+
+#[test]
 fn writes_to_etcd_after_an_import_in_place_are_not_dropped() {
     let Some(etcd) = Etcd::find() else { return };
     run(async |directory| {
@@ -74,6 +108,13 @@ fn writes_to_etcd_after_an_import_in_place_are_not_dropped() {
             data_dir.display()
         );
         assert_refused(&etcd, member, &[], &both).await;
+        member.kill();
+        let exported = export(&cluster.members, &directory.join("db"), &[]).await;
+        assert!(
+            exported
+                .expect_err("either may be newer")
+                .contains("move the outdated ones away")
+        );
     });
 }
 

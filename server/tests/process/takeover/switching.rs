@@ -200,6 +200,13 @@ fn the_last_member_goes_on_alone_if_it_is_forced() {
             member.client().member_list().await.expect("listed").len(),
             1
         );
+        // Together, they would be a second cluster.
+        for other in &mut cluster.members[1..] {
+            other.set_program(QUORATE.as_ref());
+            other.start();
+            assert!(other.ends(LIMIT).await.success());
+            assert!(other.log().contains("has been permanently removed"));
+        }
     });
 }
 

@@ -61,9 +61,17 @@ impl Injector {
     }
 
     /// Returns the members that must recover after the last procedure: all that the operator has
-    /// started for the newest cluster, and that this cluster lists.
+    /// started for the newest cluster, and that this cluster lists. Learners are switched off.
     pub(super) async fn settle_lineage(&self, time: Duration) -> Vec<u64> {
-        let listed = self.members_within(time).await.map(|it| numbers(&it));
+        let members = self.members_within(time).await;
+        let learners = members
+            .iter()
+            .flat_map(Members::iter)
+            .filter(|it| !it.is_voter());
+        for number in learners.filter_map(|it| member_number(&it.peer_urls)) {
+            self.switch_off(number);
+        }
+        let listed = members.map(|it| numbers(&it));
         let mut core = Vec::new();
         for (number, member) in self.cluster.current_members() {
             let is_listed = listed.as_ref().is_none_or(|it| it.contains(&number));
