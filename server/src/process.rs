@@ -173,7 +173,7 @@ pub(crate) fn compare(directories: &[PathBuf]) -> Result<String, StartError> {
         let mut found = Vec::new();
         for directory in directories {
             // Opening it would create it.
-            if !directory.exists() {
+            if !directory.is_dir() {
                 return Err(StartError::NoData(directory.clone()));
             }
             let disk = Arc::new(RealDisk::open(directory)?);

@@ -11,7 +11,7 @@ pub struct ExportCommand {
     /// The data directories of a majority of the members, which must be stopped
     #[arg(value_name = "DIRECTORY", required = true)]
     pub directories: Vec<PathBuf>,
-    /// The snapshot to write
+    /// The snapshot to create
     #[arg(long, value_name = "FILE")]
     pub output: PathBuf,
     /// Accept fewer directories, although the last writes may be missing in them

@@ -1,12 +1,16 @@
 //! The pages of a member that waits before it has a state: it is live, but not ready.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::{
+    io,
+    sync::{Arc, Mutex, MutexGuard},
+};
 
 use axum::{
     Router,
-    extract::State,
+    body::{Body, Bytes},
     response::{IntoResponse as _, Response},
 };
+use futures_util::stream;
 use http::StatusCode;
 
 use super::{get_only, health, text_error, text_headers};
@@ -29,14 +33,15 @@ impl Activity {
     }
 }
 
-/// The pages of the client port and of `--listen-metrics-urls`. Those that need a state fail at once, so
-/// that clients try another member.
+/// The pages of the client port and of `--listen-metrics-urls`.
 pub(crate) fn starting_pages(activity: Arc<Activity>) -> Router {
     Router::new()
         .route("/livez", get_only(live))
         .route("/livez/serializable_read", get_only(live))
         .route("/health", get_only(health))
-        .fallback(not_ready)
+        .route("/readyz", get_only(not_ready))
+        .route("/readyz/{check}", get_only(not_ready))
+        .fallback(hang_up)
         .with_state(activity)
 }
 
@@ -50,7 +55,15 @@ async fn health(activity: Arc<Activity>, query: Option<String>) -> Response {
     health::respond((!is_live).then(|| activity.text().clone()))
 }
 
-async fn not_ready(State(activity): State<Arc<Activity>>) -> Response {
+async fn not_ready(activity: Arc<Activity>, _query: Option<String>) -> Response {
     let line = format!("[-]not ready: {}", activity.text());
     text_error(StatusCode::SERVICE_UNAVAILABLE, &line)
+}
+
+/// Closes the connection without a response, as if the member were down. Clients such as Patroni try
+/// another member only then, and not after an error.
+async fn hang_up() -> Response {
+    let broken: io::Result<Bytes> = Err(io::ErrorKind::ConnectionAborted.into());
+    let body = Body::from_stream(stream::iter([broken]));
+    (StatusCode::SERVICE_UNAVAILABLE, body).into_response()
 }

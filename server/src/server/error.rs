@@ -56,7 +56,7 @@ pub enum StartError {
     #[error(transparent)]
     Auth(#[from] quorate_auth::StartError),
     /// A directory that should have data has none.
-    #[error("{} has no data of a member", .0.display())]
+    #[error("{} has no data of a member of Quorate", .0.display())]
     NoData(PathBuf),
     /// The stored data is inconsistent.
     #[error("cannot restore this member's state: {0}; {REPLACE_REMEDY}")]

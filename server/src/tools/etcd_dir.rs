@@ -30,7 +30,7 @@ pub(super) async fn find(directory: &Path) -> Result<Option<EtcdDirectory>> {
 /// Returns the data in the database and in the write-ahead log. Fails if etcd had more than
 /// `members_max` voters.
 pub(super) async fn import(directory: &Path, members_max: usize) -> Result<Import> {
-    let missing = "has no data of etcd; for that of Quorate, use `quorate export` first";
+    let missing = "has no member/snap/db; give the --data-dir of etcd, or use `quorate export` for that of Quorate";
     let read = find(directory)
         .await?
         .ok_or(missing)

@@ -9,7 +9,7 @@
 
 use std::{
     collections::BTreeMap,
-    path::{Path, PathBuf},
+    path::{self, Path, PathBuf},
     sync::Arc,
 };
 
@@ -36,6 +36,7 @@ struct Stopped {
 }
 
 pub(crate) async fn run(command: ExportCommand) -> Result {
+    check_output(&command)?;
     // Only one state is in memory at a time, and the last one is often the right one.
     let (mut members, mut last) = (BTreeMap::new(), None);
     for directory in &command.directories {
@@ -61,11 +62,27 @@ pub(crate) async fn run(command: ExportCommand) -> Result {
     Ok(())
 }
 
+/// Checks that the snapshot replaces nothing, and is not removed together with a data directory.
+fn check_output(command: &ExportCommand) -> Result {
+    let output = &command.output;
+    let parent = path::absolute(output).map_err(at(output))?;
+    let parent = parent.parent().and_then(|it| it.canonicalize().ok());
+    let mut directories = command.directories.iter().flat_map(|it| it.canonicalize());
+    let problem = match parent {
+        _ if output.symlink_metadata().is_ok() => "exists",
+        None => "its directory does not exist",
+        Some(parent) if directories.any(|it| parent.starts_with(it)) => "is in a data directory",
+        Some(_) => return Ok(()),
+    };
+    Err(at(output)(format!("{problem}; give another --output")).into())
+}
+
 /// Returns the ID of the member in a directory, and its state after all entries.
 async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
-    let no_data = || StartError::NoData(directory.to_owned());
+    let no_data =
+        || at(directory)("not a data directory of Quorate or etcd; give the one that has member/");
     // Opening it would create it.
-    if !directory.exists() {
+    if !directory.is_dir() {
         return Err(no_data().into());
     }
     let stopped = |cluster_id, provenance, log| Stopped {

@@ -50,7 +50,8 @@ pub(super) fn write(path: &Path, view: &View) -> Result {
         file.into_inner()?.sync_all()?;
         fs::rename(&partial, path)
     };
-    Ok(write().map_err(at(path))?)
+    let written = write().inspect_err(|_| drop(fs::remove_file(&partial)));
+    Ok(written.map_err(at(path))?)
 }
 
 /// Creates a file without a name in the directory of `path`.

@@ -39,6 +39,7 @@ pub const MEMBER_DIRECTORY: &str = "member";
 
 /// A file in the place of a directory that etcd needs, so that etcd refuses to start.
 pub const FENCE_FILE: &str = "member/snap";
+const FENCE_NAME: &str = "snap";
 
 const FENCE_TEXT: &str = "This directory has the data of Quorate. This file keeps etcd from starting with \
                           it. To go back to etcd, use `quorate export`.\n";
@@ -141,6 +142,10 @@ impl Layout {
         self.is_flat.store(flat.is_some(), Relaxed);
         if flat.is_some() {
             self.lock(LOCK_FILE).await?;
+            // This may be `member/` of a running member.
+            if self.look(FENCE_NAME).await? == Entry::File {
+                self.lock(FENCE_NAME).await?;
+            }
         }
         self.resume_setting_aside().await?;
         match (flat, nested) {

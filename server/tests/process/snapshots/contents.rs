@@ -11,7 +11,7 @@ use quorate_proto::{
     },
     mvccpb::{Event, KeyValue},
 };
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::harness::Client;
 
@@ -28,6 +28,8 @@ pub(crate) struct Contents {
     history: Vec<Event>,
     /// Hashes, leases, users and roles.
     lines: Vec<String>,
+    /// Whether authentication is enabled, and its revision. etcd 3.4 does not tell.
+    auth: Option<(bool, u64)>,
 }
 
 impl Contents {
@@ -46,6 +48,7 @@ impl Contents {
         assert_same(&self.keys, &expected.keys, what);
         assert_same(&self.history, &expected.history, what);
         assert_same(&self.lines, &expected.lines, what);
+        assert_eq!(self.auth, expected.auth.or(self.auth), "{what}");
     }
 
     async fn read_keys(&mut self, client: &Client) -> Result<(), Status> {
@@ -116,11 +119,10 @@ impl Contents {
     }
 
     async fn read_auth(&mut self, client: &Client) -> Result<(), Status> {
-        let status = client.call(AuthStatusRequest {}).await?;
-        self.lines.push(format!(
-            "auth {} at {}",
-            status.enabled, status.auth_revision
-        ));
+        self.auth = match client.call(AuthStatusRequest {}).await {
+            Err(status) if status.code() == Code::Unimplemented => None,
+            status => status.map(|it| Some((it.enabled, it.auth_revision)))?,
+        };
         for name in client.call(AuthUserListRequest {}).await?.users {
             let user = client
                 .call(AuthUserGetRequest { name: name.clone() })

@@ -33,6 +33,8 @@ fn directories_that_etcdutl_has_restored_are_served() {
             // The first one is restored in place, the others are moved there.
             if index > 0 {
                 restore.arg("--data-dir").arg(&elsewhere);
+            } else {
+                fs::remove_dir(member.data_dir()).expect("nothing is left beside member/");
             }
             execute(restore).await.expect("restored");
             if index > 0 {

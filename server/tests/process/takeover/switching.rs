@@ -1,6 +1,12 @@
 //! The members of a cluster are switched one after the other.
 
-use std::{collections::BTreeMap, fs, path::PathBuf};
+use std::{
+    collections::BTreeMap,
+    fs,
+    io::{self, Write as _},
+    net::TcpStream,
+    path::PathBuf,
+};
 
 use quorate_proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, ResponseHeader};
 
@@ -30,6 +36,9 @@ async fn assert_waits_for(member: &Member, absent: &Member) {
         body.contains(WAITING) && body.contains(&absent.peer_url()),
         "{body}"
     );
+    let mut connection = TcpStream::connect(("127.0.0.1", member.client_port())).expect("open");
+    write!(connection, "GET /version HTTP/1.1\r\nHost: a\r\n\r\n").expect("sent");
+    assert_eq!(io::read_to_string(connection).unwrap_or_default(), "");
     for live in ["/livez", "/health?exclude=NOSPACE&serializable=true"] {
         let (status, _) = member.client().http_get(live).await;
         assert!(status.contains("200"), "{live}: {status}");
@@ -238,12 +247,24 @@ fn a_majority_is_exported_for_the_way_back() {
         );
         let allowed = export(&cluster.members[..1], &file, &["--allow-minority"]).await;
         assert!(allowed.expect("exported").starts_with("warning: "));
+        for (output, problem) in [
+            (file.clone(), "exists"),
+            (
+                cluster.members[1].files().join("db"),
+                "is in a data directory",
+            ),
+            (directory.join("missing/db"), "its directory does not exist"),
+        ] {
+            let refused = export(&cluster.members, &output, &[]).await;
+            assert!(refused.expect_err(problem).contains(problem));
+        }
+        fs::remove_file(&file).expect("removed");
         // The third member still has the files of etcd.
         export(&cluster.members[1..], &file, &[])
             .await
             .expect("exported");
         for member in &mut cluster.members {
-            fs::remove_dir_all(member.files()).expect("removed");
+            fs::remove_dir_all(member.data_dir()).expect("removed");
             execute(etcd.restore(&file, member))
                 .await
                 .expect("restored");
