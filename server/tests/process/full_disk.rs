@@ -172,7 +172,12 @@ fn full_disk_refuses_writes_and_recovers_without_a_restart() {
         let log = cluster.members[0].log();
         let said: Vec<_> = log.lines().filter(|line| line.contains(ERROR)).collect();
         assert_eq!(said.len(), 1, "{log}");
-        for part in ["m1/log-", "No space left", "free space", "out of space"] {
+        for part in [
+            "m1/member/log-",
+            "No space left",
+            "free space",
+            "out of space",
+        ] {
             assert!(said[0].contains(part), "{}", said[0]);
         }
 

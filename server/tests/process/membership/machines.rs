@@ -145,7 +145,7 @@ fn an_interrupted_forced_start_must_be_finished() {
         cluster.wait_until_caught_up().await;
         cluster.members.iter_mut().for_each(Member::kill);
         let member = &mut cluster.members[0];
-        let disk = Arc::new(RealDisk::open(&member.data_dir()).expect("not in use"));
+        let disk = Arc::new(RealDisk::open(&member.files()).expect("not in use"));
         let opened = Directory::open_joined(disk).await.expect("readable");
         let mut data = opened.expect("a member");
         let Provenance::Known(previous) = data.identity().provenance() else {
