@@ -174,16 +174,15 @@ fn refuses_a_member_directory_without_a_log() {
 }
 
 #[test]
-fn refuses_an_etcd_directory() {
+fn files_are_not_created_beside_those_of_etcd() {
     let directory = TempDirectory::new("etcd");
-    fs::create_dir_all(directory.0.join("member/wal")).unwrap();
+    fs::create_dir_all(directory.0.join("member/snap")).unwrap();
     run(async {
         let disk = Arc::new(RealDisk::open(&directory.0).unwrap());
-        let claimed = Directory::claim(disk, &owner(), 7).await;
+        let layout = Layout::open(disk).await.unwrap();
+        assert_eq!(layout.etcd_files().await.unwrap(), Some(EtcdFiles::InPlace));
+        let claimed = Directory::claim(layout, &owner(), 7).await;
         let error = claimed.err().expect("etcd's directory").to_string();
-        assert!(
-            error.contains("the data of an etcd member") && error.contains("/member"),
-            "{error}"
-        );
+        assert!(error.contains("member/snap"), "{error}");
     });
 }
