@@ -103,7 +103,7 @@ const EXPECTED: [Expected; 27] = [
     // Recovery truncates a batch that was being written when the power failed.
     warning(
         "quorate_storage::log::recovery",
-        "member/log-",
+        "log-",
         Reason::Own(&[PowerLoss, FailedWrite]),
     ),
     // A client used a wrong password, or one that was changed in the meantime.
@@ -121,13 +121,13 @@ const EXPECTED: [Expected; 27] = [
     error("quorate_storage::space", "write ", Reason::Own(&[FullDisk])),
     error(
         "quorate_storage::space",
-        "create member/ballast",
+        "create ballast",
         Reason::Own(&[FullDisk]),
     ),
     // Corrupted files are reported by name.
     error(
         "quorate_storage::checkpoint",
-        "member/checkpoint-",
+        "checkpoint-",
         Reason::Own(&[Rot]),
     ),
     error(
@@ -205,7 +205,7 @@ impl Cause {
 struct Expected {
     severity: Severity,
     target: &'static str,
-    /// Beginning of the message.
+    /// Beginning of the message, without the directory of a file.
     begins: &'static str,
     reason: Reason,
 }
@@ -336,7 +336,8 @@ impl Past {
 impl Expected {
     fn is_about(&self, told: &Told) -> bool {
         matches!(told, Told::Logs { severity, target, text }
-            if *severity == self.severity && target == self.target && text.starts_with(self.begins))
+            if *severity == self.severity && target == self.target
+                && text.replacen("member/", "", 1).starts_with(self.begins))
     }
 }
 

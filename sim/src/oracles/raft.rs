@@ -14,14 +14,15 @@
 //! * `leader_only_appends`: the log of a leader only grows.
 //! * `leader_completeness`: a leader's log contains all entries that were committed in earlier
 //!   terms.
-//! * `committed_on_quorum`: an applied entry is in the logs of a majority from then on.
+//! * `committed_on_quorum`: an applied entry is in the logs of a majority from then on. The first
+//!   state after a takeover is no such entry: only the member whose log was chosen begins with it.
 //!
 //! The checks are based on periodic reports of the members, so they may miss short violations.
 
 use std::collections::BTreeMap;
 
 use super::{Finding, seconds};
-use crate::history::{History, RaftView, Told, What};
+use crate::history::{History, Procedure, RaftView, Told, What};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
     let looks = looks(history);
@@ -269,6 +270,12 @@ fn committed_on_quorum(
     let mut has: BTreeMap<u64, (u64, &Look<'_>)> = BTreeMap::new();
     let mut later = looks.iter().rev().peekable();
     let mut by_time: Vec<(&u64, &(u64, u64, usize))> = committed.iter().collect();
+    if history
+        .beginning()
+        .is_some_and(|(it, _)| it.how == Procedure::TakenOver)
+    {
+        by_time.retain(|(index, _)| **index > 1);
+    }
     by_time.sort_by_key(|(_, (_, at_ns, record))| (*at_ns, *record));
     for (&index, &(_, at_ns, record)) in by_time.into_iter().rev() {
         while let Some(look) = later.next_if(|look| look.at_ns > at_ns) {
