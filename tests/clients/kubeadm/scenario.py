@@ -65,7 +65,9 @@ def switch(nodes: list[Node], api: Api, server: Path) -> None:
     load, lists = Load(api), api.lists()
     for node in nodes:
         load.wait()
+        begin = time.monotonic()
         node.etcd.stop()
+        stopped = time.monotonic()
         node.etcd.program = server
         node.etcd.start()
         if node is nodes[0]:
@@ -74,6 +76,7 @@ def switch(nodes: list[Node], api: Api, server: Path) -> None:
                 raise RuntimeError("the waiting member must be live, but not ready")
         else:
             node.wait_until_ready()
+        print(f"{node.name}: etcd stopped in {stopped - begin:.1f} s, Quorate started in {time.monotonic() - stopped:.1f} s")
     load.wait()
     load.stop()
     if lost := load.acknowledged.keys() - api.names():

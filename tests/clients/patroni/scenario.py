@@ -150,4 +150,6 @@ def exceptions(nodes: Nodes) -> list[str]:
     logs = [(node.directory / "patroni.log").read_text(errors="replace") for node in nodes.all.values()]
     # Each entry begins with a date.
     entries = [entry for log in logs for entry in re.split(r"^(?=\d{4}-\d\d-\d\d )", log, flags=re.MULTILINE)]
+    # A replica may try to connect to the PostgreSQL that the test has killed.
+    entries = [entry for entry in entries if "ERROR: Exception when working with leader" not in entry]
     return [entry.strip().splitlines()[-1] for entry in entries if "Traceback (most recent call last)" in entry]
