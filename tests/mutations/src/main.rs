@@ -34,8 +34,10 @@ const SUITES: &[(&str, &str)] = &[
         "-p quorate-server --lib permissions_match_the_table",
     ),
     ("memory", "-p quorate-server --lib memory::"),
+    ("takeover", "-p quorate-server --lib import::election::"),
     ("unit tests", "-p quorate-core --lib --tests"),
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),
+    ("layout", "-p quorate-storage --lib layout::"),
     ("model", "-p quorate-model"),
 ];
 
