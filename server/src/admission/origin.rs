@@ -16,7 +16,7 @@
 //!      origin must have its data. If it is empty, it writes the founding entry only if the origin is
 //!      empty, too; otherwise its log stays empty until the leader sends it the state.
 //!    * `--force-new-cluster` makes a new one.
-//!    * Members that take over a cluster of etcd agree on whose log it continues
+//!    * Members that take over a cluster of etcd choose the log of one of them
 //!      (`server/src/server/takeover`). Only that member begins with a state; the others have an empty
 //!      log.
 //!    * A cluster that is older than origins derives one from its replicated state when its version

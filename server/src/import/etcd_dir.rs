@@ -163,7 +163,7 @@ impl EtcdDirectory {
     }
 }
 
-/// Returns the log without its data, and whether there are keys of the v2 API.
+/// Returns the last position and the members of the log, and whether there are keys of the v2 API.
 async fn read_members(
     disk: &dyn Disk,
     paths: &EtcdPaths,

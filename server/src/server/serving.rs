@@ -95,7 +95,7 @@ impl Gates {
 }
 
 impl Gate {
-    /// Serves `services` until [`Self::serve`] replaces them. Connections stay open then.
+    /// Serves `services` until [`Self::serve`] replaces them, which closes no connection.
     pub(super) fn serve_meanwhile(&mut self, services: Services) {
         self.port = Some(self.open(services));
     }

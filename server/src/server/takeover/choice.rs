@@ -1,4 +1,4 @@
-//! The members choose the log that their cluster continues.
+//! The members choose one of their etcd logs as the starting point of the cluster.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

@@ -38,7 +38,7 @@
 //! * The argument needs what Raft needs: etcd must have synced its log, so not `--unsafe-no-fsync`, and
 //!   nobody may bring back older files, or those that were set aside.
 //! * `--force-new-cluster` makes a second cluster if a majority of the others goes on. That is prevented
-//!   only if they run Quorate, and reach the forced member before they have chosen a log.
+//!   only if they run Quorate and reach this member before they have chosen a log.
 //! * From the choice until a majority has the state, the cluster needs the chosen member.
 //! * A restored directory that has never had a leader takes no part in the takeover of others that had one.
 //! * A member whose last entry removes itself cannot win. If no other one can, all keep waiting in step 2.
