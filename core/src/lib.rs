@@ -32,6 +32,7 @@ pub mod selection;
 mod store;
 mod txn;
 pub mod validate;
+pub mod values;
 pub mod version;
 pub mod versions;
 mod view;

@@ -3,7 +3,7 @@
 use std::{ops::Deref, sync::Arc};
 
 use crate::{
-    auth::Author,
+    auth::{AuthRequest, Author},
     checkpoint,
     command::{Command, Entry, MemberAttributes, Renewal},
     error::Error,
@@ -15,6 +15,7 @@ use crate::{
     response::Response,
     store::write::Write,
     txn::{self, TxnPlan},
+    values::{self, Load, NewValues, NotLoaded, ReadError},
     version::{DowngradeError, Version},
     view::View,
 };
@@ -51,12 +52,20 @@ pub struct Applied {
 struct Effects {
     events: Arc<[Event]>,
     lease_changes: Vec<LeaseChange>,
+    new_values: NewValues,
 }
 
 impl StateMachine {
     /// Creates the state before the first log entry: revision 1 and no keys.
     pub fn new() -> Self {
         Self(View::empty())
+    }
+
+    /// Like [`Self::new`], but values of more than `bytes` are [stored by the caller](crate::values).
+    pub fn with_threshold(bytes: usize) -> Self {
+        let mut state = View::empty();
+        state.store.threshold = Some(bytes);
+        Self(state)
     }
 
     /// Creates a state machine from the state in a checkpoint.
@@ -69,28 +78,54 @@ impl StateMachine {
     /// # Panics
     ///
     /// Panics if the entry's index is not greater than the last one's, or if its term is less. A
-    /// replica whose log goes backwards must stop.
+    /// replica whose log goes backwards must stop. Also panics if the state has a threshold, which
+    /// needs [`Self::apply_with`].
     pub fn apply(&mut self, entry: Entry) -> Applied {
+        assert!(self.threshold().is_none(), "new values would be lost");
+        values::without_loading(|load| self.apply_with(&entry, load)).0
+    }
+
+    /// Like [`Self::apply`], also for a state with a threshold. Returns the values that the caller
+    /// has to store, too.
+    ///
+    /// # Errors
+    ///
+    /// The entry needs a value that `load` has not returned. Then nothing was changed.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the log goes backwards.
+    pub fn apply_with(
+        &mut self,
+        entry: &Entry,
+        load: Load<'_>,
+    ) -> Result<(Applied, NewValues), NotLoaded> {
+        let before = (self.applied_index, self.applied_term, self.time_ms);
         self.advance(entry.index, entry.term);
         let state = &mut self.0;
         state.time_ms = state.time_ms.max(entry.time_ms);
 
         let mut effects = Effects::default();
         let result = match self.admit(&entry.author, &entry.command) {
-            Ok(()) => self.execute(entry.command, entry.term, &mut effects),
+            Ok(()) => self.execute(&entry.command, entry.term, &mut effects, load),
             Err(refusal) => {
                 probe!(RefusedAtApply if matches!(refusal, Error::Auth(_)));
-                Err(refusal)
+                Err(refusal.into())
             }
         };
-        Applied {
+        // Commands load their values before they change anything.
+        let result = values::refusal(result).inspect_err(|_| {
+            (self.0.applied_index, self.0.applied_term, self.0.time_ms) = before;
+        })?;
+        let applied = Applied {
             index: entry.index,
             revision: self.revision(),
             time_ms: self.time_ms(),
             result,
             events: effects.events,
             lease_changes: effects.lease_changes,
-        }
+        };
+        Ok((applied, effects.new_values))
     }
 
     /// Skips an entry without a command (one of Raft's own: blank or membership). Only the applied
@@ -157,35 +192,40 @@ impl StateMachine {
 
     fn execute(
         &mut self,
-        command: Command,
+        command: &Command,
         entry_term: u64,
         effects: &mut Effects,
-    ) -> Result<Response, Error> {
-        match command {
-            Command::Put(request) => self.put(&request, effects),
-            Command::DeleteRange(request) => {
-                let response = self.write(effects, |write| write.delete_range(&request));
+        load: Load<'_>,
+    ) -> Result<Response, ReadError> {
+        match *command {
+            Command::Put(ref request) => self.put(request, effects, load),
+            Command::DeleteRange(ref request) => {
+                let response = self.write(effects, |write| write.delete_range(request));
                 Ok(Response::DeleteRange(response))
             }
-            Command::Txn(request) => self.txn(&request, u64::MAX, effects),
-            Command::BoundedTxn { request, keys_max } => self.txn(&request, keys_max, effects),
+            Command::Txn(ref request) => self.txn(request, u64::MAX, effects, load),
+            Command::BoundedTxn {
+                ref request,
+                keys_max,
+            } => self.txn(request, keys_max, effects, load),
             Command::Compact { revision } => {
-                self.0.store.compact(revision).map(|()| Response::Compact)
+                self.0.store.compact(revision)?;
+                Ok(Response::Compact)
             }
-            Command::LeaseGrant { id, ttl_s } => self.grant(id, ttl_s, effects),
+            Command::LeaseGrant { id, ttl_s } => Ok(self.grant(id, ttl_s, effects)?),
             Command::LeaseRevoke { id } => match self.revoke(&[id], effects) {
-                0 => Err(Error::LeaseNotFound),
+                0 => Err(Error::LeaseNotFound.into()),
                 _ => Ok(Response::LeaseRevoke),
             },
-            Command::LeaseRenew { renewals } => {
-                self.renew(&renewals, effects);
+            Command::LeaseRenew { ref renewals } => {
+                self.renew(renewals, effects);
                 Ok(Response::LeaseRenew)
             }
-            Command::LeaseExpire { term, ids } => {
+            Command::LeaseExpire { term, ref ids } => {
                 // A proposal from an earlier term does not consider renewals that the new leader
                 // has acknowledged.
                 let expired = if term == entry_term {
-                    self.revoke(&ids, effects)
+                    self.revoke(ids, effects)
                 } else {
                     0
                 };
@@ -199,30 +239,34 @@ impl StateMachine {
                 let alarm = self.0.alarms.apply(action, alarm);
                 Ok(Response::Alarm { alarm })
             }
-            Command::Auth(request) => {
-                self.0.auth.apply(request.into_inner())?;
-                Ok(Response::Auth)
-            }
+            Command::Auth(ref request) => Ok(self.change_auth(request.clone().into_inner())?),
             Command::Authenticate {
-                user,
+                ref user,
                 auth_revision,
-                secret,
-            } => {
-                self.0.auth.check_login(&user, auth_revision)?;
-                let token = format!("{secret}.{}", self.0.applied_index);
-                Ok(Response::Authenticate { token })
-            }
-            Command::Members(change) => self.change_members(&change),
-            Command::MemberAttributes(attributes) => {
-                self.set_attributes(attributes);
+                ref secret,
+            } => Ok(self.log_in(user, auth_revision, secret)?),
+            Command::Members(ref change) => Ok(self.change_members(change)?),
+            Command::MemberAttributes(ref attributes) => {
+                self.set_attributes(attributes.clone());
                 Ok(Response::MemberAttributes)
             }
             Command::ClusterVersion { version } => {
                 self.set_cluster_version(version);
                 Ok(Response::ClusterVersion)
             }
-            Command::Downgrade { target } => self.set_downgrade(target),
+            Command::Downgrade { target } => Ok(self.set_downgrade(target)?),
         }
+    }
+
+    fn change_auth(&mut self, request: AuthRequest) -> Result<Response, Error> {
+        self.0.auth.apply(request)?;
+        Ok(Response::Auth)
+    }
+
+    fn log_in(&self, user: &str, auth_revision: u64, secret: &str) -> Result<Response, Error> {
+        self.0.auth.check_login(user, auth_revision)?;
+        let token = format!("{secret}.{}", self.0.applied_index);
+        Ok(Response::Authenticate { token })
     }
 
     fn change_members(&mut self, change: &MemberChange) -> Result<Response, Error> {
@@ -268,14 +312,20 @@ impl StateMachine {
 
     /// Checks the lease before the key (corner case 30); transactions check them in the opposite
     /// order.
-    fn put(&mut self, request: &PutRequest, effects: &mut Effects) -> Result<Response, Error> {
+    fn put(
+        &mut self,
+        request: &PutRequest,
+        effects: &mut Effects,
+        load: Load<'_>,
+    ) -> Result<Response, ReadError> {
         txn::check_lease(request, &self.0.leases)?;
         let keeps = request.ignore_value || request.ignore_lease;
         if keeps && !self.0.store.contains(&request.key) {
-            return Err(Error::KeyNotFound);
+            return Err(Error::KeyNotFound.into());
         }
+        let value = txn::written_value(request, &self.0.store, load)?;
         Ok(Response::Put(
-            self.write(effects, |write| write.put(request)),
+            self.write(effects, |write| write.put(request, &value)),
         ))
     }
 
@@ -284,8 +334,9 @@ impl StateMachine {
         request: &TxnRequest,
         keys_max: u64,
         effects: &mut Effects,
-    ) -> Result<Response, Error> {
-        let taken = TxnPlan::decide(request, &self.0.store, keys_max)?;
+        load: Load<'_>,
+    ) -> Result<Response, ReadError> {
+        let taken = TxnPlan::decide(request, &self.0.store, keys_max, load)?;
         taken.check(&self.0.store, &self.0.leases)?;
         Ok(Response::Txn(self.write(effects, |write| taken.run(write))))
     }
@@ -328,7 +379,7 @@ impl StateMachine {
     fn write<R>(&mut self, effects: &mut Effects, change: impl FnOnce(&mut Write<'_>) -> R) -> R {
         let mut write = Write::begin(&mut self.0.store, &mut self.0.leases);
         let result = change(&mut write);
-        effects.events = write.finish();
+        (effects.events, effects.new_values) = write.finish();
         result
     }
 }

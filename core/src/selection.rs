@@ -8,8 +8,9 @@ use crate::{
     kv::{KeyValue, LeaseId},
     limits::TXN_READ_KEYS_MAX,
     request::RangeRequest,
-    response::{RangeResponse, TxnResponse},
+    response::{OpResponse, RangeResponse, TxnResponse},
     store::{Store, record::Record},
+    values::{Load, NotLoaded, Reference, without_loading},
 };
 
 /// The key-value pairs of a range. Shares them with the state, so it takes eight bytes per key.
@@ -68,10 +69,19 @@ impl Selection {
         })
     }
 
-    /// Size of all keys and values.
+    /// Returns the reference that is in place of the value at a position, if there is one.
+    pub fn reference(&self, position: usize) -> Option<Reference> {
+        let record = self.records.get(position).filter(|_| !self.keys_only)?;
+        record.reference()
+    }
+
+    /// Size of all keys and values, wherever the values are.
     pub fn data_bytes(&self) -> usize {
-        let pairs = (0..).map_while(|position| self.get(position));
-        pairs.map(|pair| pair.key.len() + pair.value.len()).sum()
+        let bytes = |record: &Record| match self.keys_only {
+            true => record.key().len(),
+            false => record.key().len() + record.value_bytes(),
+        };
+        self.records.iter().map(bytes).sum()
     }
 }
 
@@ -132,6 +142,8 @@ pub struct DeferredRange(Deferred);
 #[derive(Clone)]
 enum Deferred {
     Done(RangeResponse),
+    /// It was sorted by stored values.
+    Sorted(Selection),
     /// The store as it was when the transaction came to this operation. Cloning it is cheap, and it
     /// never changes.
     Pending {
@@ -148,8 +160,10 @@ impl DeferredRange {
     /// Reads the range if it is small. `revision` is the current one. The requested revision must have
     /// been checked.
     pub(crate) fn of(store: &Store, request: &RangeRequest, revision: i64) -> Self {
-        if !store.is_wide(&request.range, TXN_READ_KEYS_MAX) {
-            return RangeResponse::from(store.select(request, revision)).into();
+        let may_load = request.sorts_by_value() && store.size().stored_bytes > 0;
+        if !may_load && !store.is_wide(&request.range, TXN_READ_KEYS_MAX) {
+            let selection = without_loading(|load| store.select(request, revision, load));
+            return RangeResponse::from(selection).into();
         }
         Self(Deferred::Pending {
             store: Box::new(store.clone()),
@@ -162,7 +176,7 @@ impl DeferredRange {
     pub fn known(&self) -> Option<&RangeResponse> {
         match &self.0 {
             Deferred::Done(response) => Some(response),
-            Deferred::Pending { .. } => None,
+            Deferred::Sorted(_) | Deferred::Pending { .. } => None,
         }
     }
 
@@ -178,15 +192,40 @@ impl DeferredRange {
         }
     }
 
-    /// Reads the range. May take long.
+    /// Reads the range now if it is sorted by value, so that other calls need no stored values. May
+    /// take long.
+    ///
+    /// # Errors
+    ///
+    /// A value is not available.
+    pub fn sort_with(&mut self, load: Load<'_>) -> Result<(), NotLoaded> {
+        if let Deferred::Pending {
+            store,
+            request,
+            revision,
+        } = &self.0
+            && request.sorts_by_value()
+        {
+            self.0 = Deferred::Sorted(store.select(request, *revision, load)?);
+        }
+        Ok(())
+    }
+
+    /// Whether [`Self::sort_with`] has read the range, and keeps its result.
+    pub fn is_sorted(&self) -> bool {
+        matches!(self.0, Deferred::Sorted(_))
+    }
+
+    /// Reads the range. May take long. With a threshold, [`Self::sort_with`] must come first.
     pub fn select(&self) -> Selection {
         match &self.0 {
             Deferred::Done(response) => unreachable!("{response:?} is known"),
+            Deferred::Sorted(selection) => selection.clone(),
             Deferred::Pending {
                 store,
                 request,
                 revision,
-            } => store.select(request, *revision),
+            } => without_loading(|load| store.select(request, *revision, load)),
         }
     }
 
@@ -196,6 +235,23 @@ impl DeferredRange {
             Ok(response) => response,
             Err(pending) => pending.select().into(),
         }
+    }
+}
+
+impl AppliedTxn {
+    /// Calls [`DeferredRange::sort_with`] for all reads.
+    ///
+    /// # Errors
+    ///
+    /// A value is not available.
+    pub fn sort_with(&mut self, load: Load<'_>) -> Result<(), NotLoaded> {
+        self.responses
+            .iter_mut()
+            .try_for_each(|response| match response {
+                OpResponse::Range(range) => range.sort_with(load),
+                OpResponse::Txn(nested) => nested.sort_with(load),
+                OpResponse::Put(_) | OpResponse::DeleteRange(_) => Ok(()),
+            })
     }
 }
 

@@ -3,6 +3,10 @@
 //! First all compares are evaluated, then the operations of the resulting branches are checked, and
 //! only then is anything written.
 
+use std::borrow::Cow;
+
+use bytes::Bytes;
+
 use crate::{
     error::Error,
     kv::{KeyRange, LeaseId},
@@ -11,7 +15,12 @@ use crate::{
     request::{Compare, CompareTarget, Op, PutRequest, RangeRequest, Relation, TxnRequest},
     response::{OpResponse, TxnResponse},
     selection::{AppliedTxn, DeferredRange},
-    store::{Store, record::Record, write::Write},
+    store::{
+        Store,
+        record::{Content, Record},
+        write::Write,
+    },
+    values::{Load, NotLoaded, ReadError},
 };
 
 /// A transaction whose compares were evaluated, with the branch to execute.
@@ -26,23 +35,28 @@ pub(crate) struct TxnPlan<'a> {
 /// An operation of the branch to execute.
 enum Step<'a> {
     Op(&'a Op),
+    /// A put, and the value that it writes.
+    Put(&'a PutRequest, Cow<'a, Bytes>),
     Txn(TxnPlan<'a>),
 }
 
 impl<'a> TxnPlan<'a> {
-    /// Evaluates all compares.
+    /// Evaluates all compares, and loads the values that puts keep.
     ///
     /// # Errors
     ///
-    /// [`Error::TooManyTxnKeys`], if they have to examine more than `keys_max` keys.
+    /// [`Error::TooManyTxnKeys`], if they have to examine more than `keys_max` keys, or a value
+    /// is not available.
     pub(crate) fn decide(
         request: &'a TxnRequest,
         store: &Store,
         keys_max: u64,
-    ) -> Result<Self, Error> {
+        load: Load<'_>,
+    ) -> Result<Self, ReadError> {
         let mut comparison = Comparison {
             store,
             keys_left: keys_max,
+            load,
         };
         Self::decide_nested(request, &mut comparison)
     }
@@ -50,7 +64,7 @@ impl<'a> TxnPlan<'a> {
     fn decide_nested(
         request: &'a TxnRequest,
         comparison: &mut Comparison<'_>,
-    ) -> Result<Self, Error> {
+    ) -> Result<Self, ReadError> {
         let succeeded = comparison.all_hold(&request.compares)?;
         let branch = if succeeded {
             &request.success
@@ -59,11 +73,15 @@ impl<'a> TxnPlan<'a> {
         };
         let steps = branch.iter().map(|op| match op {
             Op::Txn(nested) => Ok(Step::Txn(Self::decide_nested(nested, comparison)?)),
+            Op::Put(put) => Ok(Step::Put(
+                put,
+                written_value(put, comparison.store, comparison.load)?,
+            )),
             op => Ok(Step::Op(op)),
         });
         Ok(Self {
             succeeded,
-            steps: steps.collect::<Result<_, Error>>()?,
+            steps: steps.collect::<Result<_, ReadError>>()?,
         })
     }
 
@@ -86,7 +104,7 @@ impl<'a> TxnPlan<'a> {
     ) -> Result<(), Error> {
         for step in &self.steps {
             match step {
-                Step::Op(Op::Put(request)) => check_put(request, store, leases, deleted)?,
+                Step::Put(request, _) => check_put(request, store, leases, deleted)?,
                 Step::Op(Op::DeleteRange(request)) => deleted.push(&request.range),
                 Step::Txn(nested) => nested.check_puts(store, leases, deleted)?,
                 Step::Op(_) => {}
@@ -100,7 +118,7 @@ impl<'a> TxnPlan<'a> {
             match step {
                 Step::Op(Op::Range(request)) => check_range(request, store)?,
                 Step::Txn(nested) => nested.check_ranges(store)?,
-                Step::Op(_) => {}
+                Step::Op(_) | Step::Put(..) => {}
             }
         }
         Ok(())
@@ -118,12 +136,12 @@ impl<'a> TxnPlan<'a> {
         probe!(TxnFails if !self.succeeded);
         let responses = self.steps.iter().map(|step| match step {
             Step::Op(Op::Range(request)) => OpResponse::Range(write.range(request)),
-            Step::Op(Op::Put(request)) => OpResponse::Put(write.put(request)),
+            Step::Put(request, value) => OpResponse::Put(write.put(request, value)),
             Step::Op(Op::DeleteRange(request)) => {
                 OpResponse::DeleteRange(write.delete_range(request))
             }
             Step::Txn(nested) => OpResponse::Txn(nested.run_nested(write)),
-            Step::Op(Op::Txn(_)) => unreachable!("`decide` converts nested transactions"),
+            Step::Op(Op::Txn(_) | Op::Put(_)) => unreachable!("`decide` converts these"),
         });
         let responses = responses.collect();
         TxnResponse {
@@ -138,12 +156,17 @@ impl<'a> TxnPlan<'a> {
 ///
 /// # Errors
 ///
-/// [`Error::FutureRevision`] and [`Error::Compacted`], as for its ranges.
+/// [`Error::FutureRevision`] and [`Error::Compacted`], as for its ranges, or a value is not
+/// available.
 ///
 /// # Panics
 ///
 /// Panics if the transaction is not [read-only](TxnRequest::is_read_only).
-pub(crate) fn read(request: &TxnRequest, store: &Store) -> Result<AppliedTxn, Error> {
+pub(crate) fn read(
+    request: &TxnRequest,
+    store: &Store,
+    load: Load<'_>,
+) -> Result<AppliedTxn, ReadError> {
     assert!(
         request.is_read_only(),
         "only read-only transactions can bypass the log"
@@ -151,6 +174,7 @@ pub(crate) fn read(request: &TxnRequest, store: &Store) -> Result<AppliedTxn, Er
     let mut comparison = Comparison {
         store,
         keys_left: u64::MAX,
+        load,
     };
     let succeeded = comparison.all_hold(&request.compares)?;
     let branch = match succeeded {
@@ -203,6 +227,18 @@ fn check_put(
     check_lease(request, leases)
 }
 
+/// Returns the value that a put writes. With `ignore_value`, that is the current one.
+pub(crate) fn written_value<'a>(
+    request: &'a PutRequest,
+    store: &Store,
+    load: Load<'_>,
+) -> Result<Cow<'a, Bytes>, NotLoaded> {
+    match request.ignore_value.then(|| store.get(&request.key)) {
+        Some(Some(current)) => current.load_value(load).map(Cow::Owned),
+        _ => Ok(Cow::Borrowed(&request.value)),
+    }
+}
+
 /// Checks that the put's lease exists.
 pub(crate) fn check_lease(request: &PutRequest, leases: &LeaseTable) -> Result<(), Error> {
     match request.lease {
@@ -215,11 +251,12 @@ pub(crate) fn check_lease(request: &PutRequest, leases: &LeaseTable) -> Result<(
 struct Comparison<'a> {
     store: &'a Store,
     keys_left: u64,
+    load: Load<'a>,
 }
 
 impl Comparison<'_> {
     /// Stops at the first key for which a compare does not hold.
-    fn all_hold(&mut self, compares: &[Compare]) -> Result<bool, Error> {
+    fn all_hold(&mut self, compares: &[Compare]) -> Result<bool, ReadError> {
         for compare in compares {
             if !self.holds(compare)? {
                 return Ok(false);
@@ -230,7 +267,7 @@ impl Comparison<'_> {
 
     /// Whether a compare holds for every key of its range. An empty range is treated as one missing
     /// key.
-    fn holds(&mut self, compare: &Compare) -> Result<bool, Error> {
+    fn holds(&mut self, compare: &Compare) -> Result<bool, ReadError> {
         let mut is_empty = true;
         for record in self.store.newest(&compare.range) {
             // Deleted keys count, because visiting them takes as long.
@@ -238,17 +275,21 @@ impl Comparison<'_> {
             self.keys_left = left.ok_or(Error::TooManyTxnKeys)?;
             if !record.is_tombstone() {
                 is_empty = false;
-                if !holds_for(compare, Some(record)) {
+                if !holds_for(compare, Some(record), self.load)? {
                     return Ok(false);
                 }
             }
         }
-        Ok(!is_empty || holds_for(compare, None))
+        Ok(!is_empty || holds_for(compare, None, self.load)?)
     }
 }
 
 /// Whether a compare holds for one key; `None` is a missing key.
-fn holds_for(compare: &Compare, record: Option<&Record>) -> bool {
+fn holds_for(
+    compare: &Compare,
+    record: Option<&Record>,
+    load: Load<'_>,
+) -> Result<bool, NotLoaded> {
     let number = |field: fn(&Record) -> i64| record.map_or(0, field);
     let ordering = match &compare.target {
         CompareTarget::Version(operand) => number(Record::version).cmp(operand),
@@ -258,15 +299,23 @@ fn holds_for(compare: &Compare, record: Option<&Record>) -> bool {
             number(|record| record.lease().map_or(0, LeaseId::get)).cmp(operand)
         }
         // A missing key has no value, which is different from an empty value (corner case 52).
-        CompareTarget::Value(operand) => match record {
-            Some(record) => record.value().cmp(operand),
-            None => return false,
+        CompareTarget::Value(operand) => match record.map(Record::content) {
+            None => return Ok(false),
+            Some(Content::Value(value)) => value.cmp(operand),
+            // Different checksums prove that values differ. Equal ones prove nothing.
+            Some(Content::Stored(value))
+                if matches!(compare.relation, Relation::Equal | Relation::NotEqual)
+                    && !value.matches(operand) =>
+            {
+                return Ok(compare.relation == Relation::NotEqual);
+            }
+            Some(Content::Stored(value)) => load(value)?.cmp(operand),
         },
     };
-    match compare.relation {
+    Ok(match compare.relation {
         Relation::Equal => ordering.is_eq(),
         Relation::Greater => ordering.is_gt(),
         Relation::Less => ordering.is_lt(),
         Relation::NotEqual => ordering.is_ne(),
-    }
+    })
 }

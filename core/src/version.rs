@@ -38,11 +38,14 @@ impl Version {
     /// Members keep their files below `member/` in the data directory.
     pub const MEMBER_DIRECTORY: Self = Self::new(3, 5, 4);
 
+    /// Checkpoints refer to large values, which members store in files of their own.
+    pub const VALUE_FILES: Self = Self::new(3, 5, 5);
+
     /// The newest version that this code supports.
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::MEMBER_DIRECTORY;
+    pub const LATEST: Self = Self::VALUE_FILES;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

@@ -1,6 +1,6 @@
 //! All stored versions of all keys, for exports.
 
-use crate::{selection::Pair, store::record::Record, view::View};
+use crate::{selection::Pair, store::record::Record, values::Reference, view::View};
 
 /// Versions of keys, ordered by revision. Shares them with the state, so it takes eight bytes for each.
 #[derive(Clone, Debug)]
@@ -28,6 +28,11 @@ impl KeyVersions {
     /// Whether there are no versions.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
+    }
+
+    /// Returns the reference that is in place of the value at a position, if there is one.
+    pub fn reference(&self, position: usize) -> Option<Reference> {
+        self.0.get(position)?.reference()
     }
 
     /// Returns the version at a position.

@@ -1,6 +1,7 @@
 //! Read access to the replicated state.
 
 mod auth;
+mod values;
 
 use std::{ops::Bound, sync::Arc};
 
@@ -22,6 +23,7 @@ use crate::{
     store::Store,
     txn,
     validate::Valid,
+    values::{refusal, without_loading},
     version::{DowngradeError, Version},
     watch,
 };
@@ -70,7 +72,7 @@ impl View {
     /// [`Error::FutureRevision`] if the revision is above the current one, [`Error::Compacted`] if
     /// it is below the compact revision. The compact revision itself is readable.
     pub fn range(&self, request: &Valid<RangeRequest>) -> Result<RangeResponse, Error> {
-        self.store.range(request)
+        self.select(request).map(Into::into)
     }
 
     /// Same as [`Self::range`], but shares the data instead of copying references to it.
@@ -79,8 +81,7 @@ impl View {
     ///
     /// As [`Self::range`].
     pub fn select(&self, request: &Valid<RangeRequest>) -> Result<Selection, Error> {
-        self.store.check_revision(request.revision)?;
-        Ok(self.store.select(request, self.store.revision()))
+        without_loading(|load| refusal(self.select_with(request, load)))
     }
 
     /// Checks that the compares of a transaction examine at most `keys_max` keys, including those that
@@ -90,7 +91,7 @@ impl View {
     ///
     /// [`Error::TooManyTxnKeys`].
     pub fn check_compares(&self, request: &TxnRequest, keys_max: u64) -> Result<(), Error> {
-        txn::TxnPlan::decide(request, &self.store, keys_max).map(drop)
+        without_loading(|load| refusal(self.check_compares_with(request, keys_max, load)))
     }
 
     /// Reads the first keys of a range. The cost depends on the size of the result, not on that of
@@ -113,7 +114,7 @@ impl View {
     ///
     /// Panics if the transaction is not [read-only](TxnRequest::is_read_only).
     pub fn read_txn(&self, request: &Valid<TxnRequest>) -> Result<AppliedTxn, Error> {
-        txn::read(request, &self.store)
+        without_loading(|load| refusal(txn::read(request, &self.store, load)))
     }
 
     /// The current revision; 1 before the first change.
@@ -289,16 +290,7 @@ impl View {
     /// same data. Unlike [`Self::state_hash`] it does not depend on the log: changes of the leader,
     /// restarts and renewals of leases do not affect it. Reads the whole state.
     pub fn content_hash(&self) -> u32 {
-        let content = Self {
-            applied_index: 0,
-            applied_term: 0,
-            time_ms: 0,
-            lease_renewals_flushed: false,
-            leases: self.leases.without_renewals(),
-            ..self.clone()
-        };
-        let hash = checkpoint::state_hash(&content);
-        (hash ^ hash >> 32) as u32
+        without_loading(|load| self.content_hash_with(load))
     }
 
     /// Number of keys at the current revision.
@@ -306,16 +298,18 @@ impl View {
         self.store.live_keys()
     }
 
-    /// Estimated memory use of all stored versions and leases in bytes, including overhead. Differs
+    /// Estimated size of all stored versions and leases in bytes, including overhead. Differs
     /// between members, because each removes compacted versions at its own pace.
     pub fn size_bytes(&self) -> u64 {
-        self.store.size_bytes() + self.leases.size_bytes()
+        self.store.size().bytes + self.leases.size_bytes()
     }
 
     /// Computes a hash of the whole state, which is equal on all members at the same log index.
-    /// Reads the whole state. Meant to detect diverged replicas; not cryptographic.
+    /// Reads the whole state. Meant to detect diverged replicas; not cryptographic. With a threshold,
+    /// it covers references instead of stored values; see [`Self::state_hash_with`].
     pub fn state_hash(&self) -> u64 {
-        checkpoint::state_hash(self)
+        let chunks = self.checkpoint();
+        chunks.fold(0, |hash, chunk| checkpoint::hash_chunk(hash, &chunk))
     }
 
     /// Checks the consistency of all data structures. Reads the whole state; for tests and the

@@ -27,7 +27,6 @@ pub use self::{
     read::{Import, ImportedAuth, Restore},
     write::Checkpoint,
 };
-use crate::view::View;
 
 /// The version of the layout, stored in the head after the magic bytes.
 const CHECKPOINT_VERSION: u8 = 5;
@@ -68,19 +67,17 @@ mod tag {
     pub(super) const DOWNGRADE: u8 = 19;
     /// From cluster version 3.5.3 on.
     pub(super) const ORIGIN: u8 = 20;
+    /// A put with the length and the checksum of its value. From cluster version 3.5.5 on.
+    pub(super) const STORED_PUT: u8 = 21;
 }
 
-/// Hashes the checkpoint of a view, which contains the whole replicated state.
-pub(crate) fn state_hash(view: &View) -> u64 {
-    let mut hash = 0;
-    for chunk in view.checkpoint() {
-        for word in chunk.chunks(8) {
-            let mut bytes = [0; 8];
-            bytes[..word.len()].copy_from_slice(word);
-            hash = mix(hash ^ u64::from_le_bytes(bytes));
-        }
-    }
-    hash
+/// Continues the hash of a checkpoint, which contains the whole replicated state.
+pub(crate) fn hash_chunk(hash: u64, chunk: &[u8]) -> u64 {
+    chunk.chunks(8).fold(hash, |hash, word| {
+        let mut bytes = [0; 8];
+        bytes[..word.len()].copy_from_slice(word);
+        mix(hash ^ u64::from_le_bytes(bytes))
+    })
 }
 
 /// Mixes the bits of a word (the finalizer of SplitMix64).

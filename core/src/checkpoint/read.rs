@@ -18,6 +18,7 @@ use crate::{
         history::History,
         record::{Record, Revision},
     },
+    values::NewValues,
     view::View,
 };
 
@@ -45,6 +46,8 @@ pub struct Restore {
     versions: Option<History>,
     /// The changes for the event log, ordered by key.
     changes: Vec<(Revision, Record)>,
+    threshold: Option<usize>,
+    new_values: NewValues,
 }
 
 /// The type of the last record. The records must be in this order.
@@ -95,7 +98,24 @@ impl Restore {
             key: None,
             versions: None,
             changes: Vec::new(),
+            threshold: None,
+            new_values: Vec::new(),
         }
+    }
+
+    /// Creates a decoder for a state [with a threshold](StateMachine::with_threshold). Only this one
+    /// accepts references to stored values.
+    pub fn with_threshold(bytes: usize) -> Self {
+        Self {
+            threshold: Some(bytes),
+            ..Self::new()
+        }
+    }
+
+    /// Returns the values above the threshold in the chunks since the last call. The caller has to
+    /// store them.
+    pub fn take_values(&mut self) -> NewValues {
+        std::mem::take(&mut self.new_values)
     }
 
     /// Decodes the next chunk. The caller has to detect damaged, missing and reordered chunks:
@@ -138,6 +158,7 @@ impl Restore {
         if !self.state.store.restore_log(self.changes) {
             return Err(DecodeError::Inconsistent("revisions are missing"));
         }
+        self.state.store.threshold = self.threshold;
         Ok(StateMachine::restored(self.state))
     }
 
@@ -185,8 +206,8 @@ impl Restore {
             }
             tag::LEASE => self.read_lease(reader),
             tag::KEY => self.read_key(reader),
-            tag::PUT => self.read_version(reader, true),
-            tag::TOMBSTONE => self.read_version(reader, false),
+            tag::PUT | tag::TOMBSTONE => self.read_version(reader, tag),
+            tag::STORED_PUT if self.threshold.is_some() => self.read_version(reader, tag),
             tag => Err(DecodeError::Tag {
                 what: "checkpoint record",
                 tag,

@@ -12,17 +12,25 @@ use crate::{
         wire::{put_bytes, put_i64, put_len, put_u64},
     },
     kv::LeaseId,
-    store::record::Record,
+    store::record::{Content, Record},
+    values::{Load, NotLoaded, without_loading},
     view::View,
 };
 
-/// An iterator over the chunks of a view's checkpoint, which are created lazily.
+/// An iterator over the chunks of a view's checkpoint, which are created lazily. They have only
+/// references to stored values; [`Self::next_with`] includes these values.
 #[derive(Debug)]
 pub struct Checkpoint {
     view: View,
     /// A chunk is complete once it has at least this length.
     chunk_bytes: usize,
     next: Next,
+}
+
+/// What is written for a stored value.
+enum Form<'a> {
+    Reference,
+    Value(Load<'a>),
 }
 
 /// The next record to write.
@@ -43,6 +51,35 @@ impl Checkpoint {
             chunk_bytes,
             next: Next::Head,
         }
+    }
+
+    /// Returns the next chunk as a state with all values in memory would.
+    ///
+    /// # Errors
+    ///
+    /// A value is not available. After an error, this value must not be used any more.
+    pub fn next_with(&mut self, load: Load<'_>) -> Result<Option<Bytes>, NotLoaded> {
+        self.next_chunk(&mut Form::Value(load))
+    }
+
+    fn next_chunk(&mut self, form: &mut Form<'_>) -> Result<Option<Bytes>, NotLoaded> {
+        let mut chunk = Vec::new();
+        let out = &mut chunk;
+        while out.len() < self.chunk_bytes {
+            self.next = match std::mem::replace(&mut self.next, Next::Nothing) {
+                Next::Head => {
+                    self.write_head(out);
+                    Next::auth(auth::write_head(&self.view.auth, out))
+                }
+                Next::Auth(next) => {
+                    Next::auth(auth::write(&self.view.auth, next, self.chunk_bytes, out))
+                }
+                Next::Leases(from) => self.write_leases(from, out),
+                Next::Keys(from, skip) => self.write_keys(&from, skip, form, out)?,
+                Next::Nothing => break,
+            };
+        }
+        Ok((!chunk.is_empty()).then(|| chunk.into()))
     }
 
     /// Appends everything except users, roles, leases and keys.
@@ -107,7 +144,13 @@ impl Checkpoint {
 
     /// Appends keys until the chunk is full, starting with `from` but without its first `skip`
     /// versions. Returns the next record to write.
-    fn write_keys(&self, from: &[u8], mut skip: usize, out: &mut Vec<u8>) -> Next {
+    fn write_keys(
+        &self,
+        from: &[u8],
+        mut skip: usize,
+        form: &mut Form<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<Next, NotLoaded> {
         for (history, start) in self.view.store.contents(from) {
             let key = history.newest().key();
             if skip == 0 {
@@ -115,14 +158,14 @@ impl Checkpoint {
                 put_bytes(out, key);
             }
             for (position, version) in (skip..).zip(history.from(start + skip)) {
-                write_version(version, out);
+                write_version(version, form, out)?;
                 if out.len() >= self.chunk_bytes {
-                    return Next::Keys(key.to_vec(), position + 1);
+                    return Ok(Next::Keys(key.to_vec(), position + 1));
                 }
             }
             skip = 0;
         }
-        Next::Nothing
+        Ok(Next::Nothing)
     }
 }
 
@@ -137,32 +180,28 @@ impl Iterator for Checkpoint {
     type Item = Bytes;
 
     fn next(&mut self) -> Option<Bytes> {
-        let mut chunk = Vec::new();
-        let out = &mut chunk;
-        while out.len() < self.chunk_bytes {
-            self.next = match std::mem::replace(&mut self.next, Next::Nothing) {
-                Next::Head => {
-                    self.write_head(out);
-                    Next::auth(auth::write_head(&self.view.auth, out))
-                }
-                Next::Auth(next) => {
-                    Next::auth(auth::write(&self.view.auth, next, self.chunk_bytes, out))
-                }
-                Next::Leases(from) => self.write_leases(from, out),
-                Next::Keys(from, skip) => self.write_keys(&from, skip, out),
-                Next::Nothing => break,
-            };
-        }
-        (!chunk.is_empty()).then(|| chunk.into())
+        without_loading(|_| self.next_chunk(&mut Form::Reference))
     }
 }
 
-fn write_version(version: &Record, out: &mut Vec<u8>) {
+fn write_version(
+    version: &Record,
+    form: &mut Form<'_>,
+    out: &mut Vec<u8>,
+) -> Result<(), NotLoaded> {
+    let loaded;
+    let content = match (version.content(), form) {
+        (Content::Stored(reference), Form::Value(load)) => {
+            loaded = load(reference)?;
+            Content::Value(&loaded)
+        }
+        (content, _) => content,
+    };
     let generation = version.generation();
-    out.push(if generation.is_some() {
-        tag::PUT
-    } else {
-        tag::TOMBSTONE
+    out.push(match (generation, content) {
+        (None, _) => tag::TOMBSTONE,
+        (Some(_), Content::Value(_)) => tag::PUT,
+        (Some(_), Content::Stored(_)) => tag::STORED_PUT,
     });
     put_i64(out, version.at().main);
     put_len(out, version.at().sub as usize);
@@ -170,6 +209,13 @@ fn write_version(version: &Record, out: &mut Vec<u8>) {
         put_i64(out, generation.create_revision);
         put_i64(out, generation.version);
         encode_lease(version.lease(), out);
-        put_bytes(out, version.value());
+        match content {
+            Content::Value(value) => put_bytes(out, value),
+            Content::Stored(reference) => {
+                put_u64(out, reference.bytes.into());
+                put_u64(out, reference.checksum.into());
+            }
+        }
     }
+    Ok(())
 }

@@ -6,7 +6,7 @@
 //! revision itself are kept for watchers that start there. This way, the work is proportional to
 //! the amount of removed data.
 
-use super::{Store, version_bytes};
+use super::Store;
 use crate::{error::Error, probe};
 
 impl Store {
@@ -88,7 +88,7 @@ impl Store {
     fn trim(&mut self, key: &[u8], versions_max: usize) -> (usize, bool) {
         // Check first whether there is anything to remove, which is not the case if the key
         // occurred earlier in the log. This avoids copying shared nodes of the tree.
-        let Some(history) = self.history(key) else {
+        let Some(history) = self.keys.get(key) else {
             return (0, true);
         };
         let unreachable = history.logical_start(self.compact_revision);
@@ -96,9 +96,10 @@ impl Store {
         if remove == 0 {
             return (0, true);
         }
-        let removed_bytes: u64 = history.from(0).take(remove).map(version_bytes).sum();
         probe!(KeyRemoved if remove == history.len());
-        self.size_bytes -= removed_bytes;
+        for version in history.from(0).take(remove) {
+            self.size.remove(version);
+        }
         self.keys.drop_oldest(key, remove);
         (remove, remove == unreachable)
     }

@@ -5,8 +5,8 @@
 //! version as an encoded `mvccpb.KeyValue`.
 
 use super::{
-    Store,
-    record::{Record, Revision},
+    Store, checksum,
+    record::{Content, Record, Revision},
 };
 use crate::{error::Error, response::HashKv};
 
@@ -86,10 +86,37 @@ impl Hash {
     }
 
     fn add(&mut self, record: &Record) {
-        self.buffer.clear();
         put_revision(record, &mut self.buffer);
-        put_key_value(record, &mut self.buffer);
+        self.add_key_value(record);
+        self.flush();
+    }
+
+    /// Encodes the version as protobuf, without fields that are 0 or empty. A tombstone has only its
+    /// key. A stored value is not read: its checksum is enough.
+    fn add_key_value(&mut self, record: &Record) {
+        let out = &mut self.buffer;
+        put_bytes(1, record.key(), out);
+        if record.is_tombstone() {
+            return;
+        }
+        put_number(2, record.create_revision(), out);
+        put_number(3, record.at().main, out);
+        put_number(4, record.version(), out);
+        match record.content() {
+            Content::Value(value) => put_bytes(5, value, out),
+            Content::Stored(value) => {
+                put_length(5, value.value_bytes(), out);
+                self.flush();
+                self.sum = checksum::append(self.sum, value.bytes, value.checksum);
+            }
+        }
+        let lease = record.lease().map_or(0, |lease| lease.get());
+        put_number(6, lease, &mut self.buffer);
+    }
+
+    fn flush(&mut self) {
         self.sum = crc32c::crc32c_append(self.sum, &self.buffer);
+        self.buffer.clear();
     }
 }
 
@@ -104,20 +131,6 @@ fn put_revision(record: &Record, out: &mut Vec<u8>) {
     }
 }
 
-/// Encodes the version as protobuf, without fields that are 0 or empty. A tombstone has only its
-/// key.
-fn put_key_value(record: &Record, out: &mut Vec<u8>) {
-    put_bytes(1, record.key(), out);
-    if record.is_tombstone() {
-        return;
-    }
-    put_number(2, record.create_revision(), out);
-    put_number(3, record.at().main, out);
-    put_number(4, record.version(), out);
-    put_bytes(5, record.value(), out);
-    put_number(6, record.lease().map_or(0, |lease| lease.get()), out);
-}
-
 fn put_number(field: u8, number: i64, out: &mut Vec<u8>) {
     if number != 0 {
         out.push(field << 3);
@@ -128,10 +141,14 @@ fn put_number(field: u8, number: i64, out: &mut Vec<u8>) {
 
 fn put_bytes(field: u8, bytes: &[u8], out: &mut Vec<u8>) {
     if !bytes.is_empty() {
-        out.push(field << 3 | 2);
-        put_varint(bytes.len() as u64, out);
+        put_length(field, bytes.len(), out);
         out.extend_from_slice(bytes);
     }
+}
+
+fn put_length(field: u8, length: usize, out: &mut Vec<u8>) {
+    out.push(field << 3 | 2);
+    put_varint(length as u64, out);
 }
 
 fn put_varint(number: u64, out: &mut Vec<u8>) {

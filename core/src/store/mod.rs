@@ -5,6 +5,7 @@
 //! in bounded steps ([`compact`]). To make this invisible, readers use only the *logical* content:
 //! see [`history::History::logical_start`].
 
+mod checksum;
 mod compact;
 mod compaction_hashes;
 mod hash;
@@ -12,6 +13,8 @@ pub(crate) mod history;
 mod log;
 mod range;
 pub(crate) mod record;
+mod size;
+mod sort;
 mod tree;
 mod validate;
 pub(crate) mod write;
@@ -23,6 +26,7 @@ use self::{
     history::History,
     log::EventLog,
     record::{Record, Revision},
+    size::Size,
     tree::{Histories, Tree},
 };
 use crate::{
@@ -36,9 +40,6 @@ pub(crate) use self::log::FIRST_CHANGE;
 /// The compact revision before the first compaction (corner case 72).
 pub(crate) const NEVER_COMPACTED: i64 = -1;
 
-/// Estimated memory overhead of a stored version in bytes, measured with many small keys.
-const VERSION_OVERHEAD_BYTES: usize = 128;
-
 /// The key space at one revision, with its history since the compact revision.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
@@ -46,7 +47,9 @@ pub(crate) struct Store {
     log: EventLog,
     revision: i64,
     compact_revision: i64,
-    size_bytes: u64,
+    size: Size,
+    /// The length above which values are stored outside of the state, if any are.
+    pub(crate) threshold: Option<usize>,
     /// Position in the log from which physical compaction continues; `None` if there is nothing to
     /// remove.
     sweep: Option<usize>,
@@ -77,7 +80,8 @@ impl Store {
             log: EventLog::new(FIRST_CHANGE.max(compact_revision)),
             revision,
             compact_revision,
-            size_bytes: 0,
+            size: Size::default(),
+            threshold: None,
             sweep: None,
             compaction_hashes: CompactionHashes::default(),
         }
@@ -97,15 +101,21 @@ impl Store {
         self.keys.live()
     }
 
-    /// Estimated size of all stored versions in bytes. Shrinks only when compacted versions are
-    /// removed, so it differs between members.
-    pub(crate) fn size_bytes(&self) -> u64 {
-        self.size_bytes
+    /// Size of all stored versions. Shrinks only when compacted versions are removed, so it differs
+    /// between members.
+    pub(crate) fn size(&self) -> Size {
+        self.size
     }
 
     /// Whether the key exists at the current revision.
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
         self.history(key).is_some_and(History::is_live)
+    }
+
+    /// Returns the current version of a key, if it exists.
+    pub(crate) fn get(&self, key: &[u8]) -> Option<&Record> {
+        let history = self.history(key).filter(|history| history.is_live());
+        history.map(History::newest)
     }
 
     fn history(&self, key: &[u8]) -> Option<&History> {
@@ -213,7 +223,7 @@ impl Store {
             probe!(KeyPutAgain if history.is_some() && before.is_none());
             let record = change(before);
             let prev = history.and_then(|history| history.live_at(record.at().main - 1));
-            self.size_bytes += version_bytes(&record);
+            self.size.add(&record);
             changed = Some(Change {
                 record: record.clone(),
                 before: before.cloned(),
@@ -226,7 +236,7 @@ impl Store {
 
     /// Adds a key from a checkpoint, which must be greater than all others.
     pub(crate) fn restore_key(&mut self, history: History) {
-        self.size_bytes += history.from(0).map(version_bytes).sum::<u64>();
+        history.from(0).for_each(|version| self.size.add(version));
         self.keys.append(history);
     }
 
@@ -255,8 +265,4 @@ impl Store {
         let has_no_gaps = logged.all(|(at, change)| self.log.push(at, change));
         has_no_gaps && self.log.end() == (self.revision + 1).max(FIRST_CHANGE)
     }
-}
-
-fn version_bytes(record: &Record) -> u64 {
-    (record.as_ref().len() + VERSION_OVERHEAD_BYTES) as u64
 }

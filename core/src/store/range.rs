@@ -1,15 +1,14 @@
 //! Range reads (docs/etcd/api.md §5.2).
 
-use std::cmp::Ordering;
-
-use super::{Store, record::Record};
+use super::{Store, record::Record, sort};
 use crate::{
     error::Error,
     kv::{KeyRange, KeyValue},
     probe,
     request::{PageRequest, RangeRequest, RevisionFilter, Sort, SortOrder, SortTarget},
-    response::{Page, RangeResponse},
+    response::Page,
     selection::Selection,
+    values::{Load, NotLoaded},
 };
 
 /// Number of records that a scan visits before it creates references to them.
@@ -24,20 +23,14 @@ enum Take {
 }
 
 impl Store {
-    /// Executes a range read outside of transactions.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::FutureRevision`] if the revision is above the current one, [`Error::Compacted`] if
-    /// it is below the compact revision.
-    pub(crate) fn range(&self, request: &RangeRequest) -> Result<RangeResponse, Error> {
-        self.check_revision(request.revision)?;
-        Ok(self.select(request, self.revision).into())
-    }
-
     /// Reads at the requested revision, or at `now` if none is requested. The revision must have
     /// been checked.
-    pub(crate) fn select(&self, request: &RangeRequest, now: i64) -> Selection {
+    pub(crate) fn select(
+        &self,
+        request: &RangeRequest,
+        now: i64,
+        load: Load<'_>,
+    ) -> Result<Selection, NotLoaded> {
         let at = if request.revision > 0 {
             request.revision
         } else {
@@ -46,12 +39,12 @@ impl Store {
         let limit = usize::try_from(request.limit)
             .ok()
             .filter(|&limit| limit > 0);
-        let (take, sort) = plan(request, limit);
+        let (take, order) = plan(request, limit);
         let (mut records, count) = self.scan(&request.range, at, take);
 
         retain(&mut records, request.filter);
-        if let Some(sort) = sort {
-            records.sort_by(|a, b| compare(a, b, sort));
+        if let Some(order) = order {
+            sort::sort(&mut records, order, load)?;
         }
         let more = limit.is_some_and(|limit| records.len() > limit);
         probe!(RangeLimited if more);
@@ -59,13 +52,13 @@ impl Store {
         if let Some(limit) = limit {
             records.truncate(limit);
         }
-        Selection {
+        Ok(Selection {
             revision: now,
             more,
             count: count as i64,
             records,
             keys_only: request.keys_only,
-        }
+        })
     }
 
     /// Reads the first keys of a range, up to the limits of the request.
@@ -90,7 +83,7 @@ impl Store {
             let value_bytes = if request.keys_only {
                 0
             } else {
-                record.value().len()
+                record.value_bytes()
             };
             bytes += record.key().len() + value_bytes;
             Some(record)
@@ -196,20 +189,5 @@ fn retain(records: &mut Vec<Record>, filter: RevisionFilter) {
                     filter.max_create,
                 )
         });
-    }
-}
-
-/// Compares two records. The sort is stable, so equal ones remain in key order.
-fn compare(a: &Record, b: &Record, sort: Sort) -> Ordering {
-    let ascending = match sort.target {
-        SortTarget::Key => a.key().cmp(b.key()),
-        SortTarget::Version => a.version().cmp(&b.version()),
-        SortTarget::Create => a.create_revision().cmp(&b.create_revision()),
-        SortTarget::Mod => a.at().main.cmp(&b.at().main),
-        SortTarget::Value => a.value().cmp(b.value()),
-    };
-    match sort.order {
-        SortOrder::Unspecified | SortOrder::Ascend => ascending,
-        SortOrder::Descend => ascending.reverse(),
     }
 }

@@ -1,9 +1,9 @@
 //! A version of a key in a single allocation.
 //!
 //! The layout determines the memory use of a store with small values: a reference count, a length,
-//! 32 bytes of numbers, the key, the value, and the lease if there is one. All other structures
-//! refer to records by thin pointers. Readers and watchers get [`Bytes`] that keep the record alive
-//! instead of copies.
+//! 32 bytes of numbers, the key, the value or a [`Reference`] to it, and the lease if there is one.
+//! All other structures refer to records by thin pointers. Readers and watchers get [`Bytes`] that
+//! keep the record alive instead of copies.
 
 use std::fmt;
 
@@ -11,7 +11,10 @@ use bytes::Bytes;
 use triomphe::ThinArc;
 
 use super::FIRST_CHANGE;
-use crate::kv::{KeyValue, LeaseId};
+use crate::{
+    kv::{KeyValue, LeaseId},
+    values::{Load, NotLoaded, Reference, ValueId},
+};
 
 /// The position of a change in the order of all changes. The sub revision is the position within
 /// the main revision.
@@ -19,6 +22,12 @@ use crate::kv::{KeyValue, LeaseId};
 pub(crate) struct Revision {
     pub(crate) main: i64,
     pub(crate) sub: u32,
+}
+
+impl From<Revision> for ValueId {
+    fn from(Revision { main, sub }: Revision) -> Self {
+        Self { main, sub }
+    }
 }
 
 /// The revision that created a key, and the number of puts since.
@@ -50,25 +59,56 @@ struct Head {
     /// 0 for a tombstone.
     version: i64,
     sub: u32,
-    /// The length of the key, and [`HAS_LEASE`].
+    /// The length of the key, [`HAS_LEASE`] and [`IS_STORED`].
     layout: u32,
 }
 
 /// Set if the ID of a lease follows the value.
 const HAS_LEASE: u32 = 1 << 31;
 
+/// Set if there is an encoded reference in place of the value.
+const IS_STORED: u32 = 1 << 30;
+
 /// Maximum size of a key in bytes. The limits on requests are far lower.
-pub(crate) const KEY_BYTES_MAX: usize = HAS_LEASE as usize - 1;
+pub(crate) const KEY_BYTES_MAX: usize = IS_STORED as usize - 1;
+
+/// What a record has of its value.
+#[derive(Clone, Copy)]
+pub(crate) enum Content<'a> {
+    Value(&'a [u8]),
+    Stored(Reference),
+}
+
+impl<'a> Content<'a> {
+    /// Returns what a state with this threshold keeps of the value of the put `at`.
+    pub(crate) fn of(value: &'a [u8], at: Revision, threshold: Option<usize>) -> Self {
+        Reference::above(threshold, at.into(), value).map_or(Self::Value(value), Self::Stored)
+    }
+}
+
+impl<'a> From<&'a [u8]> for Content<'a> {
+    fn from(value: &'a [u8]) -> Self {
+        Self::Value(value)
+    }
+}
 
 impl Record {
     /// Creates the record of a put. The key must not be longer than [`KEY_BYTES_MAX`].
-    pub(crate) fn put(
+    pub(crate) fn put<'a>(
         at: Revision,
         generation: Generation,
         lease: Option<LeaseId>,
         key: &[u8],
-        value: &[u8],
+        content: impl Into<Content<'a>>,
     ) -> Self {
+        let encoded;
+        let (value, flag) = match content.into() {
+            Content::Value(value) => (value, 0),
+            Content::Stored(reference) => {
+                encoded = reference.encode();
+                (encoded.as_flattened(), IS_STORED)
+            }
+        };
         let Generation {
             create_revision,
             version,
@@ -78,7 +118,7 @@ impl Record {
             create_revision,
             version,
             sub: at.sub,
-            layout: key_bytes(key) | lease.map_or(0, |_| HAS_LEASE),
+            layout: key_bytes(key) | flag | lease.map_or(0, |_| HAS_LEASE),
         };
         let bytes = match lease {
             None => [key, value].concat(),
@@ -104,7 +144,7 @@ impl Record {
     }
 
     fn key_bytes(&self) -> usize {
-        (self.head().layout & !HAS_LEASE) as usize
+        self.head().layout as usize & KEY_BYTES_MAX
     }
 
     /// Returns the key with the value, and the lease.
@@ -126,9 +166,42 @@ impl Record {
         &self.0.slice[..self.key_bytes()]
     }
 
-    /// The value; empty for a tombstone.
+    /// The value, or the encoded reference to it; empty for a tombstone.
     pub(crate) fn value(&self) -> &[u8] {
         &self.as_ref()[self.key_bytes()..]
+    }
+
+    /// Whether the value is stored outside of the state.
+    pub(crate) fn is_stored(&self) -> bool {
+        self.head().layout & IS_STORED != 0
+    }
+
+    /// Returns `None` unless the value is stored outside of the state.
+    pub(crate) fn reference(&self) -> Option<Reference> {
+        let stored = self.is_stored().then(|| self.value())?;
+        Reference::decode(self.head().main, stored)
+    }
+
+    pub(crate) fn content(&self) -> Content<'_> {
+        self.reference()
+            .map_or_else(|| Content::Value(self.value()), Content::Stored)
+    }
+
+    /// Length of the value, wherever it is.
+    pub(crate) fn value_bytes(&self) -> usize {
+        self.reference()
+            .map_or_else(|| self.value().len(), Reference::value_bytes)
+    }
+
+    /// Returns the value, wherever it is.
+    pub(crate) fn load_value(&self, load: Load<'_>) -> Result<Bytes, NotLoaded> {
+        self.reference()
+            .map_or_else(|| Ok(self.shared_value()), load)
+    }
+
+    /// Whether there are clones of this record.
+    pub(crate) fn is_shared(&self) -> bool {
+        ThinArc::strong_count(&self.0) > 1
     }
 
     pub(crate) fn is_tombstone(&self) -> bool {
@@ -207,7 +280,7 @@ impl fmt::Debug for Record {
             .field("generation", &self.generation())
             .field("lease", &self.lease())
             .field("key", &self.key().escape_ascii().to_string())
-            .field("value_bytes", &self.value().len())
+            .field("value_bytes", &self.value_bytes())
             .finish()
     }
 }
@@ -229,7 +302,7 @@ mod tests {
             create_revision: 5,
             version: 2,
         };
-        let record = Record::put(AT, generation, LeaseId::new(-1), b"key", b"value");
+        let record = Record::put(AT, generation, LeaseId::new(-1), b"key", &b"value"[..]);
         let kv = record.key_value().unwrap();
         assert_eq!(
             (kv.key.as_ref(), kv.value.as_ref()),

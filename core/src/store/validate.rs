@@ -1,6 +1,6 @@
 //! Invariants of a [`Store`] between any two log entries; see [`crate::View::validate`].
 
-use super::{FIRST_CHANGE, Store, version_bytes};
+use super::{FIRST_CHANGE, Size, Store};
 
 impl Store {
     /// Checks the consistency of all data structures.
@@ -16,19 +16,19 @@ impl Store {
     /// Checks the histories and the totals. After physical compaction, no compacted version may
     /// be left.
     fn invariant_histories(&self) {
-        let mut size_bytes = 0;
+        let mut size = Size::default();
         for history in self.keys.iter() {
             let key = history.newest().key();
             assert!(!key.is_empty());
             history.validate();
             assert!(history.newest().at().main <= self.revision);
-            size_bytes += history.from(0).map(version_bytes).sum::<u64>();
+            history.from(0).for_each(|version| size.add(version));
             if self.sweep.is_none() {
                 let start = history.logical_start(self.compact_revision);
                 assert_eq!(start, 0, "compacted versions are left of {key:?}");
             }
         }
-        assert_eq!(self.size_bytes, size_bytes);
+        assert_eq!(self.size, size);
     }
 
     /// Checks that the log contains exactly the versions since the compact revision, without gaps.

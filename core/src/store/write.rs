@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::{
     Change, Store,
-    record::{Generation, Record, Revision},
+    record::{Content, Generation, Record, Revision},
 };
 use crate::{
     kv::{Event, KeyValue, LeaseId},
@@ -13,6 +15,7 @@ use crate::{
     request::{DeleteRangeRequest, PutRequest, RangeRequest},
     response::{DeleteRangeResponse, PutResponse},
     selection::DeferredRange,
+    values::{NewValues, StoredValue},
 };
 
 /// Changes the store and the keys of leases together. All checks must have been made before,
@@ -23,6 +26,7 @@ pub(crate) struct Write<'a> {
     /// The main revision of the changes. The store advances to it only if there are any.
     main: i64,
     events: Vec<Event>,
+    new_values: NewValues,
 }
 
 impl<'a> Write<'a> {
@@ -33,6 +37,7 @@ impl<'a> Write<'a> {
             leases,
             main,
             events: Vec::new(),
+            new_values: Vec::new(),
         }
     }
 
@@ -45,13 +50,13 @@ impl<'a> Write<'a> {
         }
     }
 
-    /// Completes the revision and returns its events.
-    pub(crate) fn finish(self) -> Arc<[Event]> {
+    /// Completes the revision and returns its events, and the values that have to be stored.
+    pub(crate) fn finish(self) -> (Arc<[Event]>, NewValues) {
         if self.events.is_empty() {
-            return Arc::default();
+            return Default::default();
         }
         self.store.revision = self.main;
-        self.events.into()
+        (self.events.into(), self.new_values)
     }
 
     /// Reads a range, including the changes made so far unless an older revision is requested. The
@@ -60,9 +65,10 @@ impl<'a> Write<'a> {
         DeferredRange::of(self.store, request, self.revision())
     }
 
-    /// Puts a key. The lease must exist and, with `ignore_value` or `ignore_lease`, the key as
-    /// well.
-    pub(crate) fn put(&mut self, request: &PutRequest) -> PutResponse {
+    /// Puts a key with `value`, which is the current one for `ignore_value`. The lease must exist
+    /// and, with `ignore_lease`, the key as well.
+    pub(crate) fn put(&mut self, request: &PutRequest, value: &Bytes) -> PutResponse {
+        let threshold = self.store.threshold;
         let change = self.change(&request.key, |before, at| {
             let mut generation = Generation {
                 create_revision: at.main,
@@ -76,12 +82,12 @@ impl<'a> Write<'a> {
                 Some(before) => before.lease(),
                 None => request.lease,
             };
-            let value = match before.filter(|_| request.ignore_value) {
-                Some(before) => before.value(),
-                None => &request.value,
-            };
-            Record::put(at, generation, lease, &request.key, value)
+            let content = Content::of(value, at, threshold);
+            Record::put(at, generation, lease, &request.key, content)
         });
+        if let Some(stored) = StoredValue::of(&change.record) {
+            self.new_values.push((stored, value.clone()));
+        }
         let prev_kv = change.before.filter(|_| request.prev_kv);
         PutResponse {
             revision: self.main,

@@ -11,9 +11,9 @@ use crate::{
 /// Memory used by an event without its keys and values, bytes.
 const EVENT_BYTES: usize = size_of::<Event>();
 
-/// Approximate memory kept alive by `events`, bytes.
+/// Approximate memory for `events` with their values, bytes.
 pub(super) fn events_bytes<'a>(events: impl IntoIterator<Item = &'a Event>) -> usize {
-    let kv_bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
+    let kv_bytes = |kv: &KeyValue| kv.key.len() + kv.value_bytes();
     let event_bytes = |event: &Event| match event {
         Event::Put { kv, prev } => kv_bytes(kv) + prev.as_ref().map_or(0, kv_bytes),
         Event::Delete { key, prev, .. } => key.len() + prev.as_ref().map_or(0, kv_bytes),

@@ -12,7 +12,8 @@ use crate::{
     kv::{KeyRange, KeyValue, LeaseId},
     machine::StateMachine,
     members::Member,
-    store::record::{Generation, Record},
+    store::record::{Content, Generation, Record},
+    values::Reference,
     version::Version,
     view::View,
 };
@@ -33,6 +34,7 @@ pub struct Import {
     pub auth: ImportedAuth,
     /// In order of revisions.
     versions: Vec<Record>,
+    threshold: Option<usize>,
 }
 
 /// The users and roles of an [`Import`].
@@ -70,12 +72,30 @@ impl Import {
                 roles: roles.map(|(name, role)| (name.into(), role)).collect(),
             },
             versions: view.key_versions().0,
+            threshold: view.threshold(),
         }
+    }
+
+    /// Begins the data of a state [with a threshold](StateMachine::with_threshold).
+    pub fn with_threshold(bytes: usize) -> Self {
+        Self::of(&StateMachine::with_threshold(bytes))
     }
 
     /// Adds the next change, a put. `kv.mod_revision` is its main revision, and `sub` its number in the
     /// transaction.
+    ///
+    /// # Panics
+    ///
+    /// Panics if there is a threshold, which needs [`Self::put_or_refer`].
     pub fn put(&mut self, sub: u32, kv: &KeyValue) {
+        assert!(self.threshold.is_none(), "the value would be lost");
+        let _ = self.put_or_refer(sub, kv);
+    }
+
+    /// Like [`Self::put`], also with a threshold. Returns a reference if the caller has to store the
+    /// value.
+    #[must_use]
+    pub fn put_or_refer(&mut self, sub: u32, kv: &KeyValue) -> Option<Reference> {
         let at = Revision {
             main: kv.mod_revision,
             sub,
@@ -84,7 +104,11 @@ impl Import {
             create_revision: kv.create_revision,
             version: kv.version,
         };
-        self.add(Record::put(at, generation, kv.lease, &kv.key, &kv.value));
+        let content = Content::of(&kv.value, at, self.threshold);
+        let record = Record::put(at, generation, kv.lease, &kv.key, content);
+        let reference = record.reference();
+        self.add(record);
+        reference
     }
 
     /// Adds the next change, the deletion of a key.
@@ -133,6 +157,7 @@ impl Import {
         let is_complete = self.is_complete_at(self.compact_revision);
         let mut restore = Restore::new();
         restore.progress = Progress::Keys;
+        restore.threshold = self.threshold;
         let state = &mut restore.state;
         state.store = empty_store(self.revision, self.compact_revision)?;
         state.auth = self.auth.into_table()?;
@@ -180,7 +205,13 @@ fn detach(newest: &mut Record, leases: &BTreeMap<LeaseId, i64>) {
     if let Some(generation) = newest.generation()
         && newest.lease().is_some_and(|id| !leases.contains_key(&id))
     {
-        *newest = Record::put(newest.at(), generation, None, newest.key(), newest.value());
+        *newest = Record::put(
+            newest.at(),
+            generation,
+            None,
+            newest.key(),
+            newest.content(),
+        );
     }
 }
 

@@ -1,13 +1,16 @@
 //! Decodes and checks the keys of a checkpoint, and their versions.
 
-use super::{MISPLACED, Progress, Restore};
+use bytes::Bytes;
+
+use super::{MISPLACED, Progress, Restore, tag};
 use crate::{
     codec::{DecodeError, decode_lease, wire::Reader},
     store::{
         FIRST_CHANGE,
         history::History,
-        record::{Generation, KEY_BYTES_MAX, Record, Revision},
+        record::{Content, Generation, KEY_BYTES_MAX, Record, Revision},
     },
+    values::{Reference, StoredValue},
 };
 
 impl Restore {
@@ -50,7 +53,7 @@ impl Restore {
     pub(super) fn read_version(
         &mut self,
         reader: &mut Reader<'_>,
-        put: bool,
+        tag: u8,
     ) -> Result<(), DecodeError> {
         let Some(key) = &self.key else {
             return Err(DecodeError::Inconsistent("a version has no key"));
@@ -58,19 +61,27 @@ impl Restore {
         let main = reader.i64()?;
         let sub = u32::try_from(reader.u64()?).map_err(|_| DecodeError::Bounds("revision"))?;
         let at = Revision { main, sub };
-        let version = match put {
-            true => {
-                let generation = Generation {
-                    create_revision: reader.i64()?,
-                    version: reader.i64()?,
-                };
-                if !generation.is_possible_at(main) {
-                    return Err(MISPLACED);
-                }
-                Record::put(at, generation, decode_lease(reader)?, key, reader.slice()?)
-            }
-            false => Record::tombstone(at, key),
+        if tag == tag::TOMBSTONE {
+            return self.add_version(Record::tombstone(at, key));
+        }
+        let generation = Generation {
+            create_revision: reader.i64()?,
+            version: reader.i64()?,
         };
+        if !generation.is_possible_at(main) {
+            return Err(MISPLACED);
+        }
+        let lease = decode_lease(reader)?;
+        let put = |content| Record::put(at, generation, lease, key, content);
+        if tag == tag::STORED_PUT {
+            return self.add_version(put(Content::Stored(read_reference(at, reader)?)));
+        }
+        let value = reader.slice()?;
+        let version = put(Content::of(value, at, self.threshold));
+        if let Some(stored) = StoredValue::of(&version) {
+            self.new_values
+                .push((stored, Bytes::copy_from_slice(value)));
+        }
         self.add_version(version)
     }
 
@@ -120,5 +131,16 @@ impl Restore {
         } else {
             Err(MISPLACED)
         }
+    }
+}
+
+fn read_reference(at: Revision, reader: &mut Reader<'_>) -> Result<Reference, DecodeError> {
+    match (reader.u64()?.try_into(), reader.u64()?.try_into()) {
+        (Ok(bytes @ 1..), Ok(checksum)) => Ok(Reference {
+            id: at.into(),
+            bytes,
+            checksum,
+        }),
+        _ => Err(DecodeError::Bounds("stored value")),
     }
 }

@@ -22,7 +22,7 @@ fn version(key: &[u8], main: i64, is_put: bool) -> Record {
         version: 1,
     };
     match is_put {
-        true => Record::put(at, generation, None, key, b""),
+        true => Record::put(at, generation, None, key, &b""[..]),
         false => Record::tombstone(at, key),
     }
 }
