@@ -13,6 +13,7 @@ use quorate_proto::peer::{self, peer_server};
 use quorate_replication::{
     peers::{Claim, MEMBER_REMOVED, PEER_MESSAGE_BYTES_MAX},
     raft::TracedService,
+    values,
 };
 use quorate_runtime::clock::{self, Instant};
 use quorate_storage::{InitialData, Provenance};
@@ -149,6 +150,7 @@ type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 impl peer_server::Peer for PeerService {
     type AppendStream = Answers<peer::AppendResponse>;
     type SnapshotStream = Answers<peer::SnapshotResponse>;
+    type FetchSnapshotStream = Answers<peer::SnapshotRequest>;
     type ProposeStream = Answers<peer::ProposalRefused>;
     type LeaseKeepAliveStream = Answers<peer::KeepAliveResponse>;
 
@@ -190,6 +192,26 @@ impl peer_server::Peer for PeerService {
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let answers = self.follower(&request)?.snapshot(request);
         Ok(Response::new(Box::pin(answers)))
+    }
+
+    async fn fetch_snapshot(
+        &self,
+        request: Request<Streaming<peer::SnapshotResponse>>,
+    ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
+        let parts = self.raft(&request)?.fetch_snapshot(request.into_inner());
+        Ok(Response::new(Box::pin(parts)))
+    }
+
+    async fn values(
+        &self,
+        request: Request<peer::ValuesRequest>,
+    ) -> Result<Response<peer::ValuesResponse>, Status> {
+        self.check(&request)?;
+        let own = self
+            .admission
+            .values()
+            .ok_or_else(|| Status::unavailable(NOT_JOINED))?;
+        Ok(Response::new(values::answer(own, request.get_ref()).await))
     }
 
     async fn propose(

@@ -2,6 +2,7 @@
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
+    env,
     future::pending,
     io, panic,
     path::{Path, PathBuf},
@@ -25,6 +26,7 @@ use quorate_server::{
     config::Config,
     server::{self, Hooks, Server, StartError, Tuning},
 };
+use quorate_storage::ValueOptions;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -44,6 +46,15 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// Number of open files that clients cannot use: for the log, checkpoints, certificates, threads and
 /// other members. The same as in etcd.
 const FILES_RESERVED: u64 = 150;
+
+/// Value files stay open. They get this many of the reserved files, and this part of the limit above
+/// [`FILES_OF_A_SMALL_LIMIT`] (1/4).
+const VALUE_FILES_MIN: u64 = 32;
+const VALUE_FILES_DIVISOR: u64 = 4;
+const FILES_OF_A_SMALL_LIMIT: u64 = 512;
+
+/// For tests: `THRESHOLD,FILE_BYTES` replaces these [`ValueOptions`].
+const VALUE_LIMITS_VARIABLE: &str = "QUORATE_TEST_VALUE_LIMITS";
 
 /// macOS refuses a soft limit for open files that is as unlimited as its hard one. This is its
 /// `OPEN_MAX`.
@@ -72,7 +83,7 @@ fn client_connections(file_limit: Option<u64>) -> Result<ConnectionLimit, StartE
     let Some(limit) = file_limit else {
         return Ok(ConnectionLimit::default());
     };
-    match limit.checked_sub(FILES_RESERVED) {
+    match limit.checked_sub(FILES_RESERVED + further_value_files(limit)) {
         None | Some(0) => Err(StartError::FileLimit {
             limit,
             needed: FILES_RESERVED,
@@ -81,6 +92,37 @@ fn client_connections(file_limit: Option<u64>) -> Result<ConnectionLimit, StartE
             usize::try_from(rest).unwrap_or(usize::MAX),
         )),
     }
+}
+
+fn further_value_files(file_limit: u64) -> u64 {
+    file_limit.saturating_sub(FILES_OF_A_SMALL_LIMIT) / VALUE_FILES_DIVISOR
+}
+
+fn value_options() -> io::Result<ValueOptions> {
+    let file_limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+    let files_max = VALUE_FILES_MIN + further_value_files(file_limit);
+    let options = ValueOptions {
+        files_max: usize::try_from(files_max).unwrap_or(usize::MAX),
+        ..ValueOptions::default()
+    };
+    let Some(text) = env::var_os(VALUE_LIMITS_VARIABLE) else {
+        return Ok(options);
+    };
+    let parse = |(threshold, file_bytes): (&str, &str)| {
+        Some(ValueOptions {
+            threshold: threshold.parse().ok()?,
+            file_bytes: file_bytes.parse().ok()?,
+            ..options
+        })
+    };
+    let parsed = text
+        .to_str()
+        .and_then(|it| it.split_once(','))
+        .and_then(parse);
+    let expected = || {
+        format!("{VALUE_LIMITS_VARIABLE} must be THRESHOLD,FILE_BYTES; unset it outside of tests")
+    };
+    parsed.ok_or_else(|| io::Error::other(expected()))
 }
 
 /// Prevents that memory is swapped out. Applies to pages from their first use, because the allocator
@@ -193,6 +235,7 @@ async fn run_member(
     let mut hangup = signal(SignalKind::hangup()).map_err(StartError::System)?;
     let tuning = Tuning {
         client_connections,
+        values: value_options().map_err(StartError::System)?,
         release_memory: Some(allocator::release_unused),
         ..Tuning::production().map_err(StartError::System)?
     };

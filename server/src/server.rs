@@ -106,9 +106,10 @@ pub fn start(
 async fn start_member(
     config: &Config,
     disk: Arc<dyn Disk>,
-    tuning: Tuning,
+    mut tuning: Tuning,
     hooks: Hooks,
 ) -> Result<Server, StartError> {
+    tuning.values = tuning.values.within(config.memory_limit_bytes);
     // Open the ports first. If this fails, the data must remain unchanged.
     let certificates = Certificates::load(config)?;
     let listeners = certificates.bind(config).await?;

@@ -25,20 +25,24 @@ use quorate_core::{
 use quorate_runtime::{clock, disk::RealDisk};
 use quorate_server::{
     config::Config,
+    node::Node,
     server::{self, Hooks, Server, StartError, Tuning},
 };
-use quorate_storage::LogOptions;
+use quorate_storage::{LogOptions, ValueOptions};
 
 /// The sample in the current formats.
-const NEWEST: &str = "v7";
+const NEWEST: &str = "v8";
 
-const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7"];
+const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8"];
 
 /// Small, so that a few entries fill several segments.
 const SEGMENT_BYTES: u64 = 4096;
 
 /// Length of the log after which a checkpoint is written.
 const CHECKPOINT_LOG_BYTES: u64 = 3000;
+
+/// Longer values are stored in files, also those of samples that have none.
+const THRESHOLD_BYTES: usize = 40;
 
 const FLAGS: &[&str] = &[
     "--listen-client-urls=http://127.0.0.1:0",
@@ -93,6 +97,10 @@ fn with_member<T>(data_dir: &Path, f: impl AsyncFnOnce(&Server) -> T) -> Result<
                 segment_bytes: SEGMENT_BYTES,
                 ..LogOptions::new(1)
             },
+            values: ValueOptions {
+                threshold: THRESHOLD_BYTES,
+                ..ValueOptions::default()
+            },
             ..Tuning::production().expect("random numbers are available")
         };
         let hooks = Hooks {
@@ -113,8 +121,16 @@ fn with_member<T>(data_dir: &Path, f: impl AsyncFnOnce(&Server) -> T) -> Result<
     })
 }
 
+fn with_all_values(node: &Node) -> StateMachine {
+    let (mut checkpoint, values) = (node.view().checkpoint(), node.values());
+    let mut load = |reference| values.read_blocking(reference);
+    let chunks = std::iter::from_fn(|| checkpoint.next_with(&mut load).expect("intact values"));
+    StateMachine::from_checkpoint(chunks).expect("a valid state")
+}
+
 /// Describes a state in the format of `format/*.txt`, which must not change.
-fn describe(state: &StateMachine) -> String {
+fn describe(node: &Node) -> String {
+    let state = with_all_values(node);
     let mut out = String::new();
     let mut say = |line: String| writeln!(out, "{line}").expect("write to a string");
     say(format!("revision {}", state.revision()));
@@ -184,7 +200,7 @@ fn samples_of_supported_versions_are_read() {
             let found = with_member(&scratch, async |server| {
                 let node = server.node();
                 node.read_barrier().await.expect("the member is the leader");
-                let found = node.with_state(describe);
+                let found = describe(node);
                 node.defragment().await.expect("write a checkpoint");
                 while scratch.join("identity").exists() {
                     clock::sleep(Duration::from_millis(5)).await;
@@ -270,7 +286,7 @@ fn write_sample() {
             // Leaves time for checkpoints between the entries.
             clock::sleep(Duration::from_millis(20)).await;
         }
-        node.with_state(describe)
+        describe(node)
     });
     let described = described.expect("start the server");
     fs::write(data_dir.with_extension("txt"), described).expect("write the description");

@@ -10,7 +10,7 @@ mod writer;
 use std::io;
 
 pub use catalog::{Backup, BackupId, Catalog, Selection, Series};
-pub use load::load;
+pub use load::{load, load_through};
 use quorate_snapshot::{DigestError, ExportError, ImportError};
 pub use store::{MemoryStore, Parts, Store};
 pub use writer::{Policy, Writer};

@@ -11,8 +11,8 @@ use std::{
 use bytes::Bytes;
 use quorate_runtime::BoxFuture;
 
-/// The content of a file, which is encoded while it is written.
-pub type Parts = Box<dyn Iterator<Item = Vec<u8>> + Send>;
+/// The content of a file, which is encoded while it is written. After an error, no file must appear.
+pub type Parts = Box<dyn Iterator<Item = io::Result<Vec<u8>>> + Send>;
 
 /// Files with names such as `a/b`. After an error, an operation may or may not take effect.
 pub trait Store: Send + Sync {
@@ -46,9 +46,10 @@ impl Store for MemoryStore {
     }
 
     fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
-        let content = parts.collect::<Vec<_>>().concat();
-        self.files().insert(name.to_owned(), content.into());
-        Box::pin(ready(Ok(())))
+        let written = parts.collect::<io::Result<Vec<_>>>().map(|parts| {
+            self.files().insert(name.to_owned(), parts.concat().into());
+        });
+        Box::pin(ready(written))
     }
 
     fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {

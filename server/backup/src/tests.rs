@@ -43,7 +43,7 @@ impl Store for Faulty {
 
     fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
         let fault = self.1.lock().unwrap().take();
-        let mut content = parts.collect::<Vec<_>>().concat();
+        let mut content = parts.flat_map(Result::unwrap).collect::<Vec<u8>>();
         content[5_000] ^= u8::from(fault == Some(Fault::Damaged));
         if fault != Some(Fault::Lost) {
             self.0.files().insert(name.to_owned(), content.into());

@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_core::{View, kv::LeaseId};
-use quorate_snapshot::{DIGEST_BYTES, Export, ExportError};
+use quorate_snapshot::{DIGEST_BYTES, Export, ExportError, ReadValue};
 
 use crate::{Backup, BackupError, Catalog, Series, Store, load};
 
@@ -30,6 +30,7 @@ pub struct Policy {
 pub struct Writer {
     store: Arc<dyn Store>,
     policy: Policy,
+    values: Option<ReadValue>,
     cluster_id: u64,
     term: u64,
     /// The highest number of a series that this writer has used.
@@ -73,10 +74,20 @@ impl Writer {
         Self {
             store,
             policy,
+            values: None,
             cluster_id,
             term,
             number: 0,
             open: None,
+        }
+    }
+
+    /// Sets the source of the values that the states refer to.
+    #[must_use]
+    pub fn with_values(self, read: ReadValue) -> Self {
+        Self {
+            values: Some(read),
+            ..self
         }
     }
 
@@ -111,7 +122,10 @@ impl Writer {
             return Ok(None);
         }
         let (series, sequence, export) = self.next_file(&catalog, view);
-        let export = export?;
+        let export = match self.values.clone() {
+            Some(read) => export?.with_values(read),
+            None => export?,
+        };
         let backup = Backup {
             series,
             sequence,
@@ -163,7 +177,7 @@ impl Writer {
     async fn write(&mut self, backup: &Backup, export: Export) -> Result<(), BackupError> {
         let name = backup.name();
         self.store.write(&name, Box::new(export)).await?;
-        let verified = load::read(&*self.store, backup, &mut |_| {}).await;
+        let verified = load::read(&*self.store, backup, &mut |_| Ok(())).await;
         if verified.is_err() {
             // If the file cannot be removed, no later backup depends on it.
             self.open = None;

@@ -117,7 +117,9 @@ mod tests {
             async move {
                 for part in [b'a', b'b'] {
                     let parts = [number, part].map(|byte| Bytes::copy_from_slice(&[byte]));
-                    sender.send(Steps::new(2, false, parts.into_iter())).await;
+                    sender
+                        .send(Steps::new(2, false, stream::iter(parts.map(Ok))))
+                        .await;
                 }
                 let frame: Result<_, Status> = Ok(Frame::data(Bytes::from_static(b"-")));
                 (number < 2).then_some((frame, number + 1))

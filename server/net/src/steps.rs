@@ -10,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::{FutureExt as _, future::BoxFuture};
+use futures_util::{Stream, StreamExt as _, stream::BoxStream};
 use http::HeaderMap;
 use http_body::Frame;
 use quorate_runtime::{
@@ -25,8 +25,8 @@ const PREFIX_BYTES: usize = 5;
 /// What the client gets if it continues to read a discarded response.
 const DISCARDED: &str = "quorate: the message was discarded, because it was not read for long and there is little memory";
 
-/// The parts of a message that are not encoded yet. None of them may be empty.
-type Parts = Box<dyn Iterator<Item = Bytes> + Send>;
+/// The parts of a message that are not encoded yet. None of them may be empty. An error ends the call.
+type Parts = BoxStream<'static, Result<Bytes, Status>>;
 
 /// A message. As an extension of a unary response, it replaces that of the response. Clones share it.
 #[derive(Clone)]
@@ -38,7 +38,7 @@ pub struct WeakSteps(Weak<Mutex<Message>>);
 
 struct Message {
     prefix: Option<Bytes>,
-    is_slow: bool,
+    is_large: bool,
     rest: Rest,
     /// When the client last read a part.
     read_at: Instant,
@@ -52,20 +52,20 @@ enum Rest {
 }
 
 impl Steps {
-    /// Creates a message of `message_bytes`. `parts` returns the message in parts. If `is_slow`, it is
-    /// called on other threads.
+    /// Creates a message of `message_bytes`. `parts` returns the message in parts. If `is_large`, they
+    /// are dropped on another thread.
     pub fn new(
         message_bytes: u32,
-        is_slow: bool,
-        parts: impl Iterator<Item = Bytes> + Send + 'static,
+        is_large: bool,
+        parts: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
     ) -> Self {
         // The first byte means that the message is not compressed.
         let mut prefix = [0; PREFIX_BYTES];
         prefix[1..].copy_from_slice(&message_bytes.to_be_bytes());
         Self(Arc::new(Mutex::new(Message {
             prefix: Some(Bytes::copy_from_slice(&prefix)),
-            is_slow,
-            rest: Rest::Waiting(Box::new(parts)),
+            is_large,
+            rest: Rest::Waiting(Box::pin(parts)),
             read_at: clock::now(),
         })))
     }
@@ -115,8 +115,8 @@ impl fmt::Debug for Steps {
 /// A message that is being sent.
 pub(super) struct Sending {
     steps: Steps,
-    /// Returns the next part, and the rest if the message has not ended.
-    encoding: Option<BoxFuture<'static, Option<(Bytes, Parts)>>>,
+    /// The rest of the message, while its next part is being encoded.
+    encoding: Option<Parts>,
 }
 
 impl Sending {
@@ -137,31 +137,25 @@ impl Sending {
             if let Some(prefix) = message.prefix.take() {
                 return Poll::Ready(Some(Ok(prefix)));
             }
-            let mut parts = match mem::replace(&mut message.rest, Rest::Taken) {
+            let parts = match mem::replace(&mut message.rest, Rest::Taken) {
                 Rest::Waiting(parts) => parts,
                 Rest::Taken => return Poll::Ready(None),
                 Rest::Discarded => {
                     return Poll::Ready(Some(Err(Status::resource_exhausted(DISCARDED))));
                 }
             };
-            // At the end, `parts` are dropped on the other thread, too.
-            let step = move || parts.next().map(|part| (part, parts));
-            self.encoding = Some(match message.is_slow {
-                true => task::run_blocking(step).boxed(),
-                false => std::future::ready(step()).boxed(),
-            });
+            self.encoding = Some(parts);
         }
-        let Some(encoding) = &mut self.encoding else {
+        let Some(parts) = &mut self.encoding else {
             return Poll::Ready(None);
         };
-        let encoded = ready!(encoding.as_mut().poll(context));
-        self.encoding = None;
-        Poll::Ready(encoded.map(|(part, parts)| {
+        let part = ready!(parts.poll_next_unpin(context));
+        if let (Some(rest), Some(Ok(_))) = (self.encoding.take(), &part) {
             let mut message = self.steps.lock();
-            message.rest = Rest::Waiting(parts);
+            message.rest = Rest::Waiting(rest);
             message.read_at = clock::now();
-            Ok(part)
-        }))
+        }
+        Poll::Ready(part)
     }
 }
 
@@ -169,7 +163,7 @@ impl Sending {
 impl Drop for Sending {
     fn drop(&mut self) {
         let mut message = self.steps.lock();
-        if message.is_slow && matches!(message.rest, Rest::Waiting(_)) {
+        if message.is_large && matches!(message.rest, Rest::Waiting(_)) {
             drop_elsewhere(mem::replace(&mut message.rest, Rest::Taken));
         }
     }
@@ -222,7 +216,7 @@ mod tests {
 
     fn message() -> Steps {
         let parts = ["ab", "c"].map(|part| Bytes::from_static(part.as_bytes()));
-        Steps::new(3, false, parts.into_iter())
+        Steps::new(3, false, futures_util::stream::iter(parts.map(Ok)))
     }
 
     #[tokio::test]

@@ -13,32 +13,32 @@ mod field {
     pub(super) const LEASE: u32 = 6;
 }
 
-/// Size of the encoded pair.
-pub fn encoded_len(pair: &Pair<'_>) -> usize {
-    let bytes = |data: &[u8]| match data.len() {
+/// Size of the encoded pair with a value of this length, which need not be in the pair.
+pub fn encoded_len(pair: &Pair<'_>, value_bytes: usize) -> usize {
+    let bytes = |len| match len {
         0 => 0,
         len => key_len(field::KEY) + encoded_len_varint(len as u64) + len,
     };
     let number = |number| key_len(field::LEASE) + encoded_len_varint(number);
     let numbers = numbers(pair).map(|(_, it)| number(it)).sum::<usize>();
-    bytes(pair.key) + numbers + bytes(pair.value) + lease(pair).map_or(0, number)
+    bytes(pair.key.len()) + numbers + bytes(value_bytes) + lease(pair).map_or(0, number)
 }
 
 /// Appends the encoded pair.
 pub fn encode(pair: &Pair<'_>, out: &mut Vec<u8>) {
-    encode_before_value(pair, out);
+    encode_before_value(pair, pair.value.len(), out);
     out.extend_from_slice(pair.value);
     encode_after_value(pair, out);
 }
 
 /// Appends the beginning of the encoded pair, up to the length of the value.
-pub fn encode_before_value(pair: &Pair<'_>, out: &mut Vec<u8>) {
-    put_bytes_len(field::KEY, pair.key, out);
+pub fn encode_before_value(pair: &Pair<'_>, value_bytes: usize, out: &mut Vec<u8>) {
+    put_bytes_len(field::KEY, pair.key.len(), out);
     out.extend_from_slice(pair.key);
     for (field, number) in numbers(pair) {
         put_number(field, number, out);
     }
-    put_bytes_len(field::VALUE, pair.value, out);
+    put_bytes_len(field::VALUE, value_bytes, out);
 }
 
 /// Appends what follows the value.
@@ -64,10 +64,10 @@ fn lease(pair: &Pair<'_>) -> Option<u64> {
 }
 
 /// An empty field is omitted.
-fn put_bytes_len(field: u32, data: &[u8], out: &mut Vec<u8>) {
-    if !data.is_empty() {
+fn put_bytes_len(field: u32, len: usize, out: &mut Vec<u8>) {
+    if len > 0 {
         encode_key(field, WireType::LengthDelimited, out);
-        encode_varint(data.len() as u64, out);
+        encode_varint(len as u64, out);
     }
 }
 

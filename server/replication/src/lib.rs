@@ -3,3 +3,4 @@
 pub mod peers;
 pub mod raft;
 pub mod replica;
+pub mod values;

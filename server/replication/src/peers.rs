@@ -154,6 +154,13 @@ impl Peers {
         self.clients().keys().copied().collect()
     }
 
+    /// Returns the clients for all members except this one.
+    pub(crate) fn others(&self) -> Vec<PeerClient> {
+        let clients = self.clients();
+        let others = clients.iter().filter(|(id, _)| **id != self.member_id());
+        others.map(|(_, client)| client.clone()).collect()
+    }
+
     /// Returns the client for a member if it is known.
     pub fn get(&self, id: u64) -> Option<PeerClient> {
         self.clients().get(&id).cloned()

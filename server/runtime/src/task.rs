@@ -87,6 +87,12 @@ pub async fn run_in_turn<T: Send + 'static>(
     source::run_blocking(work).await
 }
 
+/// Runs reads of files, which block the thread that polls them, on a pool of threads that do nothing
+/// else. (In the simulator, they run in place.)
+pub async fn run_reading<T: Send + 'static>(reads: impl Future<Output = T> + Send + 'static) -> T {
+    source::run_reading(reads).await
+}
+
 /// Lowers the priority of the current thread permanently. For threads with work that no request
 /// waits for.
 pub fn lower_priority() {
@@ -194,7 +200,7 @@ mod real {
         num::NonZeroUsize,
         panic,
         sync::{
-            Arc,
+            Arc, LazyLock,
             atomic::{AtomicUsize, Ordering},
         },
         thread,
@@ -212,6 +218,9 @@ mod real {
     /// Number of threads per worker for [`super::run_blocking`]. Further work waits. There are more than a
     /// single connection can use.
     const APART_THREADS_MAX: usize = 3;
+
+    /// Number of threads for [`super::run_reading`]. Devices are faster with several reads at a time.
+    const READING_THREADS_MAX: usize = 16;
 
     /// Niceness of background threads. If all cores are busy, they get about a tenth of the CPU
     /// time of normal threads.
@@ -238,15 +247,33 @@ mod real {
     pub(super) async fn run_blocking<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        let mut running = Running(task::spawn_blocking(work));
-        match (&mut running.0).await {
-            Ok(done) => done,
-            Err(failed) => panic::resume_unwind(failed.into_panic()),
-        }
+        Running(task::spawn_blocking(work)).output().await
+    }
+
+    pub(super) async fn run_reading<T: Send + 'static>(
+        reads: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        static POOL: LazyLock<Runtime> = LazyLock::new(|| {
+            let mut builder = Builder::new_current_thread();
+            builder.max_blocking_threads(READING_THREADS_MAX);
+            let pool = builder.thread_name("read").build();
+            pool.expect("a runtime without drivers needs no resources")
+        });
+        let reading = POOL.spawn_blocking(|| POOL.handle().block_on(reads));
+        Running(reading).output().await
     }
 
     /// Work that is cancelled if it has not begun when this is dropped.
     struct Running<T>(task::JoinHandle<T>);
+
+    impl<T> Running<T> {
+        async fn output(mut self) -> T {
+            match (&mut self.0).await {
+                Ok(done) => done,
+                Err(failed) => panic::resume_unwind(failed.into_panic()),
+            }
+        }
+    }
 
     impl<T> Drop for Running<T> {
         fn drop(&mut self) {
@@ -379,6 +406,10 @@ mod simulated {
         let time = Duration::from_micros(u64::from(random % APART_US));
         tokio::time::sleep(time).await;
         done
+    }
+
+    pub(super) async fn run_reading<T>(reads: impl Future<Output = T>) -> T {
+        reads.await
     }
 
     pub(super) fn lower_priority() {}

@@ -1,5 +1,8 @@
 //! Writes a state as a snapshot.
 
+use std::{io, sync::Arc};
+
+use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
     View,
@@ -7,6 +10,7 @@ use quorate_core::{
     auth::Credential,
     members::Role,
     selection::Pair,
+    values::{NotLoaded, Reference},
     versions::{KeyVersion, KeyVersions},
 };
 use quorate_proto::{
@@ -30,10 +34,14 @@ const CLUSTER_VERSION: &str = "3.5.0";
 /// A small bucket, sorted before it is written.
 type Content = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// A snapshot in parts of at least a page, and then its digest.
+/// Returns a value that a state refers to. May block.
+pub type ReadValue = Arc<dyn Fn(Reference) -> io::Result<Bytes> + Send + Sync>;
+
+/// A snapshot in parts of at least a page, and then its digest. After an error, it is incomplete.
 pub struct Export {
     database: Database,
-    /// `None` after it was returned.
+    read: ReadValue,
+    /// `None` after it was returned, and after an error.
     digest: Option<Sha256>,
 }
 
@@ -86,8 +94,15 @@ impl Export {
         all.sort_unstable_by_key(|(name, _)| *name);
         Ok(Self {
             database: Database::new(all, magic)?,
+            read: Arc::new(|reference| Err(io::Error::other(NotLoaded(reference)))),
             digest: Some(Sha256::new()),
         })
+    }
+
+    /// Sets the source of the values that the state refers to. Each is read when its page is encoded.
+    #[must_use]
+    pub fn with_values(self, read: ReadValue) -> Self {
+        Self { read, ..self }
     }
 
     /// Size of the snapshot without its digest.
@@ -97,14 +112,16 @@ impl Export {
 }
 
 impl Iterator for Export {
-    type Item = Vec<u8>;
+    type Item = io::Result<Vec<u8>>;
 
-    fn next(&mut self) -> Option<Vec<u8>> {
-        let Some(part) = self.database.next() else {
-            return self.digest.take().map(|digest| digest.finalize().to_vec());
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut digest = self.digest.take()?;
+        let Some(part) = self.database.next_part(&self.read) else {
+            return Some(Ok(digest.finalize().to_vec()));
         };
-        if let Some(digest) = &mut self.digest {
-            digest.update(&part);
+        if let Ok(part) = &part {
+            digest.update(part);
+            self.digest = Some(digest);
         }
         Some(part)
     }
@@ -148,16 +165,22 @@ impl Elements for Keys {
         revision.encode(out);
     }
 
-    fn put_value(&self, position: usize, out: &mut Vec<u8>) {
-        pair::encode(&stored(&self.get(position)), out);
+    fn put_value(&self, position: usize, read: &ReadValue, out: &mut Vec<u8>) -> io::Result<()> {
+        let pair = stored(&self.get(position));
+        let loaded = self.0.reference(position).map(&**read).transpose()?;
+        let value = loaded.as_deref().unwrap_or(pair.value);
+        pair::encode(&Pair { value, ..pair }, out);
+        Ok(())
     }
 
     fn sizes(&self, position: usize) -> (usize, usize) {
         let version = self.get(position);
         let mark = usize::from(version.pair.is_none());
+        let (pair, reference) = (stored(&version), self.0.reference(position));
+        let value_bytes = reference.map_or(pair.value.len(), Reference::value_bytes);
         (
             RevisionKey::BYTES + mark,
-            pair::encoded_len(&stored(&version)),
+            pair::encoded_len(&pair, value_bytes),
         )
     }
 }

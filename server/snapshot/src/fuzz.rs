@@ -38,7 +38,8 @@ pub fn bbolt(input: &[u8]) -> Option<StateMachine> {
     let snapshot = Snapshot::read(Cursor::new(&file)).ok()?;
     let state = snapshot.data.finish(Vec::new()).ok()?;
     let export = Export::new(&state.view()).ok()?;
-    let again = Snapshot::read(Cursor::new(export.flatten().collect::<Vec<_>>()));
+    let parts = export.flat_map(|part| part.expect("all values are in memory"));
+    let again = Snapshot::read(Cursor::new(parts.collect::<Vec<_>>()));
     let again = again
         .expect("an export is readable")
         .data

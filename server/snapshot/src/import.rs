@@ -2,17 +2,19 @@
 
 use std::io::{Read, Seek};
 
+use bytes::Bytes;
 use prost::Message as _;
 use quorate_core::{
     Import, ImportedAuth,
     auth::{Credential, RoleContent, UserContent},
     kv::LeaseId,
+    values::Reference,
 };
 use quorate_proto::{authpb, core_responses, etcdserverpb::AlarmMember, mvccpb::KeyValue};
 
 use crate::{
     EtcdMembers,
-    bolt::read::{Database, FileError},
+    bolt::read::{Database, Element, FileError},
     buckets::{self, Lease, RevisionKey},
 };
 
@@ -39,6 +41,9 @@ pub enum ImportError {
 pub struct Snapshot {
     /// The data of the clients.
     pub data: Import,
+    /// The values that `data` refers to, with their offsets in the file that has them. In the order of
+    /// their revisions.
+    pub offsets: Vec<(Reference, u64)>,
     /// Log index of the last applied entry.
     pub applied_index: u64,
     /// Its term; 0 in the files of etcd 3.4.
@@ -60,6 +65,15 @@ impl Snapshot {
         Self::default().append(source)
     }
 
+    /// Begins a snapshot whose values of more than `bytes` are left in their files. [`Self::append`]
+    /// reads the first file, too.
+    pub fn with_threshold(bytes: usize) -> Self {
+        Self {
+            data: Import::with_threshold(bytes),
+            ..Self::default()
+        }
+    }
+
     /// Adds a later, incremental snapshot of the same cluster. It may repeat versions of keys.
     ///
     /// # Errors
@@ -78,10 +92,10 @@ impl Snapshot {
         self.members = EtcdMembers::default();
         for (name, root) in all {
             let name = String::from_utf8_lossy(&name);
-            database.for_each(&root, |key, value| {
-                let data = &mut self.data;
+            database.for_each(&root, |element| {
+                let (data, key, value) = (&mut self.data, element.key, element.value);
                 match (&*name, key) {
-                    (buckets::KEY, _) => read_version(data, known, key, value),
+                    (buckets::KEY, _) => self.read_version(known, &element),
                     (buckets::AUTH, _) => read_auth(&mut data.auth, key, value),
                     (buckets::USERS, _) => read_user(&mut data.auth, value),
                     (buckets::ROLES, _) => read_role(&mut data.auth, value),
@@ -112,6 +126,37 @@ impl Snapshot {
         }
     }
 
+    /// Skips versions up to the revision `known`.
+    fn read_version(&mut self, known: i64, element: &Element<'_>) -> Option<()> {
+        let (data, at) = (&mut self.data, RevisionKey::decode(element.key)?);
+        // `etcdutl` raises the revision by an element without a value.
+        data.revision = data.revision.max(at.main);
+        if element.value.is_empty() || at.main <= known {
+            return Some(());
+        }
+        let encoded = Bytes::copy_from_slice(element.value);
+        let (sub, kv) = (
+            at.sub.try_into().ok()?,
+            KeyValue::decode(encoded.clone()).ok()?,
+        );
+        if at.is_tombstone {
+            data.delete(at.main, sub, &kv.key);
+            return Some(());
+        }
+        let kv = Some(core_responses::key_value(kv)).filter(|kv| kv.mod_revision == at.main)?;
+        if let Some(reference) = data.put_or_refer(sub, &kv) {
+            // The decoded value is a part of the same buffer.
+            let position = kv
+                .value
+                .as_ptr()
+                .addr()
+                .checked_sub(encoded.as_ptr().addr())?;
+            self.offsets
+                .push((reference, element.offset + position as u64));
+        }
+        Some(())
+    }
+
     fn read_meta(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
         match key {
             buckets::APPLIED_INDEX => self.applied_index = number(value)?,
@@ -131,23 +176,6 @@ impl Snapshot {
 
 fn number(value: &[u8]) -> Option<u64> {
     value.try_into().ok().map(u64::from_be_bytes)
-}
-
-/// Skips versions up to the revision `known`.
-fn read_version(data: &mut Import, known: i64, key: &[u8], value: &[u8]) -> Option<()> {
-    let at = RevisionKey::decode(key)?;
-    // `etcdutl` raises the revision by an element without a value.
-    data.revision = data.revision.max(at.main);
-    if value.is_empty() || at.main <= known {
-        return Some(());
-    }
-    let (sub, kv) = (at.sub.try_into().ok()?, KeyValue::decode(value).ok()?);
-    match at.is_tombstone {
-        true => data.delete(at.main, sub, &kv.key),
-        false if kv.mod_revision == at.main => data.put(sub, &core_responses::key_value(kv)),
-        false => return None,
-    }
-    Some(())
 }
 
 fn read_auth(auth: &mut ImportedAuth, key: &[u8], value: &[u8]) -> Option<()> {

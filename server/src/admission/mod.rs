@@ -37,8 +37,8 @@ use quorate_proto::peer;
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{
-    Checkpoints, Directory, InitialData, LogOptions, LogPosition, OnFatal, Origin, Progress,
-    Provenance, Storage, StorageError,
+    Directory, InitialData, LogOptions, LogPosition, OnFatal, Origin, Progress, Provenance,
+    StateFiles, Storage, StorageError, ValueOptions, Values,
 };
 use tokio::sync::Mutex;
 use tonic::Status;
@@ -79,6 +79,7 @@ pub(crate) struct Admission {
     introduction: peer::IntroduceRequest,
     peers: Arc<Peers>,
     contacts: Contacts,
+    values: OnceLock<Values>,
     node: OnceLock<Arc<Node>>,
     /// Raised when this member has to give way to another cluster.
     displaced: Signal,
@@ -104,6 +105,7 @@ impl Admission {
             },
             peers,
             contacts: Contacts::new(attributes.member_id),
+            values: OnceLock::new(),
             node: OnceLock::new(),
             displaced: Signal::new(),
         })
@@ -198,18 +200,35 @@ impl Admission {
         }
     }
 
-    /// Opens only the checkpoints of the data directory.
-    pub(crate) async fn checkpoints(&self) -> Result<Checkpoints, StorageError> {
-        self.directory.lock().await.checkpoints().await
+    /// Opens only the checkpoints and values of the data directory.
+    pub(crate) async fn state_files(
+        &self,
+        options: ValueOptions,
+    ) -> Result<StateFiles, StorageError> {
+        self.directory.lock().await.state_files(options).await
     }
 
     /// Opens the data directory. Must be called after the member was admitted.
     pub(crate) async fn open(
         &self,
         options: LogOptions,
+        value_options: ValueOptions,
         on_fatal: OnFatal,
     ) -> Result<Storage, StorageError> {
-        self.directory.lock().await.open(options, on_fatal).await
+        let storage = self
+            .directory
+            .lock()
+            .await
+            .open(options, value_options, on_fatal)
+            .await?;
+        self.values.get_or_init(|| storage.values.clone());
+        Ok(storage)
+    }
+
+    /// Returns the values as soon as the directory is open. Members that replay their logs may need
+    /// each other's values before any of them has started Raft.
+    pub(crate) fn values(&self) -> Option<&Values> {
+        self.values.get()
     }
 
     /// Returns the answers that arrive within `patience`.

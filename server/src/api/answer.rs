@@ -1,16 +1,18 @@
 //! Responses of the KV service. Large ones are read on other threads, and encoded in steps while the
 //! client reads them.
 
+use futures_util::stream;
 use quorate_core::{
     Error,
     kv::KeyValue,
-    response::{DeleteRangeResponse, OpResponse},
+    response::{DeleteRangeResponse, OpResponse, RangeResponse, TxnResponse},
     selection::{AppliedTxn, DeferredRange, Selection},
+    values::Pairs,
 };
 use quorate_net::Steps;
-use quorate_proto::etcdserverpb as pb;
+use quorate_proto::etcdserverpb::{self as pb, ResponseHeader};
 use quorate_runtime::task;
-use tonic::Response;
+use tonic::{Response, Status};
 
 use super::{
     INLINE_KEYS_MAX,
@@ -27,15 +29,19 @@ pub(super) const WHOLE_BYTES_MAX: usize = 32 << 10;
 const KEY_BYTES: usize = size_of::<usize>();
 
 /// A response, or its encoding if it is large.
-pub(super) enum Answer<T> {
-    Whole(T),
+pub(super) enum Answer<R, T> {
+    /// A result whose values are not loaded yet, and what makes it a message.
+    Whole(R, ResponseHeader, fn(R, ResponseHeader) -> T),
     Steps(Encoding),
 }
 
-pub(super) fn range(selection: Selection, context: &Context) -> Answer<pb::RangeResponse> {
+pub(super) fn range(
+    selection: Selection,
+    context: &Context,
+) -> Answer<RangeResponse, pb::RangeResponse> {
     let header = context.header(selection.revision);
     if selection.len() <= INLINE_KEYS_MAX && selection.data_bytes() <= WHOLE_BYTES_MAX {
-        return Answer::Whole(convert::range_response(selection.into(), header));
+        return Answer::Whole(selection.into(), header, convert::range_response);
     }
     Answer::Steps(Encoding::range(selection, header))
 }
@@ -43,22 +49,22 @@ pub(super) fn range(selection: Selection, context: &Context) -> Answer<pb::Range
 pub(super) fn delete_range(
     deleted: DeleteRangeResponse,
     context: &Context,
-) -> Answer<pb::DeleteRangeResponse> {
+) -> Answer<DeleteRangeResponse, pb::DeleteRangeResponse> {
     let header = context.header(deleted.revision);
     let mut size = Size::default();
     size.add(&deleted.prev_kvs);
     match size.is_small() {
-        true => Answer::Whole(convert::delete_range_response(deleted, header)),
+        true => Answer::Whole(deleted, header, convert::delete_range_response),
         false => Answer::Steps(Encoding::delete_range(deleted, header)),
     }
 }
 
-pub(super) fn txn(done: AppliedTxn, context: &Context) -> Answer<pb::TxnResponse> {
+pub(super) fn txn(done: AppliedTxn, context: &Context) -> Answer<TxnResponse, pb::TxnResponse> {
     let header = context.header(done.revision);
     let mut size = Size::default();
     if size.add_txn(&done) && size.is_small() {
         let done = done.map_ranges(&mut DeferredRange::read);
-        return Answer::Whole(convert::txn_response(done, header));
+        return Answer::Whole(done, header, convert::txn_response);
     }
     Answer::Steps(Encoding::txn(done, header))
 }
@@ -73,7 +79,7 @@ struct Size {
 impl Size {
     fn add(&mut self, kvs: &[KeyValue]) {
         self.keys += kvs.len();
-        let bytes = kvs.iter().map(|kv| kv.key.len() + kv.value.len());
+        let bytes = kvs.iter().map(|kv| kv.key.len() + kv.value_bytes());
         self.bytes += bytes.sum::<usize>();
     }
 
@@ -138,30 +144,33 @@ impl Effort {
 /// Builds a response and returns it.
 ///
 /// # Errors
-/// The error of `build`, and [`ApiError::ResponseTooLarge`].
-pub(super) async fn respond<T: Default + Send + 'static>(
+/// The error of `build`, and those of [`send`].
+pub(super) async fn respond<R: Pairs + Send + 'static, T: Default + Send + 'static>(
     context: &Context,
     effort: Effort,
-    build: impl FnOnce() -> Result<Answer<T>, Error> + Send + 'static,
+    build: impl FnOnce() -> Result<Answer<R, T>, Error> + Send + 'static,
 ) -> Result<Response<T>, ApiError> {
     let answer = match &effort.memory {
         None => build()?,
         Some(_) => task::run_blocking(build).await?,
     };
-    send(context, effort, answer)
+    send(context, effort, answer).await
 }
 
 /// Returns a response.
 ///
 /// # Errors
-/// [`ApiError::ResponseTooLarge`].
-pub(super) fn send<T: Default>(
+/// [`ApiError::ResponseTooLarge`], or a value cannot be read.
+pub(super) async fn send<R: Pairs + Send, T: Default>(
     context: &Context,
     effort: Effort,
-    answer: Answer<T>,
+    answer: Answer<R, T>,
 ) -> Result<Response<T>, ApiError> {
     let encoding = match answer {
-        Answer::Whole(response) => return Ok(Response::new(response)),
+        Answer::Whole(mut result, header, convert) => {
+            context.node.values().load(&mut result).await?;
+            return Ok(Response::new(convert(result, header)));
+        }
         Answer::Steps(encoding) => encoding,
     };
     let mut response = Response::new(T::default());
@@ -184,9 +193,20 @@ pub(super) fn steps(
     let is_slow = effort.memory.is_some();
     let mut reservation = effort.memory.unwrap_or_else(|| memory.take(needed));
     reservation.adapt(needed, encoding.bytes());
-    // Released when the response was sent, or is dropped.
-    let parts = encoding.inspect(move |_| {
-        let _ = &reservation;
+    // The memory is released when the response was sent, or is dropped.
+    let rest = (encoding, reservation, context.node.values().clone());
+    let parts = stream::try_unfold(rest, move |mut rest| async move {
+        // At the end, the rest is dropped on the other thread, too.
+        let next = move || rest.0.next().map(|step| (step, rest));
+        let next = match is_slow {
+            true => task::run_blocking(next).await,
+            false => next(),
+        };
+        let Some((step, rest)) = next else {
+            return Ok::<_, Status>(None);
+        };
+        let part = step.complete(&rest.2).await.map_err(ApiError::from)?;
+        Ok(Some((part, rest)))
     });
     let steps = Steps::new(bytes, is_slow, parts);
     memory.note(&steps);

@@ -9,6 +9,7 @@ use quorate_core::{
     probe,
     request::RangeRequest,
     response::RangeResponse,
+    values::{self, Load, ReadError},
 };
 use quorate_proto::etcdserverpb::ResponseHeader;
 use quorate_runtime::Signal;
@@ -181,7 +182,7 @@ impl Context {
         }
     }
 
-    /// Reads linearizably as the caller. Not suitable for large ranges.
+    /// Reads linearizably as the caller. Not suitable for large ranges, or for sorting by value.
     ///
     /// # Errors
     /// The errors of [`Self::author`] and [`Node::read_barrier`], and missing permissions.
@@ -194,6 +195,23 @@ impl Context {
         let author = self.author(caller).await?;
         let view = self.node.view();
         view.authorize_range(&author, request)?;
-        Ok(view.range(request)?)
+        let mut read = view.range(request)?;
+        self.node.values().load(&mut read).await?;
+        Ok(read)
+    }
+
+    /// Runs a read that may need stored values on another thread.
+    ///
+    /// # Errors
+    /// The refusal of the read, or a value cannot be read.
+    pub(super) async fn with_values<T: Send + 'static>(
+        &self,
+        mut read: impl FnMut(Load<'_>) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let computed = self
+            .node
+            .values()
+            .compute(move |load| values::refusal(read(load)));
+        Ok(Box::pin(computed).await??)
     }
 }

@@ -1,7 +1,9 @@
 //! Maps every error to etcd's gRPC code and exact text. Clients match on both.
 
 use quorate_auth::{JwtError, PasswordError};
-use quorate_core::{Error, auth::AuthError, members::MemberError, version::DowngradeError};
+use quorate_core::{
+    Error, auth::AuthError, members::MemberError, values::NotLoaded, version::DowngradeError,
+};
 use tonic::{Code, Status};
 
 use crate::node::NodeError;
@@ -54,6 +56,12 @@ impl From<NodeError> for ApiError {
 impl From<Error> for ApiError {
     fn from(error: Error) -> Self {
         Self::Node(NodeError::Refused(error))
+    }
+}
+
+impl From<NotLoaded> for ApiError {
+    fn from(_: NotLoaded) -> Self {
+        Self::Node(NodeError::DamagedValue)
     }
 }
 
@@ -281,6 +289,14 @@ fn of_node(error: &NodeError) -> (Code, &'static str) {
         NodeError::LeaderFailed => (
             Code::Unavailable,
             "etcdserver: request timed out, possibly due to previous leader failure",
+        ),
+        NodeError::DamagedValue => (
+            Code::Unavailable,
+            "quorate: a value is damaged on this member's disk, and was not repaired yet; try another member, but a write may have taken effect",
+        ),
+        NodeError::TooManyValues => (
+            Code::InvalidArgument,
+            "quorate: the transaction would compare more than 256 MiB of values; compare fewer keys, or their revisions",
         ),
         NodeError::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
         // etcd intends RESOURCE_EXHAUSTED, but loses the code on the way to the client.

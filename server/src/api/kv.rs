@@ -6,6 +6,7 @@ use quorate_core::{
     auth::{AuthError, Author},
     kv::KeyRange,
     request::{Op, TxnRequest as CoreTxn},
+    values::{self, Load, ReadError},
     version::Version,
 };
 use quorate_proto::etcdserverpb::{
@@ -25,7 +26,10 @@ use super::{
     errors::ApiError,
     metadata, quota, range_stream,
 };
-use crate::slow_requests::READING;
+use crate::{
+    node::{NodeError, within_value_limit},
+    slow_requests::READING,
+};
 
 /// How many more keys a transaction may read than compare. All members evaluate its compares before they
 /// continue, but only one reads, on another thread.
@@ -64,10 +68,16 @@ impl Kv for KvService {
         stages::set_key(&request.key);
         quota::check_put(&self.0.node, &request).await?;
         let command = Command::Put(convert::put(request)?);
-        let (_, Outcome::Put(put)) = self.0.propose(&caller, command).await? else {
+        let (_, Outcome::Put(mut put)) = self.0.propose(&caller, command).await? else {
             unreachable!("unexpected response to a put");
         };
         let header = self.0.header(put.revision);
+        self.0
+            .node
+            .values()
+            .load(&mut put)
+            .await
+            .map_err(ApiError::from)?;
         Ok(Response::new(convert::put_response(put, header)))
     }
 
@@ -132,13 +142,13 @@ impl KvService {
             self.0.node.read_barrier().await?;
         }
         let author = self.0.author(caller).await?;
-        if is_key(&request.range) {
+        if is_key(&request.range) && !request.sorts_by_value() {
             let read = self.0.node.with_state(|state| {
                 state.authorize_range(&author, &request)?;
                 state.select(&request)
             })?;
             self.0.node.replica().metrics.keys.read();
-            return answer::send(&self.0, Effort::default(), answer::range(read, &self.0));
+            return answer::send(&self.0, Effort::default(), answer::range(read, &self.0)).await;
         }
         stages::begin(READING);
         let (view, context) = (self.0.node.view(), self.0.clone());
@@ -146,6 +156,12 @@ impl KvService {
         let is_long = view.is_wide(&request.range, INLINE_KEYS_MAX);
         let effort = Effort::new(&self.0, is_long).await?;
         self.0.node.replica().metrics.keys.read();
+        if request.sorts_by_value() {
+            let read = move |load: Load<'_>| {
+                Ok(answer::range(view.select_with(&request, load)?, &context))
+            };
+            return answer::send(&self.0, effort, self.0.with_values(read).await?).await;
+        }
         let build = move || Ok(answer::range(view.select(&request)?, &context));
         answer::respond(&self.0, effort, build).await
     }
@@ -173,14 +189,22 @@ impl KvService {
             self.0.node.read_barrier().await?;
         }
         let author = self.0.author(caller).await?;
+        let needs_values = request.reads_values() || request.sorts_by_value();
         if request.has_only_keys() {
+            let values = self.0.node.values();
             let read = self.0.node.with_state(|state| {
-                state.authorize_txn(&author, &request)?;
-                let read = state.read_txn(&request)?;
-                check_age(&author, state).map(|()| read)
-            })?;
-            self.0.node.replica().metrics.keys.read_txn(&read);
-            return answer::send(&self.0, Effort::default(), answer::txn(read, &self.0));
+                state
+                    .authorize_txn(&author, &request)
+                    .map_err(Error::from)?;
+                let read = state.read_txn_with(&request, &mut values.prompt())?;
+                Ok(check_age(&author, state).map(|()| read)?)
+            });
+            // If a value has to be read from the disk, the transaction is repeated below.
+            if let Ok(read) = values::refusal(read) {
+                let read = read?;
+                self.0.node.replica().metrics.keys.read_txn(&read);
+                return answer::send(&self.0, Effort::default(), answer::txn(read, &self.0)).await;
+            }
         }
         stages::begin(READING);
         let (view, context) = (self.0.node.view(), self.0.clone());
@@ -188,14 +212,20 @@ impl KvService {
         let is_long = view.is_wide_txn(&request, INLINE_KEYS_MAX);
         let effort = Effort::new(&self.0, is_long).await?;
         let keys_max = limits.max_txn_keys;
-        let build = move || {
+        let read = move |load: Load<'_>| {
             check_size(&view, &request, keys_max)?;
-            view.check_compares(&request, keys_max)?;
-            let read = view.read_txn(&request)?;
+            if let Err(refused) = check_compares(&view, &request, keys_max, load)? {
+                return Ok(Err(refused));
+            }
+            let read = view.read_txn_with(&request, load)?;
             context.node.replica().metrics.keys.read_txn(&read);
-            Ok(answer::txn(read, &context))
+            Ok(Ok(answer::txn(read, &context)))
         };
-        answer::respond(&self.0, effort, build).await
+        let answer = match is_long || needs_values {
+            true => self.0.with_values(read).await?,
+            false => values::refusal(read(&mut self.0.node.values().prompt()))??,
+        };
+        answer::send(&self.0, effort, answer?).await
     }
 
     /// Runs a transaction that may write.
@@ -212,6 +242,7 @@ impl KvService {
             false => request,
         };
         let effort = Effort::new(&self.0, is_long).await?;
+        let sorts_by_value = request.sorts_by_value();
         let command = match compares_range(&request) {
             true => Box::pin(self.bounded(caller, request)).await?,
             false => Command::Txn(request),
@@ -220,6 +251,14 @@ impl KvService {
             unreachable!("unexpected response to a transaction");
         };
         let context = self.0.clone();
+        if sorts_by_value {
+            let sort = move |load: Load<'_>| {
+                let mut sorted = done.clone();
+                sorted.sort_with(load)?;
+                Ok(answer::txn(sorted, &context))
+            };
+            return answer::send(&self.0, effort, self.0.with_values(sort).await?).await;
+        }
         let build = move || Ok(answer::txn(done, &context));
         answer::respond(&self.0, effort, build).await
     }
@@ -239,16 +278,26 @@ impl KvService {
         let view = self.0.node.view();
         let is_known = view.cluster_version() >= Some(Version::BOUNDED_TXN);
         let keys_max = self.0.node.limits().max_txn_keys;
-        let check = move || {
-            let checked = view.check_compares(&request, keys_max);
-            checked.map(|()| request)
-        };
-        let request = task::run_blocking(check).await?;
+        let checked = request.clone();
+        let check = move |load: Load<'_>| check_compares(&view, &checked, keys_max, load);
+        self.0.with_values(check).await??;
         Ok(match is_known {
             true => Command::BoundedTxn { request, keys_max },
             false => Command::Txn(request),
         })
     }
+}
+
+/// Refuses a transaction that compares too many keys, or too many values.
+fn check_compares(
+    view: &View,
+    request: &CoreTxn,
+    keys_max: u64,
+    load: Load<'_>,
+) -> Result<Result<(), NodeError>, ReadError> {
+    within_value_limit(load, |load| {
+        view.check_compares_with(request, keys_max, load)
+    })
 }
 
 /// Returns the key of the first comparison, or else of the first operation.

@@ -53,7 +53,7 @@ impl Maintenance for MaintenanceService {
             raft_term: status.term,
             raft_applied_index: status.applied_index,
             errors,
-            // The state is in memory and has no free pages.
+            // Free space in files is reclaimed by itself, and does not count.
             db_size_in_use: signed(shown_size(status.db_size_bytes)),
             is_learner: self.0.node.is_learner(),
             storage_version: String::new(),
@@ -114,7 +114,10 @@ impl Maintenance for MaintenanceService {
         let header = self.0.header(view.revision());
         let began = clock::now();
         stages::begin_at("hashing", began);
-        let hash = task::run_blocking(move || view.content_hash()).await;
+        let hash = self
+            .0
+            .with_values(move |load| Ok(view.content_hash_with(load)?))
+            .await?;
         let hashes = &self.0.node.metrics().hashes;
         hashes.content.observe_time(began.elapsed());
         Ok(Response::new(HashResponse {

@@ -11,19 +11,21 @@
 //! A request that sorts by something other than the key needs all keys before it can return the
 //! first one. It is read at once, like a range, and only the response is split into chunks.
 
-use std::iter;
+use std::{iter, mem};
 
-use futures_util::stream;
+use futures_util::{StreamExt as _, stream};
 use prost::Message as _;
 use quorate_core::{
     Error, Valid, View,
     request::{PageRequest, RangeRequest},
     response::{Page, RangeResponse as Read},
+    values::Load,
 };
 use quorate_proto::etcdserverpb::{
     self as pb, RangeResponse, RangeStreamResponse, ResponseHeader,
     range_request::{SortOrder, SortTarget},
 };
+use quorate_proto::pair;
 use quorate_runtime::task;
 
 use super::{
@@ -62,15 +64,17 @@ pub(super) async fn open(
     let header = context.header(view.revision());
     if order == Order::Sorted {
         let memory = Effort::new(context, true).await?;
-        let read = task::run_blocking(move || view.range(&request)).await?;
+        let read = move |load: Load<'_>| Ok(Read::from(view.select_with(&request, load)?));
         let chunk_bytes = context.node.limits().max_request_bytes;
-        let chunks = cut(convert::range_response(read, header), chunk_bytes);
-        let responses = chunks.map(move |chunk| {
+        let chunks = cut(context.with_values(read).await?, header, chunk_bytes);
+        let context = context.clone();
+        let responses = stream::iter(chunks).then(move |chunk| {
             // Released at the end of the stream.
             let _ = &memory;
-            Ok(respond(chunk))
+            let context = context.clone();
+            async move { Ok(respond(chunk.load(&context).await?)) }
         });
-        return Ok(Box::pin(stream::iter(responses)));
+        return Ok(Box::pin(responses));
     }
     let chunks = Chunks::new(context.clone(), header, request.into_inner());
     Ok(Box::pin(stream::unfold(Some(chunks), Chunks::respond)))
@@ -102,29 +106,43 @@ fn respond(chunk: RangeResponse) -> RangeStreamResponse {
     }
 }
 
-/// Splits a response into chunks of about `chunk_bytes`. The last one has the header and the count.
-fn cut(whole: RangeResponse, chunk_bytes: usize) -> impl Iterator<Item = RangeResponse> {
-    let mut kvs = whole.kvs.into_iter();
-    let mut rest = Some(RangeResponse {
-        kvs: Vec::new(),
-        ..whole
-    });
+/// A chunk whose values are not loaded yet.
+struct Chunk {
+    read: Read,
+    /// Only the last chunk has one.
+    header: Option<ResponseHeader>,
+}
+
+impl Chunk {
+    async fn load(mut self, context: &Context) -> Result<RangeResponse, ApiError> {
+        context.node.values().load(&mut self.read).await?;
+        Ok(RangeResponse {
+            header: self.header,
+            ..convert::range_response(self.read, ResponseHeader::default())
+        })
+    }
+}
+
+/// Splits a result into chunks of about `chunk_bytes`. The last one has the header and the count.
+fn cut(mut whole: Read, header: ResponseHeader, chunk_bytes: usize) -> impl Iterator<Item = Chunk> {
+    let mut rest = mem::take(&mut whole.kvs).into_iter();
+    let mut last = Some(whole);
     iter::from_fn(move || {
-        let last = rest.take()?;
-        let (mut chunk, mut bytes) = (Vec::new(), 0);
+        last.as_ref()?;
+        let (mut kvs, mut bytes) = (Vec::new(), 0);
         while bytes < chunk_bytes
-            && let Some(kv) = kvs.next()
+            && let Some(kv) = rest.next()
         {
-            bytes += kv.encoded_len();
-            chunk.push(kv);
+            bytes += pair::encoded_len(&(&kv).into(), kv.value_bytes());
+            kvs.push(kv);
         }
-        if kvs.len() == 0 {
-            return Some(RangeResponse { kvs: chunk, ..last });
-        }
-        rest = Some(last);
-        Some(RangeResponse {
-            kvs: chunk,
-            ..RangeResponse::default()
+        let last = last.take_if(|_| rest.len() == 0);
+        Some(Chunk {
+            header: last.is_some().then_some(header),
+            read: Read {
+                kvs,
+                ..last.unwrap_or_default()
+            },
         })
     })
 }
@@ -185,19 +203,18 @@ impl Chunks {
         // Depends on the whole rest and not on the chunk: the last chunk counts all keys beyond the
         // limit.
         let is_wide = view.is_wide(&self.next.range, INLINE_KEYS_MAX);
-        let read = move || {
-            let chunk = self.take(&view)?;
-            let rest = chunk.header.is_none().then_some(self);
-            Ok((chunk, rest))
+        let read = move || self.take(&view).map(|chunk| (chunk, self));
+        let (chunk, mut rest) = match is_wide {
+            true => task::run_blocking(read).await?,
+            false => read()?,
         };
-        if is_wide {
-            task::run_blocking(read).await
-        } else {
-            read()
-        }
+        let chunk = chunk.load(&rest.context).await?;
+        rest.resize(chunk.encoded_len());
+        let rest = chunk.header.is_none().then_some(rest);
+        Ok((chunk, rest))
     }
 
-    fn take(&mut self, view: &View) -> Result<RangeResponse, Error> {
+    fn take(&mut self, view: &View) -> Result<Chunk, Error> {
         let (mut page, mut more_count) = (Page::default(), 0);
         if self.count_only {
             more_count = self.count(view)?;
@@ -226,12 +243,8 @@ impl Chunks {
             },
             ..Read::default()
         };
-        let mut chunk = convert::range_response(read, self.header);
-        if !is_last {
-            chunk.header = None;
-            self.resize(chunk.encoded_len());
-        }
-        Ok(chunk)
+        let header = is_last.then_some(self.header);
+        Ok(Chunk { read, header })
     }
 
     /// Counts the remaining keys.

@@ -1,6 +1,6 @@
 //! Streams the state as a snapshot of etcd (docs/etcd/snapshot.md §5).
 
-use std::task::Poll;
+use std::{io, task::Poll};
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
@@ -10,7 +10,12 @@ use quorate_snapshot::Export;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
-use super::{ResponseStream, context::Context, errors::ApiError};
+use super::{
+    ResponseStream,
+    context::Context,
+    errors::{self, ApiError},
+};
+use crate::node::NodeError;
 
 /// Size of the blobs, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
@@ -20,7 +25,7 @@ const PART_BYTES: usize = 256 << 10;
 
 /// The rest of a snapshot.
 struct Sending {
-    /// `None` after the digest.
+    /// `None` at the end, and after an error.
     export: Option<Export>,
     /// Size of the rest without the digest.
     left: u64,
@@ -42,7 +47,7 @@ pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotRes
         export.map_err(|error| Status::failed_precondition(format!("quorate: {error}")))?;
     let sending = Sending {
         left: export.bytes(),
-        export: Some(export),
+        export: Some(export.with_values(context.node.read_value())),
         part: Bytes::new(),
         _turn: turn,
     };
@@ -60,7 +65,11 @@ pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotRes
 impl Sending {
     async fn respond(mut self) -> Option<(Result<SnapshotResponse, Status>, Self)> {
         if self.part.is_empty() {
-            self = self.encode().await?;
+            match self.encode().await {
+                Ok(part) if part.is_empty() => return None,
+                Ok(part) => self.part = part.into(),
+                Err(_) => return Some((Err(errors::status(NodeError::DamagedValue)), self)),
+            }
         }
         let blob = self.part.split_to(self.part.len().min(BLOB_BYTES));
         // The digest does not count.
@@ -73,19 +82,24 @@ impl Sending {
         Some((Ok(response), self))
     }
 
-    /// Encodes the next part. Returns `None` at the end. The digest is a part of its own.
-    async fn encode(mut self) -> Option<Self> {
-        let (mut export, left) = (self.export.take()?, self.left);
-        let encode = move || {
-            let mut part = export.next()?;
-            while part.len() < PART_BYTES && (part.len() as u64) < left {
-                part.extend(export.next()?);
-            }
-            Some((export, part))
+    /// Encodes the next part, which is empty at the end. The digest is a part of its own.
+    async fn encode(&mut self) -> io::Result<Vec<u8>> {
+        let (Some(mut export), left) = (self.export.take(), self.left) else {
+            return Ok(Vec::new());
         };
-        let (export, part) = task::run_blocking(encode).await?;
-        self.export = Some(export);
-        self.part = part.into();
-        Some(self)
+        let encode = move || {
+            let mut part = export.next().transpose()?.unwrap_or_default();
+            while part.len() < PART_BYTES
+                && (part.len() as u64) < left
+                && let Some(more) = export.next()
+            {
+                part.extend(more?);
+            }
+            // At the end, the export is dropped on this thread.
+            io::Result::Ok(((!part.is_empty()).then_some(export), part))
+        };
+        let part;
+        (self.export, part) = task::run_blocking(encode).await?;
+        Ok(part)
     }
 }

@@ -144,10 +144,14 @@ impl Session {
                     return Some((Err(to_grpc_go_status(status)), None));
                 }
                 Step::Request(None) => session.requests.stream = None,
-                Step::Response(Some(response)) => {
+                Step::Response(Some(mut response)) => {
                     let header = session.context.header(response.revision);
                     let many = response.events.len() > WATCH_INLINE_EVENTS_MAX;
                     if !many && data_bytes(&response) <= WHOLE_BYTES_MAX {
+                        let values = session.context.node.values();
+                        if let Err(error) = values.load(&mut response.events).await {
+                            return Some((Err(ApiError::from(error).into()), None));
+                        }
                         let response = convert::watch_response(response, header);
                         return Some((Ok(response), Some(session)));
                     }
@@ -251,7 +255,7 @@ fn data_bytes(response: &quorate_core::watch::WatchResponse) -> usize {
 }
 
 fn kv_bytes(kv: &KeyValue) -> usize {
-    kv.key.len() + kv.value.len()
+    kv.key.len() + kv.value_bytes()
 }
 
 /// Formats an error as a Go client would print it.

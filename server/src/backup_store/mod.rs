@@ -176,12 +176,12 @@ impl Objects {
             while part.len() < PART_BYTES
                 && let Some(more) = content.next()
             {
-                part.extend(more);
+                part.extend(more?);
             }
             rest = part.split_off(part.len().min(PART_BYTES));
-            part
+            io::Result::Ok(part)
         };
-        let mut part = next_part();
+        let mut part = next_part()?;
         if part.len() < PART_BYTES {
             self.store.put(&path, part.into()).await.map_err(causes)?;
             return Ok(());
@@ -189,14 +189,14 @@ impl Objects {
         let mut upload = self.store.put_multipart(&path).await.map_err(causes)?;
         let sent = async {
             while !part.is_empty() {
-                upload.put_part(part.into()).await?;
-                part = next_part();
+                upload.put_part(part.into()).await.map_err(causes)?;
+                part = next_part()?;
             }
-            upload.complete().await
+            upload.complete().await.map_err(causes)
         };
         if let Err(error) = sent.await {
             let _ = upload.abort().await;
-            return Err(causes(error));
+            return Err(error);
         }
         Ok(())
     }

@@ -8,7 +8,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use quorate_core::Import;
 use quorate_replication::raft::FOUNDING_TERM;
 use quorate_runtime::disk::{Disk, DiskFile};
 use quorate_snapshot::{
@@ -16,7 +15,7 @@ use quorate_snapshot::{
 };
 use quorate_storage::{ETCD_WAL, EtcdFiles, lock_soon};
 
-use super::{EtcdLog, etcd_log::replay};
+use super::{EtcdLog, Imported, etcd_log::replay};
 
 /// Why the directory cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -84,7 +83,7 @@ pub struct EtcdDirectory {
     /// Number of entries that the database did not have.
     pub replayed: usize,
     /// The data of the clients.
-    pub data: Import,
+    pub data: Imported,
     /// Whether it was restored from a snapshot, and has not had a leader since.
     pub is_restored: bool,
     /// Whether the alarm CORRUPT is raised.
@@ -97,7 +96,8 @@ pub struct EtcdDirectory {
 
 impl EtcdDirectory {
     /// Reads the database and the log. Returns `None` if etcd has stopped before it had any data.
-    /// `learners_max` is the limit that etcd had. Blocks the thread.
+    /// `learners_max` is the limit that etcd had. Values of more than `threshold` bytes are left in
+    /// the database. Blocks the thread.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -105,6 +105,7 @@ impl EtcdDirectory {
         disk: &dyn Disk,
         paths: &EtcdPaths,
         learners_max: usize,
+        threshold: usize,
     ) -> Result<Option<Self>, ReadError> {
         let (name, segments) = (format!("{}/db", paths.snap), find_log(disk, paths).await?);
         let file = match disk.open(&name, false).await {
@@ -118,7 +119,7 @@ impl EtcdDirectory {
         }
         // The list may have changed while etcd had the lock.
         let segments = find_log(disk, paths).await?;
-        let mut database = match read_database(&*file).await {
+        let mut database = match read_database(&*file, threshold).await {
             // etcd creates the file before it has found its cluster.
             Err(ImportError::NoKeys) if segments.is_empty() => return Ok(None),
             read => read.map_err(at(disk, &name))?,
@@ -137,17 +138,22 @@ impl EtcdDirectory {
         }
         // etcd may have stopped while it installed a snapshot from its leader.
         let received = format!("{}/{:016x}.snap.db", paths.snap, wal.snapshot_index());
+        let mut source = file.clone();
         if wal.snapshot_index() > database.applied_index
             && let Ok(file) = disk.open(&received, false).await
         {
-            database = read_database(&*file).await.map_err(at(disk, &received))?;
+            database = read_database(&*file, threshold)
+                .await
+                .map_err(at(disk, &received))?;
+            source = file;
         }
         let (log, has_v2_keys) = read_members(disk, paths, &database, &wal, learners_max).await?;
         let (owner, term) = (wal.owner(), wal.state().term.max(log.last.term));
         let is_restored = log.last.term == FOUNDING_TERM && wal.snapshot_index() > 0;
         let entries = wal.into_entries(database.applied_index);
         let entries = entries.map_err(at(disk, ""))?;
-        let (data, is_corrupt) = replay(database, &entries).map_err(at(disk, ""))?;
+        let data = Imported::take(&mut database, source);
+        let (data, is_corrupt) = replay(data, &database.alarms, &entries).map_err(at(disk, ""))?;
         let segment = disk.open(last_segment, false).await;
         Ok(Some(Self {
             owner,
@@ -262,9 +268,9 @@ async fn read_all(disk: &dyn Disk, name: &str) -> Result<Bytes, ReadError> {
     read.await.map_err(at(disk, name))
 }
 
-async fn read_database(file: &dyn DiskFile) -> Result<Snapshot, ImportError> {
+async fn read_database(file: &dyn DiskFile, threshold: usize) -> Result<Snapshot, ImportError> {
     let (bytes, offset) = (file.size_bytes().await.map_err(FileError::Io)?, 0);
-    Snapshot::read(Cursor {
+    Snapshot::with_threshold(threshold).append(Cursor {
         file,
         bytes,
         offset,

@@ -10,6 +10,7 @@ use quorate_core::{
     codec::DecodeError,
     kv::{KeyRange, LeaseId},
     request::Op,
+    values::NotLoaded,
 };
 use quorate_proto::{
     core_responses,
@@ -17,10 +18,11 @@ use quorate_proto::{
         Request, V2Request,
         request::{AuthChange, Change},
     },
-    etcdserverpb::{AlarmType, alarm_request},
+    etcdserverpb::{AlarmMember, AlarmType, alarm_request},
 };
-use quorate_snapshot::{Snapshot, WalEntry};
+use quorate_snapshot::WalEntry;
 
+use super::{Imported, ImportedValues};
 use crate::api::{alarm_kind, convert};
 
 /// The shortest time to live that etcd grants with its default election timeout, seconds.
@@ -32,6 +34,9 @@ pub(super) enum ReplayError {
     /// The parts of the database contradict each other.
     #[error("the database is invalid: {0}")]
     Database(#[from] DecodeError),
+    /// The database cannot be read a second time.
+    #[error(transparent)]
+    Value(#[from] NotLoaded),
     /// The effect of the entry with this index is not known.
     #[error(
         "cannot apply entry {0} of the log; start etcd and stop it with SIGTERM, so that it applies the entry"
@@ -47,41 +52,50 @@ struct Unsupported;
 /// # Errors
 /// See [`ReplayError`].
 pub(super) fn replay(
-    database: Snapshot,
+    database: Imported,
+    alarms: &[AlarmMember],
     entries: &[WalEntry],
-) -> Result<(Import, bool), ReplayError> {
+) -> Result<(Imported, bool), ReplayError> {
+    let mut alarms = alarms.iter();
     if entries.is_empty() {
-        let mut alarms = database.alarms.iter();
-        let is_corrupt = alarms.any(|it| it.alarm() == AlarmType::Corrupt);
-        return Ok((database.data, is_corrupt));
+        return Ok((database, alarms.any(|it| it.alarm() == AlarmType::Corrupt)));
     }
-    let mut state = database.data.finish(Vec::new())?;
-    let alarms = database.alarms.iter();
+    let (mut state, mut values) = (database.data.finish(Vec::new())?, database.values);
     for command in alarms.filter_map(|it| alarm(AlarmAction::Activate, it.alarm(), it.member_id)) {
-        apply(&mut state, Author::Member, command);
+        apply(&mut state, &mut values, Author::Member, command)?;
     }
     for entry in entries.iter().filter(|entry| !entry.is_member_change) {
         match decode(&entry.data) {
             Ok(None) => {}
             Ok(Some((author, command))) if !is_uncertain(&state, &author, &command) => {
-                apply(&mut state, author, command)
+                apply(&mut state, &mut values, author, command)?;
             }
             _ => return Err(ReplayError::Entry(entry.index)),
         }
     }
     let is_corrupt = state.alarms().any(|it| it.kind == AlarmKind::Corrupt);
-    Ok((Import::of(&state), is_corrupt))
+    let data = Import::of(&state);
+    Ok((Imported { data, values }, is_corrupt))
 }
 
-fn apply(state: &mut StateMachine, author: Author, command: Command) {
-    let index = state.applied_index() + 1;
-    state.apply(Entry {
-        index,
+fn apply(
+    state: &mut StateMachine,
+    values: &mut ImportedValues,
+    author: Author,
+    command: Command,
+) -> Result<(), NotLoaded> {
+    let entry = Entry {
+        index: state.applied_index() + 1,
         term: 1,
         time_ms: 0,
         author,
         command,
-    });
+    };
+    let (_, new_values) = state.apply_with(&entry, &mut |it| values.load(it))?;
+    for (version, value) in new_values {
+        values.add(version.reference(), value);
+    }
+    Ok(())
 }
 
 /// Whether some versions of etcd execute a command that is refused here. During an alarm, they check

@@ -1,7 +1,7 @@
 //! The data directory.
 
 use quorate_metrics::Page;
-use quorate_storage::{Checkpoints, Log};
+use quorate_storage::{Checkpoints, Log, Values};
 
 use crate::node::Node;
 
@@ -58,4 +58,44 @@ pub(super) fn add(page: &mut Page, node: &Node, log: &Log, checkpoints: &Checkpo
             latest.position.entry_index(),
         );
     }
+    add_values(page, node.values());
+}
+
+fn add_values(page: &mut Page, values: &Values) {
+    let (usage, metrics) = (values.usage(), values.metrics());
+    page.gauge(
+        "quorate_value_files",
+        "Number of files with large values.",
+        usage.files,
+    );
+    page.gauge(
+        "quorate_value_files_size_bytes",
+        "Size of these files, in bytes.",
+        usage.file_bytes,
+    );
+    page.gauge(
+        "quorate_values_unwritten_bytes",
+        "Size of the large values that are only in memory and in the log, in bytes.",
+        usage.unwritten_bytes,
+    );
+    page.gauge(
+        "quorate_values_damaged",
+        "Number of values that cannot be read until another member has sent them.",
+        usage.damaged,
+    );
+    page.counter(
+        "quorate_values_written_bytes_total",
+        "Number of bytes written to value files, including those of cleaning.",
+        metrics.syncs.bytes.get(),
+    );
+    page.counter(
+        "quorate_values_failed_reads_total",
+        "Number of reads of values that failed, or did not match their checksums.",
+        metrics.failed_reads.get(),
+    );
+    page.counter(
+        "quorate_values_repaired_total",
+        "Number of damaged or missing values that were repaired.",
+        metrics.repaired.get(),
+    );
 }

@@ -20,7 +20,7 @@ pub(super) fn add(page: &mut Page, node: &Node) {
     let status = node.status();
     page.gauge(
         "etcd_mvcc_db_total_size_in_bytes",
-        "Size of the state in bytes. Quorate keeps it in memory.",
+        "Size of the state in bytes, including the values that are in files.",
         api::shown_size(status.db_size_bytes),
     );
     page.gauge(
@@ -35,12 +35,7 @@ pub(super) fn add(page: &mut Page, node: &Node) {
             .quota_bytes
             .map_or(NO_QUOTA.to_owned(), |bytes| bytes.to_string()),
     );
-    let memory = node.memory();
-    page.gauge(
-        "quorate_response_memory_bytes",
-        "Memory for responses that are being built or sent, in bytes.",
-        memory.reserved_bytes() + memory.taken_bytes(),
-    );
+    add_memory(page, node);
     page.gauge("etcd_debugging_mvcc_keys_total", "Number of keys.", keys);
     page.gauge(
         "etcd_debugging_mvcc_current_revision",
@@ -70,6 +65,25 @@ pub(super) fn add(page: &mut Page, node: &Node) {
     add_applied(page, node);
     add_watches(page, node);
     add_hashes(page, node);
+}
+
+fn add_memory(page: &mut Page, node: &Node) {
+    page.gauge(
+        "quorate_state_memory_bytes",
+        "Estimated memory for keys, small values, and large ones that are not in files yet, in bytes.",
+        node.replica().memory_bytes(),
+    );
+    page.gauge(
+        "quorate_state_memory_limit_bytes",
+        "The value of quorate_state_memory_bytes at which writes are refused.",
+        node.options().state_memory_bytes_max,
+    );
+    let memory = node.memory();
+    page.gauge(
+        "quorate_response_memory_bytes",
+        "Memory for responses that are being built or sent, in bytes.",
+        memory.reserved_bytes() + memory.taken_bytes(),
+    );
 }
 
 fn add_applied(page: &mut Page, node: &Node) {

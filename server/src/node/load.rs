@@ -40,6 +40,7 @@ impl Node {
             "small-response-bytes",
             bytes(self.memory.taken_bytes()),
         ));
+        load.push(unlimited("damaged-values", self.values().usage().damaged));
         load
     }
 }

@@ -33,16 +33,20 @@ use quorate_replication::{
     replica::{LeaseTimes, Replica, WatchStream},
 };
 use quorate_runtime::{Signal, task};
-use quorate_storage::{Provenance, Space};
+use quorate_snapshot::ReadValue;
+use quorate_storage::{Provenance, Space, Values};
 use tokio::sync::OwnedSemaphorePermit;
 
 use self::{
     leases::{LeaseUpkeep, Leases},
     members::Reconfiguration,
-    proposals::{HeavyCommands, LeaderLog, Proposer},
+    proposals::{HeavyCommands, LeaderLog, Proposer, check_values},
     reads::{CatchUp, Reads},
     space::SpaceGuard,
-    upkeep::{AutoCompaction, Checkpoints, ClusterVersion, Compaction, CorruptionCheck, Upkeep},
+    upkeep::{
+        AutoCompaction, Checkpoints, ClusterVersion, Compaction, CorruptionCheck, Upkeep,
+        ValueFiles,
+    },
 };
 pub use self::{
     load::Load,
@@ -60,6 +64,7 @@ pub(crate) use self::{
         },
     },
     peer_calls::PeerCalls,
+    proposals::within_value_limit,
     space::{lease_cost, put_cost},
 };
 use crate::memory::{Memory, Reservation};
@@ -133,14 +138,14 @@ impl Node {
         let checkpoints = Arc::new(Checkpoints::new(&setup));
         let compaction = Arc::new(Compaction::new(&setup));
         let reconfiguration = Reconfiguration::start(&setup, log.clone(), lease_upkeep.clone());
-        let cluster_version = ClusterVersion::new(&setup, log.clone());
-        let upkeep = Upkeep::new(&setup, cluster_version, checkpoints.clone());
+        let version = ClusterVersion::new(&setup, log.clone());
         if let Some(retention) = setup.options.retention {
             task::spawn(AutoCompaction::new(&setup, log.clone()).run(retention));
         }
         task::spawn(reads.clone().run());
         task::spawn(lease_upkeep.clone().run());
-        task::spawn(upkeep.run());
+        task::spawn(Upkeep::new(&setup, version, checkpoints.clone()).run());
+        ValueFiles::start(&setup);
         task::spawn(compaction.clone().run());
         task::spawn(proposer.clone().run());
         task::spawn(space.clone().run());
@@ -223,6 +228,16 @@ impl Node {
         &self.replica
     }
 
+    /// The large values that results and events refer to.
+    pub fn values(&self) -> &Values {
+        &self.replica.values
+    }
+
+    /// Returns the source of these values for a snapshot or a backup.
+    pub(crate) fn read_value(&self) -> ReadValue {
+        Arc::new(self.values().reader())
+    }
+
     pub(crate) fn auth(&self) -> &Auth {
         &self.replica.auth
     }
@@ -275,6 +290,9 @@ impl Node {
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
         self.space.check(command).await?;
+        if command.reads_values() {
+            Box::pin(check_values(&self.replica, command)).await?;
+        }
         match self.heavy_commands.turn(command).await? {
             None => self.proposer.propose(author, command).await,
             Some(turn) => Box::pin(self.propose_in_turn(turn, author, command)).await,
@@ -323,7 +341,9 @@ impl Node {
 
     /// Reserves memory for a large response. Returns `None` if others still use it after a while.
     pub(crate) async fn reserve_memory(&self, bytes: u64) -> Option<Reservation> {
-        self.memory.reserve(bytes, self.replica.size_bytes()).await
+        self.memory
+            .reserve(bytes, self.replica.memory_bytes())
+            .await
     }
 
     /// The memory for responses.
@@ -379,7 +399,7 @@ impl Node {
     /// Waits until a checkpoint on disk covers every entry that was applied before this call, and
     /// writes one if necessary. Soon afterwards, the log is trimmed up to the previous checkpoint.
     /// Reads and writes continue in the meantime. The checkpoint is completed even if the caller
-    /// gives up. The state in memory needs no defragmentation.
+    /// gives up. Memory and value files need no defragmentation.
     ///
     /// # Errors
     /// [`NodeError::Stopped`].

@@ -27,6 +27,13 @@ pub enum NodeError {
     /// The proposal is larger than `--max-request-bytes`.
     #[error("request is too large")]
     TooLarge,
+    /// A value cannot be read from its file, and no other member has sent it in time. A write may have
+    /// taken effect.
+    #[error("a value is damaged")]
+    DamagedValue,
+    /// All members would have to read too many values to apply the command.
+    #[error("the transaction compares too many values")]
+    TooManyValues,
     /// Too many proposals are waiting.
     #[error("too many requests")]
     TooManyRequests,
@@ -82,6 +89,11 @@ pub struct NodeOptions {
     pub quota_bytes: Option<u64>,
     /// `--memory-limit`, bytes.
     pub memory_limit_bytes: u64,
+    /// Memory of the state at which writes that need space are refused, bytes.
+    pub state_memory_bytes_max: u64,
+    /// The cluster version is not raised to [`Version::VALUE_FILES`](quorate_core::Version::VALUE_FILES)
+    /// before this log index.
+    pub value_files_from_index: u64,
     /// Maximum number of keys that one step of physical compaction examines.
     pub compact_step_keys: usize,
     /// Maximum number of leases in one replicated batch of renewals or expiries.

@@ -6,7 +6,9 @@ use std::{fmt::Write as _, path::PathBuf, sync::Arc};
 use quorate_core::StateMachine;
 use quorate_replication::raft::Consensus;
 use quorate_runtime::disk::Disk;
-use quorate_storage::{Directory, Layout, LogOptions, LogPosition, Provenance, StorageError};
+use quorate_storage::{
+    Directory, Layout, LogOptions, LogPosition, Provenance, StorageError, ValueOptions, Values,
+};
 
 use super::{StartError, recovery};
 use crate::admission::{Relation, judge_origin};
@@ -39,20 +41,22 @@ pub async fn inspect(directory: PathBuf, disk: Arc<dyn Disk>) -> Result<Survivor
     Ok(stored_state(directory, disk).await?.0)
 }
 
-/// Like [`inspect`], and also returns the state after all entries of the log.
+/// Like [`inspect`], and also returns the state after all entries of the log, and its values.
 ///
 /// # Errors
 /// As for [`inspect`].
 pub async fn stored_state(
     directory: PathBuf,
     disk: Arc<dyn Disk>,
-) -> Result<(Survivor, StateMachine), StartError> {
+) -> Result<(Survivor, StateMachine, Values), StartError> {
     let Some(mut data) = Directory::open_joined(Layout::open(disk).await?).await? else {
         return Err(StartError::NoData(directory));
     };
     // A failed write is reported by the calls below.
     let on_fatal = Arc::new(|_: &StorageError| {});
-    let storage = data.open(LogOptions::new(1), on_fatal).await?;
+    let storage = data
+        .open(LogOptions::new(1), ValueOptions::default(), on_fatal)
+        .await?;
     let state = recovery::restore(&storage).await?;
     let state = Consensus::replay(&storage, state).await;
     let state = state.map_err(StartError::Restore)?;
@@ -68,7 +72,7 @@ pub async fn stored_state(
         last: storage.recovered.last,
         revision: state.revision(),
     };
-    Ok((survivor, state))
+    Ok((survivor, state, storage.values))
 }
 
 /// Whether members with these provenances have the same history, so that their logs can be compared.

@@ -59,16 +59,24 @@ pub(super) async fn open(
     let peer_port = gates.peers.serve(services);
     let mut founded = None;
     if let Some(takeover) = takeover {
-        let (cluster, with_state) = takeover.complete(&identity, &peers, &admission).await?;
+        let (cluster, with_state) = takeover
+            .complete(&identity, &peers, &admission, tuning.values)
+            .await?;
         (initial, founded) = (Some(cluster), with_state);
     } else if let Some(initial) = &initial {
         initial.admit(&peers, &admission).await?;
     }
     let on_fatal = hooks.on_fatal.clone();
     let log_failed = Arc::new(move |error: &StorageError| on_fatal(error.to_string()));
-    let storage = admission.open(tuning.log.clone(), log_failed).await?;
+    let storage = admission
+        .open(tuning.log.clone(), tuning.values, log_failed)
+        .await?;
     let (state, election) = match founded {
-        Some((state, election)) => (state, Some(election)),
+        Some((state, election)) => {
+            let missing = storage.values.claim(&state);
+            debug_assert!(missing.is_empty(), "the values were just stored");
+            (state, Some(election))
+        }
         None => (recovery::restore(&storage).await?, None),
     };
     peers.check_removal(state.members());

@@ -8,7 +8,7 @@ use quorate_core::limits::{
 };
 use quorate_net::ConnectionLimit;
 use quorate_replication::{raft::Traffic, replica::Observer};
-use quorate_storage::{LogOptions, Owner};
+use quorate_storage::{LogOptions, Owner, ValueOptions};
 
 use super::random_id;
 use crate::{
@@ -31,6 +31,9 @@ const CHECKPOINT_LOG_BYTES: u64 = 64 << 20;
 /// Maximum number of log entries in an append request to a follower.
 const APPEND_ENTRIES_MAX: u64 = 1024;
 
+/// The state may use three quarters of `--memory-limit`, but in any case this much.
+const STATE_MEMORY_BYTES_MIN: u64 = 64 << 20;
+
 /// Settings that are not available as flags. The simulator varies them.
 #[derive(Clone)]
 pub struct Tuning {
@@ -45,6 +48,12 @@ pub struct Tuning {
     pub checkpoint_chunk_bytes: usize,
     /// Options of the log.
     pub log: LogOptions,
+    /// Options of the value files.
+    pub values: ValueOptions,
+    /// See [`NodeOptions::value_files_from_index`].
+    pub value_files_from_index: u64,
+    /// See [`NodeOptions::state_memory_bytes_max`]. By default, it follows from `--memory-limit`.
+    pub state_memory_bytes_max: Option<u64>,
     /// Limits of watchers.
     pub watch: WatchLimits,
     /// Size above which watch responses are split. By default, it follows from
@@ -74,6 +83,9 @@ impl Tuning {
             append_entries_max: APPEND_ENTRIES_MAX,
             checkpoint_chunk_bytes: CHECKPOINT_CHUNK_BYTES,
             log: LogOptions::new(random_id()?),
+            values: ValueOptions::default(),
+            value_files_from_index: 0,
+            state_memory_bytes_max: None,
             watch: WatchLimits::default(),
             watch_fragment_bytes: None,
             compact_step_keys: COMPACT_STEP_KEYS,
@@ -99,7 +111,10 @@ pub struct Hooks {
 
 pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> NodeOptions {
     let election_s = config.election_timeout.as_secs_f64();
+    let state_bytes_max = (config.memory_limit_bytes / 4 * 3).max(STATE_MEMORY_BYTES_MIN);
     NodeOptions {
+        state_memory_bytes_max: tuning.state_memory_bytes_max.unwrap_or(state_bytes_max),
+        value_files_from_index: tuning.value_files_from_index,
         cluster_id: owner.cluster_id,
         member_id: owner.member_id,
         limits: RequestLimits {

@@ -25,10 +25,14 @@ use crate::{
 /// Restores the state from the newest checkpoint.
 pub(super) async fn restore(storage: &Storage) -> Result<StateMachine, StartError> {
     let Some(checkpoint) = storage.checkpoints.latest() else {
-        return Ok(StateMachine::new());
+        return Ok(StateMachine::with_threshold(
+            storage.values.options().threshold,
+        ));
     };
     let reader = storage.checkpoints.read(checkpoint).await?;
-    raft::restore(reader).await.map_err(StartError::Restore)
+    raft::restore(reader, storage.values.clone())
+        .await
+        .map_err(StartError::Restore)
 }
 
 /// What a node is created from.
@@ -69,6 +73,7 @@ pub(super) async fn start_node(
     let last_index = last.map_or(0, LogPosition::entry_index);
     let replica = Arc::new(Replica::new(
         state,
+        storage.values.clone(),
         auth.ignoring_tokens_until(last_index),
         watch_limits,
         tuning.inline_command_keys,

@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use quorate_core::{Import, StateMachine, View, codec::DecodeError};
+use quorate_core::{StateMachine, View, codec::DecodeError, values::NotLoaded};
 use quorate_replication::raft::{self, FOUNDING_TERM};
 use quorate_runtime::{BoxFuture, disk::Disk};
+use quorate_snapshot::ReadValue;
 use quorate_storage::{
-    Directory, InitialData, Layout, LogOptions, Owner, Provenance, StorageError,
+    Directory, InitialData, Layout, LogOptions, Owner, Provenance, StorageError, ValueOptions,
 };
 
 use super::{members::founded, random_id};
-use crate::config::{ClusterError, Config};
+use crate::{
+    config::{ClusterError, Config},
+    import::Imported,
+};
 
 /// Why data was not restored.
 #[derive(Debug, thiserror::Error)]
@@ -18,6 +22,9 @@ pub enum RestoreError {
     /// The parts of the data contradict each other.
     #[error("the data is invalid: {0}")]
     Content(#[from] DecodeError),
+    /// The source of the data cannot be read a second time.
+    #[error("{0}; check that the source is intact, and that nothing changes it")]
+    Value(#[from] NotLoaded),
     /// The flags that describe the new cluster are invalid.
     #[error(transparent)]
     Cluster(#[from] ClusterError),
@@ -33,6 +40,8 @@ pub enum RestoreError {
 pub struct RestoredMember {
     owner: Owner,
     state: StateMachine,
+    values: ReadValue,
+    options: ValueOptions,
     /// The hash of the state, on which founders with the same data agree.
     hash: u64,
 }
@@ -41,13 +50,16 @@ impl RestoredMember {
     /// Builds the state of the member that `config` describes. Takes long if there are many keys.
     ///
     /// # Errors
-    /// [`RestoreError::Cluster`] and [`RestoreError::Content`].
-    pub fn new(config: &Config, data: Import) -> Result<Self, RestoreError> {
+    /// [`RestoreError::Cluster`], [`RestoreError::Content`] and [`RestoreError::Value`].
+    pub fn new(config: &Config, data: impl Into<Imported>) -> Result<Self, RestoreError> {
+        let Imported { data, values } = data.into();
         let cluster = config.initial.cluster()?;
         let founders = founded(config, &cluster).members.iter().cloned().collect();
         let state = data.finish(founders)?;
         Ok(Self {
-            hash: state.state_hash(),
+            hash: state.state_hash_with(&mut |it| values.load(it))?,
+            values: values.into_source(),
+            options: ValueOptions::default().within(config.memory_limit_bytes),
             state,
             owner: Owner {
                 cluster_id: cluster.cluster_id,
@@ -60,6 +72,11 @@ impl RestoredMember {
     /// The state that the member will begin with.
     pub fn state(&self) -> &View {
         &self.state
+    }
+
+    /// The values that this state refers to.
+    pub fn values(&self) -> &ReadValue {
+        &self.values
     }
 
     /// Makes the cluster ID depend on the data, so that clients and backups can tell the new cluster from
@@ -82,12 +99,13 @@ impl RestoredMember {
             directory
                 .record_provenance(Provenance::Undecided(data))
                 .await?;
-            let checkpoints = directory.checkpoints().await?;
-            raft::found_with(&checkpoints, FOUNDING_TERM, self.state.clone()).await?;
+            let files = directory.state_files(self.options).await?;
+            raft::found_with(&files, FOUNDING_TERM, self.state.clone(), &*self.values).await?;
+            drop(files);
             // A failed write is reported by the calls below.
             let on_fatal = Arc::new(|_: &StorageError| {});
             let storage = directory
-                .open(LogOptions::new(random_id()?), on_fatal)
+                .open(LogOptions::new(random_id()?), self.options, on_fatal)
                 .await?;
             Ok(storage.log.close().await?)
         })

@@ -1,15 +1,25 @@
 //! `quorate backup`: lists, verifies and restores scheduled backups.
 
-use std::sync::Arc;
+use std::{
+    env,
+    fs::File,
+    path::{self, Path},
+    process,
+    sync::Arc,
+};
 
 use humantime::format_rfc3339_seconds as format_time;
-use quorate_backup::{Backup, BackupId, Catalog, Selection, Store, load};
-use quorate_server::cli::{BackupCommand, RestoreBackup};
+use quorate_backup::{Backup, BackupId, Catalog, Selection, Store, load_through};
+use quorate_runtime::disk;
+use quorate_server::{
+    cli::{BackupCommand, RestoreBackup},
+    import::Imported,
+};
 
 use super::{
-    Result, data_dir,
+    Result, at, data_dir,
     restore::{self, Input},
-    say,
+    say, snapshot_file,
 };
 use crate::backup_store;
 
@@ -78,10 +88,14 @@ async fn verify(location: &str, id: Option<BackupId>) -> Result {
     };
     let mut failed = 0;
     for backups in &selected {
-        let verdict = describe(&*store, backups).await.unwrap_or_else(|error| {
-            failed += 1;
-            format!("FAILED: {error}")
-        });
+        let file = spool_in(&env::temp_dir())
+            .map_err(|error| format!("{error}; set TMPDIR to a directory that can be written"))?;
+        let verdict = describe(&*store, backups, file)
+            .await
+            .unwrap_or_else(|error| {
+                failed += 1;
+                format!("FAILED: {error}")
+            });
         say(format!("backup {}: {verdict}", last(backups).id()));
     }
     match failed {
@@ -94,9 +108,28 @@ async fn verify(location: &str, id: Option<BackupId>) -> Result {
     }
 }
 
-/// Restores backups in memory.
-async fn describe(store: &dyn Store, backups: &[Backup]) -> Result<String> {
-    let state = load(store, backups, None).await?.finish(Vec::new())?;
+fn spool_in(directory: &Path) -> Result<File> {
+    snapshot_file::temporary(&directory.join(format!(".quorate-backup-{}", process::id())))
+}
+
+/// Reads backups through a temporary file, which keeps their large values.
+async fn load(
+    store: &dyn Store,
+    backups: &[Backup],
+    revision: Option<i64>,
+    file: File,
+) -> Result<Imported> {
+    let mut snapshot =
+        load_through(store, backups, revision, snapshot_file::begin(), &file).await?;
+    Ok(Imported::take(&mut snapshot, disk::opened(file)))
+}
+
+/// Restores backups without creating a member.
+async fn describe(store: &dyn Store, backups: &[Backup], file: File) -> Result<String> {
+    let state = load(store, backups, None, file)
+        .await?
+        .data
+        .finish(Vec::new())?;
     let (revision, keys, hash) = (state.revision(), state.live_keys(), state.hash_kv(0)?.hash);
     Ok(format!(
         "ok, revision {revision}, {keys} keys, HashKV {hash}"
@@ -113,7 +146,16 @@ async fn restore(command: &RestoreBackup) -> Result {
     })?;
     let (id, time) = (last(backups).id(), format_time(last(backups).time));
     say(format!("reading backup {id} of {time}"));
-    let data = load(&*store, backups, command.revision).await?;
+    // The data directory may not exist yet, but the nearest one that does is on the same disk.
+    let directory = path::absolute(&config.data_dir).map_err(at(&config.data_dir))?;
+    let existing = directory.ancestors().find(|it| it.is_dir());
+    let data = load(
+        &*store,
+        backups,
+        command.revision,
+        spool_in(existing.unwrap_or(&directory))?,
+    )
+    .await?;
     let revision = command.revision.map(|it| format!(" --revision {it}"));
     let advice = format!(
         "Restore the others with: --backup {id}{}",

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use quorate_core::{Import, members::Member};
+use quorate_core::members::Member;
 use quorate_runtime::disk::RealDisk;
-use quorate_server::import::{EtcdDirectory, EtcdPaths};
-use quorate_storage::EtcdFiles;
+use quorate_server::import::{EtcdDirectory, EtcdPaths, Imported};
+use quorate_storage::{EtcdFiles, ValueOptions};
 
 use super::{Result, at, say};
 
@@ -24,12 +24,13 @@ pub(super) async fn find(directory: &Path) -> Result<Option<EtcdDirectory>> {
         return Ok(None);
     };
     let (disk, paths) = (RealDisk::read_only(directory), EtcdPaths::new(files, None));
-    Ok(EtcdDirectory::read(&disk, &paths, LEARNERS_MAX).await?)
+    let threshold = ValueOptions::default().threshold;
+    Ok(EtcdDirectory::read(&disk, &paths, LEARNERS_MAX, threshold).await?)
 }
 
 /// Returns the data in the database and in the write-ahead log. Fails if etcd had more than
 /// `members_max` voters.
-pub(super) async fn import(directory: &Path, members_max: usize) -> Result<Import> {
+pub(super) async fn import(directory: &Path, members_max: usize) -> Result<Imported> {
     let missing = "has no member/snap/db; give the --data-dir of etcd, or use `quorate export` for that of Quorate";
     let read = find(directory)
         .await?

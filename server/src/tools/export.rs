@@ -20,7 +20,7 @@ use quorate_server::{
     import::{EtcdLog, winner},
     server::{StartError, is_same_history, stored_state},
 };
-use quorate_snapshot::WalPosition;
+use quorate_snapshot::{ReadValue, WalPosition};
 use quorate_storage::{IDENTITY_FILE, InitialData, Provenance};
 
 use super::{Result, at, etcd_dir, say, snapshot_file};
@@ -35,6 +35,9 @@ struct Stopped {
     log: EtcdLog,
 }
 
+/// The state after all entries of a log, and the values that it refers to.
+type State = (StateMachine, ReadValue);
+
 pub(crate) async fn run(command: ExportCommand) -> Result {
     check_output(&command)?;
     // Only one state is in memory at a time, and the last one is often the right one.
@@ -48,11 +51,11 @@ pub(crate) async fn run(command: ExportCommand) -> Result {
     }
     let id = choose(&members, command.allow_minority)?;
     let directory = &members[&id].directory;
-    let state = match last.filter(|(read, _)| *read == id) {
+    let (state, values) = match last.filter(|(read, _)| *read == id) {
         Some((_, state)) => state,
         None => read(directory).await?.2,
     };
-    snapshot_file::write(&command.output, &state)?;
+    snapshot_file::write(&command.output, &state, values)?;
     say(format!(
         "exported revision {} from {} to {}",
         state.revision(),
@@ -78,7 +81,7 @@ fn check_output(command: &ExportCommand) -> Result {
 }
 
 /// Returns the ID of the member in a directory, and its state after all entries.
-async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
+async fn read(directory: &Path) -> Result<(u64, Stopped, State)> {
     let no_data =
         || at(directory)("not a data directory of Quorate or etcd; give the one that has member/");
     // Opening it would create it.
@@ -99,7 +102,7 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
         return Err(at(directory)(both).into());
     }
     match stored_state(directory.to_owned(), disk.clone()).await {
-        Ok((found, state)) if found.last.is_some() || !has_etcd_files => {
+        Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
             let (term, index) = found.last.map_or((0, 0), |it| (it.term, it.entry_index()));
             let log = EtcdLog {
                 last: WalPosition { term, index },
@@ -107,7 +110,7 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
                 after: state.members().clone(),
             };
             let member = stopped(found.cluster_id, Some(found.provenance), log);
-            Ok((found.member_id, member, state))
+            Ok((found.member_id, member, (state, Arc::new(values.reader()))))
         }
         Ok(_) | Err(StartError::NoData(_)) => {
             let found = etcd_dir::find(directory).await?.ok_or_else(no_data)?;
@@ -116,9 +119,16 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, StateMachine)> {
                                `quorate migrate`; give the directory of the copy, or resolve the alarm";
                 return Err(at(directory)(corrupt).into());
             }
-            let state = found.data.finish(found.log.after.iter().cloned().collect());
+            let state = found
+                .data
+                .data
+                .finish(found.log.after.iter().cloned().collect());
+            let state = (
+                state.map_err(at(directory))?,
+                found.data.values.into_source(),
+            );
             let member = stopped(found.owner.cluster_id, None, found.log);
-            Ok((found.owner.member_id, member, state.map_err(at(directory))?))
+            Ok((found.owner.member_id, member, state))
         }
         Err(error) => Err(error.into()),
     }

@@ -7,10 +7,11 @@
 use std::{fs, time::Duration};
 
 use quorate_client::WatchError;
-use quorate_core::Import;
 use quorate_proto::etcdserverpb::{AuthStatusRequest, HashKvRequest, alarm_request::AlarmAction};
 use quorate_runtime::{clock, disk::RealDisk, task};
-use quorate_server::{cli::MigrateCommand, config::Config, server::RestoredMember};
+use quorate_server::{
+    cli::MigrateCommand, config::Config, import::Imported, server::RestoredMember,
+};
 
 use super::{
     Result, data_dir,
@@ -52,7 +53,7 @@ pub(crate) async fn run(command: MigrateCommand) -> Result {
     };
     let follower = migration.copy().await?;
     if migration.command.dry_run {
-        migration.verify(follower.data).await?;
+        migration.verify(follower.into_copy()).await?;
         say("the hashes are equal; nothing was changed");
         return Ok(());
     }
@@ -79,13 +80,13 @@ impl Migration {
     async fn copy(&self) -> Result<Follower> {
         for _ in 0..COPIES_MAX {
             let begun = clock::now();
-            let data = self.source.copy(&self.command.snapshot).await?;
+            let copy = self.source.copy(&self.command.snapshot).await?;
             say(format!(
                 "copied revision {} in {:.1?}",
-                data.revision,
+                copy.data.revision,
                 begun.elapsed()
             ));
-            match self.catch_up(data).await {
+            match self.catch_up(copy).await {
                 Err(error) if matches!(error.downcast_ref(), Some(WatchError::Compacted(_))) => {
                     say("later revisions were compacted; copying again");
                 }
@@ -99,8 +100,8 @@ impl Migration {
         Err("etcd is compacted faster than it can be copied; compact it less often".into())
     }
 
-    async fn catch_up(&self, data: Import) -> Result<Follower> {
-        let mut follower = self.source.follow(data).await?;
+    async fn catch_up(&self, copy: Imported) -> Result<Follower> {
+        let mut follower = self.source.follow(copy).await?;
         let mut progress = Progress::new("following");
         for _ in 0..ROUNDS_MAX {
             let begun = clock::now();
@@ -143,7 +144,8 @@ impl Migration {
             return Err("users or roles were changed during the switch; check them".into());
         }
         if has_others {
-            task::run_blocking(move || snapshot_file::write(&path, &state)).await?;
+            let values = member.values().clone();
+            task::run_blocking(move || snapshot_file::write(&path, &state, values)).await?;
         }
         let created = data_dir::create(&self.config.data_dir, &member).await;
         if created.is_err() && has_others {
@@ -176,18 +178,19 @@ impl Migration {
             .reach(revision, &mut Progress::new("following"))
             .await?;
         follower.data.leases = self.source.leases().await?;
-        self.verify(follower.data).await
+        self.verify(follower.into_copy()).await
     }
 
     /// Builds the state while etcd computes the hash of its keys, and compares them.
-    async fn verify(&self, mut data: Import) -> Result<RestoredMember> {
+    async fn verify(&self, mut copy: Imported) -> Result<RestoredMember> {
         // For either number, etcd may return a hash that a compaction has stored (docs/etcd/snapshot.md §4).
-        for revision in [0, data.revision] {
+        for revision in [0, copy.data.revision] {
             let expected = self.source.call(HashKvRequest { revision });
-            let (expected, mut built) = tokio::try_join!(expected, self.build(data.clone()))?;
+            let (expected, mut built) = tokio::try_join!(expected, self.build(copy.clone()))?;
+            let data = &mut copy.data;
             if (data.compact_revision + 1..=data.revision).contains(&expected.compact_revision) {
                 data.compact_revision = expected.compact_revision;
-                built = self.build(data.clone()).await?;
+                built = self.build(copy.clone()).await?;
             }
             let (member, hash) = built;
             if hash == expected.hash {
@@ -198,10 +201,10 @@ impl Migration {
     }
 
     /// Returns the member and the hash of its keys.
-    async fn build(&self, data: Import) -> Result<(RestoredMember, u32)> {
+    async fn build(&self, copy: Imported) -> Result<(RestoredMember, u32)> {
         let config = self.config.clone();
         let build = move || {
-            let member = RestoredMember::new(&config, data)?;
+            let member = RestoredMember::new(&config, copy)?;
             let hash = member.state().hash_kv(0)?.hash;
             Ok((member, hash))
         };

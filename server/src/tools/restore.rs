@@ -2,13 +2,12 @@
 
 use std::{fs::File, mem, path::Path};
 
-use quorate_core::Import;
 use quorate_server::{
     cli::{BumpFlags, RestoreCommand},
     config::Config,
+    import::Imported,
     server::RestoredMember,
 };
-use quorate_snapshot::Snapshot;
 
 use super::{Result, at, data_dir, etcd_dir, say, snapshot_file};
 
@@ -36,30 +35,32 @@ pub(crate) async fn run(command: RestoreCommand) -> Result {
             Input::Varying(advice.to_owned()),
         )
     } else {
-        let snapshot = read(path, command.skip_hash_check).map_err(at(path))?;
-        (snapshot.data, Input::File)
+        (
+            read(path, command.skip_hash_check).map_err(at(path))?,
+            Input::File,
+        )
     };
     restore(&config, data, command.bump, input).await
 }
 
-fn read(path: &Path, skip_hash_check: bool) -> Result<Snapshot> {
+fn read(path: &Path, skip_hash_check: bool) -> Result<Imported> {
     let file = File::open(path)?;
     match skip_hash_check {
-        true => Ok(Snapshot::read(file)?),
-        false => snapshot_file::read(&file),
+        true => snapshot_file::read_unchecked(file),
+        false => snapshot_file::read(file),
     }
 }
 
 /// Creates the data directory, and prints what to do next.
 pub(super) async fn restore(
     config: &Config,
-    mut data: Import,
+    mut imported: Imported,
     bump: BumpFlags,
     input: Input,
 ) -> Result {
-    let revision = data.revision;
-    data.bump_revision(bump.bump_revision);
-    let mut member = RestoredMember::new(config, data)?;
+    let revision = imported.data.revision;
+    imported.data.bump_revision(bump.bump_revision);
+    let mut member = RestoredMember::new(config, imported)?;
     if bump.bump_revision > 0 || matches!(input, Input::Varying(_)) {
         member.bind_cluster_to_data();
     }

@@ -9,7 +9,10 @@ use std::{
 };
 
 use quorate_core::View;
-use quorate_snapshot::{DigestCheck, Export, Snapshot};
+use quorate_runtime::disk;
+use quorate_server::import::Imported;
+use quorate_snapshot::{DigestCheck, Export, ReadValue, Snapshot};
+use quorate_storage::ValueOptions;
 
 use super::{Result, at};
 
@@ -19,14 +22,28 @@ const BUFFER_BYTES: usize = 256 << 10;
 /// Snapshots contain all secrets of a cluster.
 const MODE: u32 = 0o600;
 
+/// Returns an empty snapshot that leaves large values in their files.
+pub(super) fn begin() -> Snapshot {
+    Snapshot::with_threshold(ValueOptions::default().threshold)
+}
+
 /// Reads a snapshot, and checks its digest at the same time.
-pub(super) fn read(file: &File) -> Result<Snapshot> {
-    thread::scope(|scope| {
-        let checked = scope.spawn(|| check_digest(file));
-        let snapshot = Snapshot::read(file);
+pub(super) fn read(file: File) -> Result<Imported> {
+    let mut snapshot = thread::scope(|scope| -> Result<Snapshot> {
+        let checked = scope.spawn(|| check_digest(&file));
+        let snapshot = begin().append(&file);
         checked.join().expect("the check does not panic")?;
         Ok(snapshot?)
-    })
+    })?;
+    Ok(Imported::take(&mut snapshot, disk::opened(file)))
+}
+
+/// Reads a snapshot or a database that may have no digest.
+pub(super) fn read_unchecked(file: File) -> Result<Imported> {
+    Ok(Imported::take(
+        &mut begin().append(&file)?,
+        disk::opened(file),
+    ))
 }
 
 fn check_digest(file: &File) -> Result {
@@ -41,12 +58,12 @@ fn check_digest(file: &File) -> Result {
 }
 
 /// Writes a snapshot. The file appears when it is complete.
-pub(super) fn write(path: &Path, view: &View) -> Result {
-    let mut export = Export::new(view)?;
+pub(super) fn write(path: &Path, view: &View, values: ReadValue) -> Result {
+    let mut export = Export::new(view)?.with_values(values);
     let (file, partial) = create_partial(path)?;
     let write = || {
         let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
-        export.try_for_each(|part| file.write_all(&part))?;
+        export.try_for_each(|part| file.write_all(&part?))?;
         file.into_inner()?.sync_all()?;
         fs::rename(&partial, path)
     };
@@ -56,7 +73,10 @@ pub(super) fn write(path: &Path, view: &View) -> Result {
 
 /// Creates a file without a name in the directory of `path`.
 pub(super) fn temporary(path: &Path) -> Result<File> {
-    let (file, partial) = create_partial(path)?;
+    // Others may be able to write to the directory, so an existing file must not be used.
+    let (mut options, partial) = (File::options(), path.with_added_extension("part"));
+    options.read(true).write(true).create_new(true).mode(MODE);
+    let file = options.open(&partial).map_err(at(&partial))?;
     fs::remove_file(&partial).map_err(at(&partial))?;
     Ok(file)
 }
@@ -64,12 +84,7 @@ pub(super) fn temporary(path: &Path) -> Result<File> {
 fn create_partial(path: &Path) -> Result<(File, PathBuf)> {
     let partial = path.with_added_extension("part");
     let mut options = File::options();
-    options
-        .read(true)
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(MODE);
+    options.write(true).create(true).truncate(true).mode(MODE);
     let file = options.open(&partial).map_err(at(&partial))?;
     Ok((file, partial))
 }

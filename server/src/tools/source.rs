@@ -15,7 +15,10 @@ use quorate_proto::{
     mvccpb::event::EventType,
 };
 use quorate_runtime::{clock, task};
-use quorate_server::cli::MigrateCommand;
+use quorate_server::{
+    cli::MigrateCommand,
+    import::{Imported, ImportedValues},
+};
 use quorate_tls::{Tls, TlsOptions};
 use tonic::Status;
 
@@ -75,7 +78,7 @@ impl Source {
     }
 
     /// Reads a snapshot, through a temporary file beside `path`.
-    pub(super) async fn copy(&self, path: &Path) -> Result<Import> {
+    pub(super) async fn copy(&self, path: &Path) -> Result<Imported> {
         let mut file = snapshot_file::temporary(path)?;
         let mut blobs = self.call(SnapshotRequest {}).await?;
         let (mut progress, mut saved) = (Progress::new("copying"), 0);
@@ -89,13 +92,12 @@ impl Source {
                 format_args!("{:.1} MB left", left as f64 / 1e6),
             );
         }
-        Ok(task::run_blocking(move || snapshot_file::read(&file))
-            .await?
-            .data)
+        task::run_blocking(move || snapshot_file::read(file)).await
     }
 
     /// Begins to receive the changes of keys that `data` lacks.
-    pub(super) async fn follow(&self, data: Import) -> Result<Follower> {
+    pub(super) async fn follow(&self, copy: Imported) -> Result<Follower> {
+        let Imported { data, values } = copy;
         let (key, range_end) = prefix_range("");
         let watch = self.client.watch(WatchCreateRequest {
             key,
@@ -107,6 +109,7 @@ impl Source {
         Ok(Follower {
             watch: watch.await?,
             data,
+            values,
         })
     }
 
@@ -142,9 +145,16 @@ impl Source {
 pub(super) struct Follower {
     watch: Watch,
     pub(super) data: Import,
+    values: ImportedValues,
 }
 
 impl Follower {
+    /// Ends the watch, and returns the copy.
+    pub(super) fn into_copy(self) -> Imported {
+        let Self { data, values, .. } = self;
+        Imported { data, values }
+    }
+
     /// Adds changes until the copy has at least this revision.
     pub(super) async fn reach(&mut self, revision: i64, progress: &mut Progress) -> Result {
         let (data, mut sub) = (&mut self.data, 0);
@@ -166,7 +176,11 @@ impl Follower {
                     0
                 };
                 match kind {
-                    EventType::Put => data.put(sub, &kv),
+                    EventType::Put => {
+                        if let Some(reference) = data.put_or_refer(sub, &kv) {
+                            self.values.add(reference, kv.value);
+                        }
+                    }
                     EventType::Delete => data.delete(kv.mod_revision, sub, &kv.key),
                 }
             }

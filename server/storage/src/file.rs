@@ -59,3 +59,10 @@ pub(super) async fn read(
         .context("read", &path)
         .map(Some)
 }
+
+/// Removes a file. A failure only wastes space, and the next start tries again.
+pub(super) async fn remove(disk: &dyn Disk, name: &str) {
+    if let Err(error) = disk.remove(name).await {
+        tracing::warn!("cannot remove {}: {error}", disk.path(name));
+    }
+}

@@ -1,4 +1,4 @@
-//! Storage of a member: the log, checkpoints and the identity of the data directory.
+//! Storage of a member: the log, checkpoints, large values and the identity of the data directory.
 //!
 //! This module does not depend on openraft or on the content of entries and checkpoints. All data
 //! is checksummed. If acknowledged data is damaged, the member stops with a [`StorageError`] that
@@ -36,8 +36,11 @@ mod testing;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests;
+mod values;
 
-pub use checkpoint::{Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent};
+pub use checkpoint::{
+    Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues,
+};
 pub use error::StorageError;
 pub use error::{REPLACE_REMEDY, is_out_of_space};
 pub use identity::{IDENTITY_FILE, Identity, Owner};
@@ -52,6 +55,7 @@ pub use origin::{Ballot, InitialData, NotAnOrigin, Origin, Pledge, Provenance};
 pub use progress::{Acknowledgements, Progress};
 pub use space::Space;
 pub use space::{Need, SPACE_RETRY_INTERVAL};
+pub use values::{Usage, ValueMetrics, ValueOptions, Values, read_value};
 
 /// The data directory of a member: its identity, and the saved progress of other members.
 pub struct Directory {
@@ -225,9 +229,12 @@ impl Directory {
         Ok(())
     }
 
-    /// Opens only the checkpoints, to store the state that a member begins with.
-    pub fn checkpoints(&self) -> BoxFuture<'_, Result<Checkpoints, StorageError>> {
-        Box::pin(Checkpoints::open(self.disk.clone(), Space::default()))
+    /// Opens only the checkpoints and values, to store the state that a member begins with.
+    pub fn state_files(
+        &self,
+        options: ValueOptions,
+    ) -> BoxFuture<'_, Result<StateFiles, StorageError>> {
+        StateFiles::open(self.disk.clone(), options, Space::default())
     }
 
     /// Opens the log and the checkpoints; the first call creates the log. Call this only after the
@@ -238,6 +245,7 @@ impl Directory {
     pub fn open(
         &mut self,
         options: LogOptions,
+        value_options: ValueOptions,
         on_fatal: OnFatal,
     ) -> BoxFuture<'_, Result<Storage, StorageError>> {
         Box::pin(async move {
@@ -245,7 +253,11 @@ impl Directory {
                 log::check_not_lost(&offloaded(&self.disk)?).await?;
             }
             let space = Space::default();
-            let checkpoints = Checkpoints::open(self.disk.clone(), space.clone()).await?;
+            let files = StateFiles::open(self.disk.clone(), value_options, space.clone());
+            let StateFiles {
+                checkpoints,
+                values,
+            } = files.await?;
             let (log, mut recovered) =
                 Log::open(self.disk.clone(), options, space.clone(), on_fatal).await?;
             agreement::reconcile(&log, &mut recovered, checkpoints.latest()).await?;
@@ -261,6 +273,7 @@ impl Directory {
                 log,
                 recovered,
                 checkpoints,
+                values,
                 space,
             })
         })
@@ -274,7 +287,32 @@ fn offloaded(disk: &Arc<dyn Disk>) -> Result<Offloaded, StorageError> {
     Ok(offloaded)
 }
 
-/// The opened log and checkpoints of a data directory.
+/// The files that contain the state of a member.
+#[derive(Clone)]
+pub struct StateFiles {
+    /// The checkpoints.
+    pub checkpoints: Checkpoints,
+    /// The large values that they refer to.
+    pub values: Values,
+}
+
+impl StateFiles {
+    /// Opens these files without the log.
+    pub fn open(
+        disk: Arc<dyn Disk>,
+        options: ValueOptions,
+        space: Space,
+    ) -> BoxFuture<'static, Result<Self, StorageError>> {
+        Box::pin(async move {
+            Ok(Self {
+                checkpoints: Checkpoints::open(disk.clone(), space.clone()).await?,
+                values: Values::open(disk, options, space).await?,
+            })
+        })
+    }
+}
+
+/// The opened files of a data directory.
 pub struct Storage {
     /// The log.
     pub log: Log,
@@ -282,13 +320,27 @@ pub struct Storage {
     pub recovered: Recovered,
     /// The checkpoints.
     pub checkpoints: Checkpoints,
+    /// The large values.
+    pub values: Values,
     /// Whether operations currently fail for lack of disk space.
     pub space: Space,
 }
 
-/// Whether this is a file of the log or of a checkpoint, which shows that the directory is in use.
+impl Storage {
+    /// Returns the checkpoints and the values.
+    pub fn state_files(&self) -> StateFiles {
+        StateFiles {
+            checkpoints: self.checkpoints.clone(),
+            values: self.values.clone(),
+        }
+    }
+}
+
+/// Whether this is a file of the log or of the state, which shows that the directory is in use.
 fn is_data(name: &str) -> bool {
-    checkpoint::is_checkpoint_file(name) || log::is_segment_file(name)
+    checkpoint::is_checkpoint_file(name)
+        || log::is_segment_file(name)
+        || values::is_value_file(name)
 }
 
 /// Whether storage has written this file, complete or not.

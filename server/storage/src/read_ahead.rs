@@ -33,7 +33,16 @@ impl ReadAhead {
         let path = disk.path(name);
         let file = disk.open(name, false).await.context("open", &path)?;
         let file_bytes = file.size_bytes().await.context("read", &path)?;
-        Ok(Self {
+        Ok(Self::new(path, file, file_bytes, read_bytes))
+    }
+
+    pub(super) fn new(
+        path: String,
+        file: Arc<dyn DiskFile>,
+        file_bytes: u64,
+        read_bytes: usize,
+    ) -> Self {
+        Self {
             path,
             file,
             file_bytes,
@@ -41,7 +50,7 @@ impl ReadAhead {
             read_bytes,
             window: Bytes::new(),
             window_offset: 0,
-        })
+        }
     }
 
     /// Returns `len` bytes from the current position, or fewer at the end of the file.

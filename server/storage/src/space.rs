@@ -31,6 +31,10 @@ pub enum Need {
     Checkpoint = 4,
     /// Creating the file that is removed when a batch cannot be written.
     Ballast = 8,
+    /// Writing new values to a file.
+    Values = 16,
+    /// Keeping enough space free to clean the value files.
+    Reserve = 32,
 }
 
 /// The set of operations that failed for lack of space and are being retried. Clones share the
@@ -74,6 +78,8 @@ impl Space {
                 Need::Batch => "log batches",
                 Need::Checkpoint => "checkpoints",
                 Need::Ballast => "the ballast file",
+                Need::Values => "value files",
+                Need::Reserve => "cleaning",
             };
             tracing::info!("disk space is available again for {what}");
         }

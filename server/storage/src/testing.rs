@@ -8,7 +8,7 @@ use rand_chacha::{
     rand_core::{Rng, SeedableRng},
 };
 
-use super::{Directory, LogOptions, Owner, Storage, StorageError};
+use super::{Directory, LogOptions, Owner, Storage, StorageError, ValueOptions};
 
 /// A simulated disk whose random decisions are derived from a seed.
 pub(crate) fn disk(seed: u64) -> MemoryDisk {
@@ -38,6 +38,6 @@ pub(crate) async fn open(disk: &MemoryDisk) -> Storage {
     let directory = Directory::claim(Arc::new(disk.clone()), &owner, 7).await;
     let mut directory = directory.expect("the directory can be claimed");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
-    let opened = directory.open(LogOptions::new(5), on_fatal);
+    let opened = directory.open(LogOptions::new(5), ValueOptions::default(), on_fatal);
     opened.await.expect("storage opens")
 }

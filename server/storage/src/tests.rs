@@ -25,7 +25,7 @@ impl TempDirectory {
             .await
             .expect("the directory can be claimed");
         directory
-            .open(options(), on_fatal())
+            .open(options(), ValueOptions::default(), on_fatal())
             .await
             .expect("storage opens")
     }
@@ -96,7 +96,11 @@ fn log_and_checkpoints_survive_a_restart() {
             term: 1,
             index: 199,
         };
-        let mut writer = storage.checkpoints.create(position, b"meta").await.unwrap();
+        let mut writer = storage
+            .checkpoints
+            .create(position, b"meta", LargeValues::Included)
+            .await
+            .unwrap();
         writer.write(Bytes::from_static(b"state")).await.unwrap();
         writer.commit().await.unwrap();
         log.purge(storage.checkpoints.purgeable().unwrap()).unwrap();
@@ -167,7 +171,9 @@ fn refuses_a_member_directory_without_a_log() {
             (claimed.identity().instance, claimed.identity().is_member),
             (7, true)
         );
-        let opened = claimed.open(options(), on_fatal()).await;
+        let opened = claimed
+            .open(options(), ValueOptions::default(), on_fatal())
+            .await;
         let error = opened.err().expect("the log is missing").to_string();
         assert!(error.contains("log-0000000000000001: missing"), "{error}");
     });

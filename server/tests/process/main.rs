@@ -21,6 +21,7 @@ mod grpc;
 mod harness;
 mod hashes;
 mod heavy_commands;
+mod large_values;
 mod leader_change;
 mod lease_times;
 mod lost_directory;

@@ -4,41 +4,29 @@ use std::{io, sync::Arc, time::Duration};
 
 use futures_util::{Stream, TryStreamExt as _};
 use openraft::{
-    LogIdOptionExt as _, OptionalSend, RaftSnapshotBuilder,
-    alias::SnapshotOf,
+    LogIdOptionExt as _, OptionalSend,
     storage::{EntryResponder, RaftLogStorage as _, RaftStateMachine},
 };
-use quorate_core::{View, probe};
-use quorate_runtime::{clock, task};
-use quorate_storage::{
-    Checkpoint, CheckpointReader, Checkpoints, Need, SPACE_RETRY_INTERVAL, is_out_of_space,
-};
+use quorate_core::probe;
+use quorate_runtime::clock;
+use quorate_storage::Checkpoints;
 
 use super::{
+    checkpoint_builder::CheckpointBuilder,
     convert,
     decoded::{self, DecodedEntry},
-    founding,
     log_store::LogStore,
-    snapshot::{self, StoredSnapshot},
+    snapshot::{Snapshot, StoredSnapshot, receive::Receiver},
     types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
 };
 use crate::{peers::Peers, replica::Replica};
 
-/// A checkpoint is written in bursts of this length. After each burst, the writer pauses for a
-/// multiple of the burst's duration, so that requests can use the CPU and the disk.
-const ENCODE_BURST: Duration = Duration::from_millis(1);
-const ENCODE_REST_FACTOR: u32 = 2;
-
-/// Maximum pause. A long burst is usually caused by a slow sync, and needs no pause of the same
-/// length.
-const ENCODE_REST_MAX: Duration = Duration::from_millis(50);
+mod stalled;
 
 /// Limits of how long entries are applied without a break. Responses, events and messages of other
 /// members wait for the next break. The queue of a watcher must have room for this many revisions.
 const APPLY_BURST: Duration = Duration::from_millis(1);
 const APPLY_BURST_ENTRIES: usize = 64;
-
-type Snapshot = SnapshotOf<TypeConfig, StoredSnapshot>;
 
 pub(super) type Raft = openraft::Raft<TypeConfig, Applier>;
 
@@ -69,7 +57,9 @@ pub(super) struct Applier {
     replica: Arc<Replica>,
     peers: Arc<Peers>,
     checkpoints: Checkpoints,
+    snapshots: Receiver,
     checkpoint_chunk_bytes: usize,
+    /// As Raft sees it. The state can be [ahead](Self::is_ahead).
     last_applied: Option<LogId>,
     membership: StoredMembership,
 }
@@ -80,6 +70,7 @@ impl Applier {
         replica: Arc<Replica>,
         peers: Arc<Peers>,
         checkpoints: Checkpoints,
+        snapshots: Receiver,
         checkpoint_chunk_bytes: usize,
     ) -> io::Result<Self> {
         let meta = match checkpoints.latest() {
@@ -90,6 +81,7 @@ impl Applier {
             replica,
             peers,
             checkpoints,
+            snapshots,
             checkpoint_chunk_bytes,
             last_applied: meta.last_log_id,
             membership: meta.last_membership,
@@ -100,7 +92,7 @@ impl Applier {
     fn follow_members(&self) {
         let members = self.replica.with_state(|state| state.members().clone());
         debug_assert!(
-            members.voters().eq(self.membership.voter_ids()),
+            self.is_ahead() || members.voters().eq(self.membership.voter_ids()),
             "Raft's voters are those of the replicated state"
         );
         self.peers.follow(&members);
@@ -119,14 +111,14 @@ impl Applier {
         let mut burst = Burst::begin();
         while let Some(entries) = batches.recv().await {
             for entry in entries? {
-                self.apply_one(entry).await;
+                self.apply_one(entry).await?;
                 burst.applied().await;
             }
         }
         Ok(())
     }
 
-    async fn apply_one(&mut self, entry: DecodedEntry) {
+    async fn apply_one(&mut self, entry: DecodedEntry) -> io::Result<()> {
         let log_id = entry.log_id;
         debug_assert_eq!(
             log_id.index,
@@ -135,17 +127,48 @@ impl Applier {
         );
         let (index, term) = (convert::entry_index(&log_id), convert::term_of(&log_id));
         match entry.proposal {
+            _ if self.is_ahead() => {}
             None => self.replica.skip(index, term),
             Some(proposal) => {
-                self.replica.apply(proposal).await;
+                if self.replica.values.is_congested() {
+                    Box::pin(self.wait_for_disk()).await?;
+                }
+                if let Err(missing) = self.replica.apply(&proposal).await {
+                    Box::pin(self.overcome(&proposal, missing)).await?;
+                }
                 probe!(EntryApplied);
             }
         }
+        self.last_applied = Some(log_id);
         if let Some(membership) = entry.membership {
             self.membership = StoredMembership::new(Some(log_id), *membership);
             self.follow_members();
         }
-        self.last_applied = Some(log_id);
+        Ok(())
+    }
+
+    /// Whether the state contains entries that Raft has not asked to apply yet; see [`stalled`].
+    fn is_ahead(&self) -> bool {
+        self.replica.applied_index.get()
+            > self.last_applied.as_ref().map_or(0, convert::entry_index)
+    }
+
+    /// Replaces the state by that of a snapshot.
+    async fn replace_state(&self, snapshot: StoredSnapshot) -> io::Result<()> {
+        self.replica.metrics.set_restoring(true);
+        let (position, bytes) = (snapshot.read().position(), snapshot.content().bytes);
+        let machine = snapshot.into_state(&self.replica.values).await?;
+        let index = machine.applied_index();
+        debug_assert_eq!(
+            position.entry_index(),
+            index,
+            "a snapshot has the state of its log ID"
+        );
+        tracing::info!(index, bytes, "state replaced by a snapshot");
+        probe!(SnapshotInstalled);
+        self.replica.replace(machine, bytes);
+        self.replica.metrics.set_restoring(false);
+        Ok(())
     }
 }
 
@@ -163,13 +186,20 @@ impl RaftStateMachine<TypeConfig> for Applier {
     {
         let mut burst = Burst::begin();
         while let Some((entry, responder)) = entries.try_next().await? {
-            self.apply_one(DecodedEntry::new(entry)?).await;
+            self.apply_one(DecodedEntry::new(entry)?).await?;
             if let Some(responder) = responder {
                 responder.send(());
             }
             burst.applied().await;
         }
         Ok(())
+    }
+
+    async fn try_create_snapshot_builder(&mut self, _force: bool) -> Option<CheckpointBuilder> {
+        match self.is_ahead() {
+            true => None,
+            false => Some(self.get_snapshot_builder().await),
+        }
     }
 
     async fn get_snapshot_builder(&mut self) -> CheckpointBuilder {
@@ -190,22 +220,13 @@ impl RaftStateMachine<TypeConfig> for Applier {
         meta: &SnapshotMeta,
         snapshot: StoredSnapshot,
     ) -> io::Result<()> {
-        self.replica.metrics.set_restoring(true);
-        let machine = founding::restore(snapshot.read()).await?;
-        let (index, bytes) = (machine.applied_index(), snapshot.content().bytes);
         debug_assert!(
             meta.last_log_id > self.last_applied,
             "a snapshot is newer than the state"
         );
-        debug_assert_eq!(
-            meta.last_log_id.as_ref().map(convert::entry_index),
-            Some(index),
-            "a snapshot has the state of its log ID"
-        );
-        tracing::info!(index, bytes, "state replaced by a snapshot");
-        probe!(SnapshotInstalled);
-        self.replica.replace(machine, bytes);
-        self.replica.metrics.set_restoring(false);
+        if snapshot.read().position().entry_index() > self.replica.applied_index.get() {
+            self.replace_state(snapshot).await?;
+        }
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.follow_members();
@@ -213,7 +234,12 @@ impl RaftStateMachine<TypeConfig> for Applier {
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        let Some(latest) = self.checkpoints.latest() else {
+        let latest = match (self.is_ahead(), self.last_applied) {
+            (false, _) => self.checkpoints.latest(),
+            // At its start, openraft would install a newer one without checking the log against it.
+            (true, applied) => applied.and_then(|it| self.checkpoints.latest_up_to(it.index)),
+        };
+        let Some(latest) = latest else {
             return Ok(None);
         };
         let snapshot = StoredSnapshot::open(&self.checkpoints, latest).await?;
@@ -221,75 +247,5 @@ impl RaftStateMachine<TypeConfig> for Applier {
             meta: snapshot.meta()?,
             snapshot,
         }))
-    }
-}
-
-/// Writes a checkpoint from a view of the state, while further entries are applied.
-pub(super) struct CheckpointBuilder {
-    checkpoints: Checkpoints,
-    chunk_bytes: usize,
-    replica: Arc<Replica>,
-    meta: SnapshotMeta,
-    /// `None` after the checkpoint is written. Dropping the view may free large parts of an old
-    /// state.
-    view: Option<View>,
-}
-
-impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
-    type SnapshotData = StoredSnapshot;
-
-    /// Retries while the disk is full. The log is not trimmed until the checkpoint is written.
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
-        let space = self.checkpoints.space();
-        let built_before = || io::Error::other("this builder has already written its snapshot");
-        let view = self.view.take().ok_or_else(built_before)?;
-        let began = clock::now();
-        let (checkpoint, reader) = loop {
-            match self.write(&view).await {
-                Err(error) if is_out_of_space(&error) => space.lacks(Need::Checkpoint, &error),
-                written => break written?,
-            }
-            clock::sleep(SPACE_RETRY_INTERVAL).await;
-        };
-        space.has(Need::Checkpoint);
-        let (index, bytes) = (view.applied_index(), checkpoint.content.bytes);
-        task::drop_in_background(view);
-        tracing::info!(index, bytes, "checkpoint written");
-        let times = &self.replica.metrics.checkpoints;
-        times.observe_time(began.elapsed());
-        self.replica.checkpointed(index, bytes);
-        Ok(Snapshot {
-            meta: self.meta.clone(),
-            snapshot: StoredSnapshot::new(checkpoint, reader),
-        })
-    }
-}
-
-impl CheckpointBuilder {
-    async fn write(&self, view: &View) -> io::Result<(Checkpoint, CheckpointReader)> {
-        let mut writer = {
-            let membership = convert::stored_membership_to_wire(&self.meta.last_membership);
-            snapshot::begin(&self.checkpoints, self.meta.last_log_id, &membership).await?
-        };
-        let (view, chunk_bytes) = (view.clone(), self.chunk_bytes);
-        // Encoding takes long. On a separate thread, it does not delay requests.
-        let write = task::spawn_thread("checkpoint-encode", move || async move {
-            task::lower_priority();
-            let mut begun = clock::now();
-            for chunk in view.checkpoint_in_chunks(chunk_bytes) {
-                writer.write(chunk).await?;
-                let worked = begun.elapsed();
-                if worked >= ENCODE_BURST {
-                    clock::sleep((worked * ENCODE_REST_FACTOR).min(ENCODE_REST_MAX)).await;
-                    begun = clock::now();
-                }
-            }
-            writer.commit().await
-        })?;
-        let written = write
-            .join()
-            .await
-            .ok_or_else(|| io::Error::other("checkpoint encoding panicked"))?;
-        Ok(written?)
     }
 }

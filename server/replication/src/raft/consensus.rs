@@ -10,7 +10,7 @@ use openraft::{
 };
 use quorate_core::{command::Proposal, probe, probe::ProposalStep};
 use quorate_runtime::{BoxFuture, task};
-use quorate_storage::{Acknowledgements, Progress, Storage};
+use quorate_storage::{Acknowledgements, Checkpoint, Checkpoints, Progress, Storage};
 
 use super::{
     applier::{Applier, Raft},
@@ -26,7 +26,7 @@ use super::{
     traffic::{Tap, TracedService},
     types::{Callback, EncodedProposal, TypeConfig},
 };
-use crate::{peers::Peers, replica::Replica};
+use crate::{peers::Peers, replica::Replica, values::repair};
 
 /// Handle of the running Raft instance.
 #[derive(Clone)]
@@ -36,7 +36,7 @@ pub struct Consensus {
     election_timeout: Duration,
     service: RaftService,
     traced_service: TracedService,
-    transfers: Transfers,
+    checkpoints: Checkpoints,
     pub(super) leaders: LeaderWatch,
     pub(super) log_store: LogStore,
     /// The last term in which this member has started to transfer its leadership.
@@ -69,20 +69,22 @@ impl Consensus {
     ) -> BoxFuture<'_, std::io::Result<Self>> {
         Box::pin(async move {
             let member_id = options.member_id;
-            let heartbeat_interval = options.heartbeat_interval;
             let config = Arc::new(config(&options)?);
-            let append_patience = append_patience(&options);
             let mut log_store = LogStore::new(storage)?;
             let is_founder = founding::begin(&mut log_store, &options).await?;
+            // The replay may need a repair already.
+            task::spawn(repair::run(storage.values.clone(), peers.clone()));
+            let snapshots = Receiver::new(storage.state_files());
             let mut applier = Applier::new(
                 replica,
                 peers.clone(),
                 storage.checkpoints.clone(),
+                snapshots.clone(),
                 options.checkpoint_chunk_bytes,
             )
             .await?;
             applier.replay(log_store.clone()).await?;
-            let transfers = Transfers::default();
+            let transfers = Transfers::new(storage.state_files());
             let acknowledged = Acknowledged::default();
             if let Some(vote) = log_store.saved_vote() {
                 acknowledged.note_term(vote.leader_id.voted_for, vote.leader_id.term);
@@ -94,17 +96,17 @@ impl Consensus {
                 log_store: log_store.clone(),
                 transfers: transfers.clone(),
                 tap: tap.clone(),
-                append_patience,
+                append_patience: append_patience(&options),
             };
-            let raft = Raft::new(member_id, config, network, log_store.clone(), applier)
-                .await
-                .map_err(std::io::Error::other)?;
+            let raft = Raft::new(member_id, config, network, log_store.clone(), applier);
+            let raft = raft.await.map_err(std::io::Error::other)?;
             // No follower starts an election earlier than this.
             let contact = LeaderContact::new(options.election_timeout);
             let leaders = LeaderWatch::new(member_id, &raft, contact.clone());
             let service = RaftService {
                 raft: raft.clone(),
-                snapshots: Receiver::new(storage.checkpoints.clone()),
+                snapshots,
+                transfers,
                 contact,
                 acknowledged,
             };
@@ -113,14 +115,15 @@ impl Consensus {
                 election_timeout: options.election_timeout,
                 traced_service: TracedService::new(service.clone(), tap, peers_metrics),
                 service,
-                transfers,
+                checkpoints: storage.checkpoints.clone(),
                 leaders,
                 log_store,
                 raft,
                 transferred_term: Arc::default(),
             };
             task::spawn(consensus.leaders.clone().run());
-            task::spawn(heartbeat::send(consensus.clone(), heartbeat_interval));
+            let heartbeats = heartbeat::send(consensus.clone(), options.heartbeat_interval);
+            task::spawn(heartbeats);
             if is_founder {
                 let _ = consensus.raft.trigger().elect(false).await;
             }
@@ -261,13 +264,38 @@ impl Consensus {
 
     /// Whether a checkpoint is being sent to another member, or was until recently.
     pub fn is_sending_checkpoint(&self) -> bool {
-        self.transfers.are_going_on()
+        self.service.transfers.going_on().is_some()
+    }
+
+    /// Returns the oldest checkpoint that is kept.
+    pub fn oldest_checkpoint(&self) -> Option<Checkpoint> {
+        self.checkpoints.oldest()
+    }
+
+    /// Returns the log index of the oldest checkpoint that is kept or being sent; `u64::MAX` if there
+    /// is none.
+    pub fn oldest_checkpoint_in_use(&self) -> u64 {
+        let kept = self.oldest_checkpoint().map(|it| it.position.entry_index());
+        let in_use = kept.into_iter().chain(self.service.transfers.going_on());
+        in_use.min().unwrap_or(u64::MAX)
+    }
+
+    /// Removes the older checkpoint if the newer one has all applied entries, so that there cannot be
+    /// a further one.
+    pub fn retire_older_checkpoint(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let applied = self.leaders.data_metrics.borrow_watched().last_applied;
+            let latest = self.checkpoints.latest().map(|it| it.position);
+            if latest == applied.as_ref().map(convert::log_position) {
+                self.checkpoints.retire_older().await;
+            }
+        })
     }
 
     /// Whether a checkpoint that another member needs was found damaged, or in an older format, since the
     /// last call.
     pub fn take_damaged_checkpoint(&self) -> bool {
-        self.transfers.take_damaged()
+        self.service.transfers.take_damaged()
     }
 
     /// Removes the partial file of an interrupted snapshot transfer once later entries are

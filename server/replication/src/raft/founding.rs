@@ -19,10 +19,11 @@ use quorate_core::{
     codec::encode_command,
     command::Proposal,
     members::{Member, MemberChange, Role},
+    values::Reference,
 };
 use quorate_proto::peer;
 use quorate_runtime::BoxFuture;
-use quorate_storage::{CheckpointReader, Checkpoints};
+use quorate_storage::{CheckpointReader, LargeValues, StateFiles, Values};
 
 use super::{
     config::ConsensusOptions,
@@ -128,22 +129,26 @@ pub(super) fn founders(wire: &peer::Membership) -> Vec<Member> {
 }
 
 /// Lets a new cluster begin in `term` with `state`, which must contain its members and no entries. Each
-/// founder with data needs the same state and term. Returns the state as the checkpoint has it.
+/// founder with data needs the same state and term. `read` returns the values that the state refers to,
+/// and may block. Returns the state as the checkpoint has it.
 ///
 /// # Errors
-/// The checkpoint cannot be written.
-pub fn found_with(
-    checkpoints: &Checkpoints,
+/// A value cannot be read, or a file cannot be written.
+pub fn found_with<'a>(
+    files: &'a StateFiles,
     term: u64,
     mut state: StateMachine,
-) -> BoxFuture<'_, io::Result<StateMachine>> {
+    read: &'a (dyn Fn(Reference) -> io::Result<Bytes> + Sync),
+) -> BoxFuture<'a, io::Result<StateMachine>> {
     Box::pin(async move {
         let first = convert::log_id(term, 0);
         state.skip(convert::entry_index(&first), term);
         let configuration = configuration(state.members().iter())?;
         let membership = StoredMembership::new(Some(first), configuration);
         let membership = convert::stored_membership_to_wire(&membership);
-        let mut writer = snapshot::begin(checkpoints, Some(first), &membership).await?;
+        let large = store_values(&files.values, &state, read).await?;
+        let begun = snapshot::begin(&files.checkpoints, Some(first), &membership, large);
+        let mut writer = begun.await?;
         writer.sync_once();
         for chunk in state.checkpoint() {
             writer.write(chunk).await?;
@@ -153,15 +158,66 @@ pub fn found_with(
     })
 }
 
-/// Restores a state from a checkpoint.
+/// Copies the values of a state to files, without holding all of them in memory.
+async fn store_values(
+    values: &Values,
+    state: &StateMachine,
+    read: &(dyn Fn(Reference) -> io::Result<Bytes> + Sync),
+) -> io::Result<LargeValues> {
+    if state.stored_value_bytes() == 0 {
+        return Ok(LargeValues::Included);
+    }
+    values.use_files();
+    values.sync_once();
+    for reference in values.claim(state) {
+        if !values.supply(reference, read(reference)?) {
+            return Err(io::Error::other(
+                "a value has changed since it was first read",
+            ));
+        }
+        values.make_room().await?;
+    }
+    values.write_up_to(state.revision()).await?;
+    Ok(LargeValues::InFiles)
+}
+
+/// Restores a state from a checkpoint. Values that are missing are left to the repair.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.
-pub fn restore(checkpoint: CheckpointReader) -> BoxFuture<'static, io::Result<StateMachine>> {
+pub fn restore(
+    checkpoint: CheckpointReader,
+    values: Values,
+) -> BoxFuture<'static, io::Result<StateMachine>> {
     Box::pin(async move {
-        let header = convert::checkpoint_membership(checkpoint.meta())?;
-        let mut machine = replica::restore(checkpoint).await?;
-        machine.complete_members(header.membership.iter().flat_map(founders));
-        Ok(machine)
+        let (state, missing) = decode(checkpoint, values.clone()).await?;
+        values.note_checkpoint(state.revision());
+        report_missing(&values, &missing);
+        Ok(state)
     })
+}
+
+/// Returns the state of a checkpoint, and the values that are missing.
+pub(super) async fn decode(
+    checkpoint: CheckpointReader,
+    values: Values,
+) -> io::Result<(StateMachine, Vec<Reference>)> {
+    let header = convert::checkpoint_membership(checkpoint.meta())?;
+    let (mut state, missing) = replica::restore(checkpoint, values).await?;
+    state.complete_members(header.membership.iter().flat_map(founders));
+    Ok((state, missing))
+}
+
+pub(super) fn report_missing(values: &Values, missing: &[Reference]) {
+    if let (Some(first), Some(last)) = (missing.first(), missing.last()) {
+        tracing::error!(
+            count = missing.len(),
+            first_revision = first.id.main,
+            last_revision = last.id.main,
+            "values are missing, and cannot be read until another member has sent them; if files named \
+             values-* were moved, move them back and restart; if no member has the values, overwrite \
+             or delete their keys, or restore a backup"
+        );
+        values.note_missing(missing);
+    }
 }

@@ -7,7 +7,7 @@
 //! * `types`: openraft's type parameters.
 //! * `runtime`: the async runtime of openraft, in production and in the simulator.
 //! * `log_store`, `applier`: openraft's storage traits, implemented with [`quorate_storage`] and the
-//!   replica. `decoded`: prepares entries for the applier.
+//!   replica. `decoded`: prepares entries for the applier. `checkpoint_builder`: writes checkpoints.
 //! * `snapshot`: checkpoints as Raft snapshots, and their transfer.
 //! * `leadership`: the current leader. `contact`: the time of the last contact with it.
 //!   `transfer`: makes another member the leader.
@@ -20,6 +20,7 @@
 //! * `state`: Raft's current state, for tests. `unapplied`: entries that are not applied yet.
 
 mod applier;
+mod checkpoint_builder;
 mod config;
 mod consensus;
 mod contact;

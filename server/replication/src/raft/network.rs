@@ -192,7 +192,7 @@ impl NetSnapshot<TypeConfig> for Link {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let (began, running) = (clock::now(), self.metrics.snapshots_sent.begin());
-        let send = send::send(&self.peer, vote, snapshot, self.transfers.clone());
+        let send = send::send(&self.peer, vote, snapshot.snapshot, self.transfers.clone());
         let vote = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),

@@ -10,8 +10,12 @@ use quorate_storage::Progress;
 use tonic::Status;
 
 use super::{
-    applier::Raft, contact::LeaderContact, convert, progress::Acknowledged,
-    snapshot::receive::Receiver, types::TypeConfig,
+    applier::Raft,
+    contact::LeaderContact,
+    convert,
+    progress::Acknowledged,
+    snapshot::{receive::Receiver, send::Transfers},
+    types::TypeConfig,
 };
 use crate::peers::PeersMetrics;
 
@@ -20,6 +24,7 @@ use crate::peers::PeersMetrics;
 pub(super) struct RaftService {
     pub(super) raft: Raft,
     pub(super) snapshots: Receiver,
+    pub(super) transfers: Transfers,
     pub(super) contact: LeaderContact,
     pub(super) acknowledged: Acknowledged,
 }

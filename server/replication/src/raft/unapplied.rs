@@ -32,10 +32,11 @@ impl Consensus {
         })
     }
 
-    /// Applies all entries in the log to `state`, which must be that of the newest checkpoint.
+    /// Applies all entries in the log to `state`, which must be that of the newest checkpoint. Blocks
+    /// the thread.
     ///
     /// # Errors
-    /// The log cannot be read, or contains an entry that this version cannot decode.
+    /// The log or a value cannot be read, or this version cannot decode an entry.
     pub fn replay(
         storage: &Storage,
         mut state: StateMachine,
@@ -45,7 +46,11 @@ impl Consensus {
             let apply = |entry: Entry| {
                 let log_id = entry.log_id;
                 match decode(entry)? {
-                    Some(entry) => drop(state.apply(entry)),
+                    Some(entry) => {
+                        let applied =
+                            state.apply_with(&entry, &mut |it| storage.values.read_blocking(it));
+                        storage.values.add(applied.map_err(io::Error::other)?.1);
+                    }
                     None => state.skip(convert::entry_index(&log_id), convert::term_of(&log_id)),
                 }
                 Ok(None::<()>)

@@ -1,4 +1,5 @@
-//! Expensive commands. Heartbeats, elections and reads must not wait for them.
+//! Expensive commands, and those that read values from the disk. Heartbeats, elections and reads must
+//! not wait for them.
 //!
 //! They are applied to a copy of the state on another thread, and the copy then replaces the state.
 //! Copying is cheap, because both share their data. Meanwhile, this member serves the old state,
@@ -6,33 +7,44 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use quorate_core::{Applied, Entry, StateMachine, kv::Event, probe, watch::Matching};
+use quorate_core::{
+    Applied, Entry, StateMachine,
+    kv::Event,
+    probe,
+    values::{Load, NotLoaded},
+    watch::Matching,
+};
 use quorate_runtime::task;
 
-use super::{Outcome, Replica, apply_to};
+use super::{Outcome, Replica};
 
 impl Replica {
     /// Applies an entry on another thread.
-    pub(super) async fn apply_in_background(&self, entry: Entry) -> Applied {
+    pub(super) async fn apply_in_background(&self, entry: &Entry) -> Result<Applied, NotLoaded> {
         probe!(AppliedApart);
         // The copy would bring back history that compaction removes in the meantime.
         self.is_compaction_held.store(true, Ordering::Relaxed);
-        let mut copy = self.with_state(StateMachine::clone);
-        let observer = self.observer.clone();
-        let apply = move || {
-            let applied = apply_to(&mut copy, entry, observer.as_deref());
-            (copy, applied)
+        let state = self.with_state(StateMachine::clone);
+        let (observer, own_entry) = (self.observer.clone(), entry.clone());
+        let apply = move |load: Load<'_>| {
+            observer.iter().for_each(|it| it.applying(&own_entry));
+            let mut copy = state.clone();
+            let (applied, values) = copy.apply_with(&own_entry, load)?;
+            Ok((copy, applied, values))
         };
-        let (changed, (applied, entry)) = task::run_blocking(apply).await;
-        let replaced = {
-            let mut state = self.state.write().expect("apply does not panic");
-            self.note_size(&changed);
-            self.show(entry, &applied, &changed);
-            std::mem::replace(&mut *state, changed)
-        };
+        let applied = self
+            .values
+            .compute(apply)
+            .await
+            .map(|(changed, applied, values)| {
+                let mut state = self.state.write().expect("apply does not panic");
+                self.complete(entry, &applied, values, &changed);
+                (std::mem::replace(&mut *state, changed), applied)
+            });
         self.is_compaction_held.store(false, Ordering::Relaxed);
+        let (replaced, applied) = applied?;
         task::drop_in_background(replaced);
-        applied
+        Ok(applied)
     }
 
     /// Queues very many events of one revision for their watchers, on another thread.

@@ -14,7 +14,7 @@ pub(super) fn encoded_bytes(event: &Event) -> usize {
             prev,
         } => {
             let kind = 2;
-            kind + message(bytes(key) + number(*mod_revision)) + prev_bytes(prev.as_ref())
+            kind + message(bytes(key.len()) + number(*mod_revision)) + prev_bytes(prev.as_ref())
         }
     };
     message(body)
@@ -25,11 +25,11 @@ fn prev_bytes(prev: Option<&KeyValue>) -> usize {
 }
 
 fn kv_bytes(kv: &KeyValue) -> usize {
-    bytes(&kv.key)
+    bytes(kv.key.len())
         + number(kv.create_revision)
         + number(kv.mod_revision)
         + number(kv.version)
-        + bytes(&kv.value)
+        + bytes(kv.value_bytes())
         + number(kv.lease.map_or(0, |lease| lease.get()))
 }
 
@@ -40,12 +40,8 @@ fn message(len: usize) -> usize {
 }
 
 /// Size of a `bytes` field. Empty ones are not encoded.
-fn bytes(value: &[u8]) -> usize {
-    if value.is_empty() {
-        0
-    } else {
-        message(value.len())
-    }
+fn bytes(len: usize) -> usize {
+    if len == 0 { 0 } else { message(len) }
 }
 
 /// Size of an `int64` field. 0 is not encoded.

@@ -129,7 +129,7 @@ impl ApplyMetrics {
         }
         self.keys.count(operations);
         let sizes = applied.events.iter().map(|event| match event {
-            Event::Put { kv, .. } => kv.key.len() + kv.value.len(),
+            Event::Put { kv, .. } => kv.key.len() + kv.value_bytes(),
             Event::Delete { .. } => 0,
         });
         self.keys.put_bytes.add(sizes.sum::<usize>() as u64);

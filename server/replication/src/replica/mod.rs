@@ -28,9 +28,14 @@ use std::sync::{
 
 use quorate_auth::{Auth, TokenEffect};
 use quorate_core::{
-    Applied, Entry, StateMachine, View, limits::WatchLimits, probe, probe::ProposalStep,
+    Applied, Entry, StateMachine, Version, View,
+    limits::WatchLimits,
+    probe,
+    probe::ProposalStep,
+    values::{NewValues, NotLoaded},
 };
 use quorate_runtime::{clock, task};
+use quorate_storage::Values;
 
 use self::{
     applied_index::AppliedIndex, leases::LeaderLeases, log_growth::LogGrowth, proposals::Proposals,
@@ -51,6 +56,9 @@ pub trait Observer: Send + Sync {
     /// Called before `entry` is applied, on the same thread.
     fn applying(&self, _entry: &Entry) {}
 
+    /// Called before [`Self::applied`] with the values that the entry has stored outside of the state.
+    fn stored(&self, _values: &NewValues) {}
+
     /// Called after `entry` was applied, with its result and the new state, which readers see from
     /// now on.
     fn applied(&self, entry: &Entry, applied: &Applied, state: &StateMachine);
@@ -66,6 +74,8 @@ pub trait Observer: Send + Sync {
 /// The replicated state of a member, and everything that must be updated when it changes.
 pub struct Replica {
     state: RwLock<StateMachine>,
+    /// The large values that the state refers to.
+    pub values: Values,
     /// Requests that wait for their proposals.
     pub proposals: Proposals,
     /// Readers that wait for an index.
@@ -82,6 +92,8 @@ pub struct Replica {
     pub metrics: ApplyMetrics,
     /// Size of the state. It is stored separately because every write needs it.
     size_bytes: AtomicU64,
+    /// The same without the large values.
+    memory_bytes: AtomicU64,
     log_growth: LogGrowth,
     observer: Option<Arc<dyn Observer>>,
     /// See [`limits::INLINE_COMMAND_KEYS_MAX`](quorate_core::limits::INLINE_COMMAND_KEYS_MAX).
@@ -91,9 +103,10 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// `state` is empty or restored.
+    /// `state` is empty or restored, and has the threshold of `values`.
     pub fn new(
         state: StateMachine,
+        values: Values,
         auth: Auth,
         watch_limits: WatchLimits,
         inline_keys_max: usize,
@@ -101,7 +114,8 @@ impl Replica {
         observer: Option<Arc<dyn Observer>>,
     ) -> Self {
         let clock = Arc::new(ClusterClock::new(state.time_ms()));
-        Self {
+        let replica = Self {
+            values,
             proposals: Proposals::new(state.applied_term()),
             applied_index: AppliedIndex::new(state.applied_index()),
             watches: Arc::new(Watches::new(watch_limits, state.revision())),
@@ -109,13 +123,16 @@ impl Replica {
             metrics: ApplyMetrics::default(),
             leases: LeaderLeases::new(clock.clone()),
             clock,
-            size_bytes: AtomicU64::new(state.size_bytes()),
+            size_bytes: AtomicU64::new(0),
+            memory_bytes: AtomicU64::new(0),
             log_growth: LogGrowth::new(checkpoint_bytes, state.applied_index()),
             state: RwLock::new(state),
             observer,
             inline_keys_max,
             is_compaction_held: AtomicBool::new(false),
-        }
+        };
+        replica.with_state(|state| replica.note_state(state));
+        replica
     }
 
     /// Calls `f` with the current state under the read lock. Only for short reads; use
@@ -135,17 +152,25 @@ impl Replica {
         self.size_bytes.load(Ordering::Relaxed)
     }
 
+    /// Estimated memory for the state and for the values that are not in files yet, in bytes.
+    pub fn memory_bytes(&self) -> u64 {
+        self.memory_bytes.load(Ordering::Relaxed) + self.values.unwritten_bytes()
+    }
+
     /// Applies a proposal. Expensive commands are applied on another thread, but the next entry must
     /// wait for them.
-    pub(crate) async fn apply(&self, proposal: DecodedProposal) {
-        let entry = proposal.entry;
+    ///
+    /// # Errors
+    /// It needs a value that was not repaired in time. Nothing was changed.
+    pub(crate) async fn apply(&self, proposal: &DecodedProposal) -> Result<(), NotLoaded> {
+        let entry = &proposal.entry;
         let (index, term) = (entry.index, entry.term);
         let token_effect = TokenEffect::of(&entry.command);
         let operation = metrics::operation(&entry.command);
         let begun = clock::now();
         let (applied, was_heavy) = match self.apply_promptly(entry) {
-            Ok(applied) => (applied, false),
-            Err(heavy) => (Box::pin(self.apply_in_background(*heavy)).await, true),
+            Some(applied) => (applied, false),
+            None => (Box::pin(self.apply_in_background(entry)).await?, true),
         };
         self.metrics.applied(operation, &applied, begun.elapsed());
         probe::proposal(proposal.request_id, ProposalStep::Applied);
@@ -174,26 +199,29 @@ impl Replica {
         if was_heavy {
             apart::drop_rest(unheard, applied.events);
         }
+        Ok(())
     }
 
-    /// Applies an entry on this thread, or returns it if that would take too long.
-    fn apply_promptly(&self, entry: Entry) -> Result<Applied, Box<Entry>> {
+    /// Applies an entry on this thread, unless that would take too long or wait for the disk.
+    fn apply_promptly(&self, entry: &Entry) -> Option<Applied> {
         let mut state = self.state.write().expect("apply does not panic");
         if state.is_expensive(&entry.command, self.inline_keys_max) {
-            return Err(Box::new(entry));
+            return None;
         }
-        let (applied, entry) = apply_to(&mut state, entry, self.observer.as_deref());
-        self.note_size(&state);
-        self.show(entry, &applied, &state);
-        Ok(applied)
+        self.observer.iter().for_each(|it| it.applying(entry));
+        let (applied, values) = state.apply_with(entry, &mut self.values.prompt()).ok()?;
+        self.complete(entry, &applied, values, &state);
+        Some(applied)
     }
 
-    /// Notifies the observer of an applied entry.
-    fn show(&self, entry: Option<Entry>, applied: &Applied, state: &StateMachine) {
-        let Some((observer, entry)) = self.observer.as_ref().zip(entry) else {
-            return;
-        };
-        observer.applied(&entry, applied, state);
+    /// Does what must happen before readers see the state after an entry.
+    fn complete(&self, entry: &Entry, applied: &Applied, values: NewValues, state: &StateMachine) {
+        if let Some(observer) = &self.observer {
+            observer.stored(&values);
+            observer.applied(entry, applied, state);
+        }
+        self.values.add(values);
+        self.note_state(state);
     }
 
     /// Skips an entry of Raft itself, which does not change the state.
@@ -218,7 +246,7 @@ impl Replica {
         }
         let replaced = {
             let mut state = self.state.write().expect("apply does not panic");
-            self.note_size(&machine);
+            self.note_state(&machine);
             std::mem::replace(&mut *state, machine)
         };
         task::drop_in_background(replaced);
@@ -245,13 +273,18 @@ impl Replica {
         let removed = state.remove_compacted(keys_max);
         let has_more = state.is_compacting();
         self.metrics.compactions.stepped(began, removed, has_more);
-        self.note_size(&state);
+        self.note_state(&state);
         has_more
     }
 
     /// The caller must hold the write lock of the state, so that updates are stored in order.
-    fn note_size(&self, state: &StateMachine) {
+    fn note_state(&self, state: &StateMachine) {
         self.size_bytes.store(state.size_bytes(), Ordering::Relaxed);
+        self.memory_bytes
+            .store(state.memory_bytes(), Ordering::Relaxed);
+        if state.cluster_version() >= Some(Version::VALUE_FILES) {
+            self.values.use_files();
+        }
     }
 
     /// Checks the invariants of all data structures. This reads the whole state, and is meant for
@@ -274,17 +307,4 @@ impl Replica {
     pub fn log_growth(&self) -> &LogGrowth {
         &self.log_growth
     }
-}
-
-/// Applies an entry. Also returns the entry if there is an observer.
-fn apply_to(
-    state: &mut StateMachine,
-    entry: Entry,
-    observer: Option<&dyn Observer>,
-) -> (Applied, Option<Entry>) {
-    let seen = observer.map(|observer| {
-        observer.applying(&entry);
-        entry.clone()
-    });
-    (state.apply(entry), seen)
 }

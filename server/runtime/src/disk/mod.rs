@@ -20,7 +20,7 @@ mod offload;
 mod real;
 
 pub use offload::Offloaded;
-pub use real::{DirectoryError, RealDisk};
+pub use real::{DirectoryError, RealDisk, opened};
 
 /// The future returned by disk operations.
 pub type DiskFuture<'a, T> = Pin<Box<dyn Future<Output = io::Result<T>> + Send + 'a>>;
@@ -83,6 +83,10 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// Those of the operating system.
     fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Fills `buffer` if that is possible without waiting for the device, and returns whether it was.
+    /// Never blocks.
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool;
 
     /// Locks the file until it is dropped. Returns `false` if another process has locked it.
     fn try_lock(&self) -> DiskFuture<'_, bool>;

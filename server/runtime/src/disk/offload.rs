@@ -147,6 +147,10 @@ impl DiskFile for OffloadedFile {
         self.file.read_blocking(offset, buffer)
     }
 
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        self.file.read_cached(offset, buffer)
+    }
+
     fn try_lock(&self) -> DiskFuture<'_, bool> {
         let file = self.file.clone();
         Box::pin(run(&self.operations, async move { file.try_lock().await }))

@@ -176,7 +176,7 @@ impl Disk for RealDisk {
             let (mut options, is_writable) = (OpenOptions::new(), self.lock.is_some());
             options.read(true).write(is_writable).create(create);
             let file = when_possible(|| options.mode(FILE_MODE).open(self.file(name)))?;
-            Ok(Arc::new(RealFile(file)) as Arc<dyn DiskFile>)
+            Ok(opened(file))
         })
     }
 
@@ -222,6 +222,11 @@ impl Disk for RealDisk {
     }
 }
 
+/// Wraps a file that is open already. Its operations block, like those of a [`RealDisk`].
+pub fn opened(file: File) -> Arc<dyn DiskFile> {
+    Arc::new(RealFile(file))
+}
+
 struct RealFile(File);
 
 impl DiskFile for RealFile {
@@ -248,6 +253,21 @@ impl DiskFile for RealFile {
 
     fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.0.read_at(buffer, offset)
+    }
+
+    #[cfg(target_os = "linux")]
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        use rustix::io::{ReadWriteFlags, preadv2};
+
+        // If the data is not in the page cache, this also starts to read it.
+        let (bytes, buffers) = (buffer.len(), &mut [io::IoSliceMut::new(buffer)]);
+        preadv2(&self.0, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(bytes)
+    }
+
+    /// Other systems cannot tell whether a read would wait.
+    #[cfg(not(target_os = "linux"))]
+    fn read_cached(&self, _offset: u64, _buffer: &mut [u8]) -> bool {
+        false
     }
 
     fn try_lock(&self) -> DiskFuture<'_, bool> {

@@ -44,8 +44,17 @@ pub(crate) struct Database<R> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Root {
     Page(u64),
-    /// The bucket is so small that its only page is stored in the value.
-    Inline(Vec<u8>),
+    /// The bucket is so small that its only page is stored in the value, at this offset of the file.
+    Inline(Vec<u8>, u64),
+}
+
+/// An element of a leaf.
+pub(crate) struct Element<'a> {
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
+    /// Offset of the value in the file.
+    pub(crate) offset: u64,
+    is_bucket: bool,
 }
 
 impl<R: Read + Seek> Database<R> {
@@ -83,38 +92,34 @@ impl<R: Read + Seek> Database<R> {
     pub(crate) fn buckets(&mut self) -> Result<Vec<(Vec<u8>, Root)>, FileError> {
         let mut buckets = Vec::new();
         let root = Root::Page(self.root);
-        self.walk(&root, |name, value, is_bucket| {
-            if !is_bucket || value.len() < BUCKET_BYTES {
+        self.for_each(&root, |element| {
+            let value = element.value;
+            if !element.is_bucket || value.len() < BUCKET_BYTES {
                 return Err("has no bucket where one is expected");
             }
             let root = match u64_at(value, 0) {
-                0 => Root::Inline(value[BUCKET_BYTES..].to_vec()),
+                0 => Root::Inline(
+                    value[BUCKET_BYTES..].to_vec(),
+                    element.offset + BUCKET_BYTES as u64,
+                ),
                 page => Root::Page(page),
             };
-            buckets.push((name.to_vec(), root));
+            buckets.push((element.key.to_vec(), root));
             Ok(())
         })?;
         Ok(buckets)
     }
 
-    /// Calls `visit` with key and value of each element, in ascending order.
+    /// Calls `visit` with each element, in ascending order.
     pub(crate) fn for_each(
         &mut self,
         root: &Root,
-        mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), &'static str>,
-    ) -> Result<(), FileError> {
-        self.walk(root, |key, value, _| visit(key, value))
-    }
-
-    fn walk(
-        &mut self,
-        root: &Root,
-        mut visit: impl FnMut(&[u8], &[u8], bool) -> Result<(), &'static str>,
+        mut visit: impl FnMut(Element<'_>) -> Result<(), &'static str>,
     ) -> Result<(), FileError> {
         let root = match root {
             Root::Page(page) => *page,
-            Root::Inline(page) => {
-                let visited = visit_leaf(page, &mut visit);
+            Root::Inline(page, offset) => {
+                let visited = visit_leaf(page, *offset, &mut visit);
                 return visited.map_err(|reason| FileError::Damaged { page: 0, reason });
             }
         };
@@ -130,7 +135,7 @@ impl<R: Read + Seek> Database<R> {
             }
             let page = self.read(number)?;
             match u16_at(&page, 8) {
-                LEAF => visit_leaf(&page, &mut visit).map_err(damaged)?,
+                LEAF => visit_leaf(&page, number * self.page_bytes, &mut visit).map_err(damaged)?,
                 BRANCH => {
                     let children = waiting.len();
                     for position in 0..u16_at(&page, 10).into() {
@@ -177,7 +182,8 @@ impl<R: Read + Seek> Database<R> {
 
 fn visit_leaf(
     page: &[u8],
-    visit: &mut impl FnMut(&[u8], &[u8], bool) -> Result<(), &'static str>,
+    page_offset: u64,
+    visit: &mut impl FnMut(Element<'_>) -> Result<(), &'static str>,
 ) -> Result<(), &'static str> {
     const TOO_SHORT: &str = "is too short";
     if page.len() < HEADER_BYTES {
@@ -190,7 +196,12 @@ fn visit_leaf(
         let data = page.get(start + offset..).ok_or(TOO_SHORT)?;
         let (key, rest) = data.split_at_checked(key).ok_or(TOO_SHORT)?;
         let value = rest.get(..value).ok_or(TOO_SHORT)?;
-        visit(key, value, flags == IS_BUCKET as usize)?;
+        visit(Element {
+            key,
+            value,
+            offset: page_offset + (start + offset + key.len()) as u64,
+            is_bucket: flags == IS_BUCKET as usize,
+        })?;
     }
     Ok(())
 }

@@ -17,9 +17,11 @@ fn file(buckets: Vec<(&'static str, Content)>) -> Vec<u8> {
     let buckets = buckets
         .into_iter()
         .map(|(name, elements)| (name, boxed(elements)));
-    let database = Database::new(buckets.collect(), super::MAGIC).expect("valid sizes");
+    let mut database = Database::new(buckets.collect(), super::MAGIC).expect("valid sizes");
     let bytes = database.bytes();
-    let file = database.flatten().collect::<Vec<u8>>();
+    let read: crate::ReadValue = std::sync::Arc::new(|_| unreachable!("no stored values"));
+    let parts = std::iter::from_fn(|| database.next_part(&read));
+    let file: Vec<u8> = parts.flat_map(Result::unwrap).collect();
     assert_eq!(file.len() as u64, bytes);
     invariants::check(&file);
     file
@@ -30,8 +32,9 @@ fn content(file: &[u8]) -> Result<Vec<(String, Content)>, FileError> {
     let buckets = database.buckets()?;
     let buckets = buckets.into_iter().map(|(name, root)| {
         let mut elements = Vec::new();
-        database.for_each(&root, |key, value| {
-            elements.push((key.to_vec(), value.to_vec()));
+        database.for_each(&root, |element| {
+            assert!(file[element.offset as usize..].starts_with(element.value));
+            elements.push((element.key.to_vec(), element.value.to_vec()));
             Ok(())
         })?;
         Ok((String::from_utf8_lossy(&name).into_owned(), elements))

@@ -1,10 +1,13 @@
 //! Writes a database page by page. Its first pages contain the positions of others, so all positions are
 //! determined before anything is written.
 
+use std::io;
+
 use super::{
     BRANCH, CHECKED_BYTES, ELEMENT_BYTES, HEADER_BYTES, IS_BUCKET, LEAF, META, PAGE_BYTES, VERSION,
     checksum,
 };
+use crate::ReadValue;
 
 /// Number of meta pages.
 const META_PAGES: u64 = 2;
@@ -47,7 +50,7 @@ pub(crate) trait Elements: Send {
     fn put_key(&self, position: usize, out: &mut Vec<u8>);
 
     /// Appends the value of an element.
-    fn put_value(&self, position: usize, out: &mut Vec<u8>);
+    fn put_value(&self, position: usize, read: &ReadValue, out: &mut Vec<u8>) -> io::Result<()>;
 
     /// Returns the sizes of key and value.
     fn sizes(&self, position: usize) -> (usize, usize);
@@ -62,8 +65,9 @@ impl Elements for Vec<(Vec<u8>, Vec<u8>)> {
         out.extend_from_slice(&self[position].0);
     }
 
-    fn put_value(&self, position: usize, out: &mut Vec<u8>) {
+    fn put_value(&self, position: usize, _: &ReadValue, out: &mut Vec<u8>) -> io::Result<()> {
         out.extend_from_slice(&self[position].1);
+        Ok(())
     }
 
     fn sizes(&self, position: usize) -> (usize, usize) {
@@ -198,7 +202,7 @@ fn leaves(
     })
 }
 
-/// An iterator over the file in parts, which are whole pages.
+/// The file in parts, which are whole pages.
 pub(crate) struct Database {
     trees: Vec<Tree>,
     /// Number of the next tree, and of its next leaf.
@@ -228,7 +232,11 @@ impl Database {
         // There are few buckets, so they need no branch.
         let root = paginate(sizes, roots.len(), &mut page);
         let mut tail = Vec::new();
-        put_leaf(&root[0], &roots, IS_BUCKET, &mut tail);
+        put_elements(&root[0], &roots, IS_BUCKET, &mut tail);
+        for (name, value) in &roots {
+            tail.extend(name.iter().chain(value));
+        }
+        pad(&root[0], 0, &mut tail);
         let mut head = Vec::new();
         for transaction in (0..META_PAGES).rev() {
             put_meta(
@@ -253,29 +261,24 @@ impl Database {
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
-}
 
-impl Iterator for Database {
-    type Item = Vec<u8>;
-
-    fn next(&mut self) -> Option<Vec<u8>> {
+    /// Returns `None` at the end.
+    pub(crate) fn next_part(&mut self, read: &ReadValue) -> Option<io::Result<Vec<u8>>> {
         if let Some(head) = self.head.take() {
-            return Some(head);
+            return Some(Ok(head));
         }
         while let Some(tree) = self.trees.get_mut(self.next.0) {
             if let Some(run) = tree.leaves.get(self.next.1) {
                 self.next.1 += 1;
-                let mut page = Vec::with_capacity(run.pages() as usize * PAGE_BYTES);
-                put_leaf(run, &*tree.elements, 0, &mut page);
-                return Some(page);
+                return Some(leaf(run, &*tree.elements, read));
             }
             self.next = (self.next.0 + 1, 0);
             let branches = std::mem::take(&mut tree.branches);
             if !branches.is_empty() {
-                return Some(branches);
+                return Some(Ok(branches));
             }
         }
-        self.tail.take()
+        self.tail.take().map(Ok)
     }
 }
 
@@ -292,13 +295,23 @@ fn pad(run: &Run, start: usize, out: &mut Vec<u8>) {
     out.resize(start + run.pages() as usize * PAGE_BYTES, 0);
 }
 
-fn put_leaf(run: &Run, elements: &(impl Elements + ?Sized), flags: u32, out: &mut Vec<u8>) {
-    let start = out.len();
+fn leaf(run: &Run, elements: &dyn Elements, read: &ReadValue) -> io::Result<Vec<u8>> {
+    let mut page = Vec::with_capacity(run.pages() as usize * PAGE_BYTES);
+    put_elements(run, elements, 0, &mut page);
+    for position in run.first..run.first + run.count {
+        elements.put_key(position, &mut page);
+        elements.put_value(position, read, &mut page)?;
+    }
+    pad(run, 0, &mut page);
+    Ok(page)
+}
+
+/// Appends a leaf up to its first key.
+fn put_elements(run: &Run, elements: &dyn Elements, flags: u32, out: &mut Vec<u8>) {
     put_header(run, LEAF, out);
-    let positions = run.first..run.first + run.count;
     // Relative to the element: the remaining elements come first.
     let mut offset = run.count * ELEMENT_BYTES;
-    for position in positions.clone() {
+    for position in run.first..run.first + run.count {
         let (key_bytes, value_bytes) = elements.sizes(position);
         out.extend(flags.to_le_bytes());
         for number in [offset, key_bytes, value_bytes] {
@@ -306,11 +319,6 @@ fn put_leaf(run: &Run, elements: &(impl Elements + ?Sized), flags: u32, out: &mu
         }
         offset = offset + key_bytes + value_bytes - ELEMENT_BYTES;
     }
-    for position in positions {
-        elements.put_key(position, out);
-        elements.put_value(position, out);
-    }
-    pad(run, start, out);
 }
 
 fn put_branch<'a>(

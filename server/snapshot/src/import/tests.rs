@@ -26,7 +26,7 @@ fn apply(machine: &mut StateMachine, commands: Vec<Command>) {
 fn export(view: &View) -> Vec<u8> {
     let export = Export::new(view).expect("short names");
     let bytes = export.bytes();
-    let file: Vec<u8> = export.flatten().collect();
+    let file: Vec<u8> = export.flat_map(Result::unwrap).collect();
     assert_eq!(file.len() as u64, bytes + DIGEST_BYTES);
     file
 }

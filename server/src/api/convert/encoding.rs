@@ -1,17 +1,17 @@
 //! Encodes responses with many or large key-value pairs in steps. The result is the same as that of
 //! `prost`, which would need the whole response in memory.
 
-use std::{collections::VecDeque, mem, vec};
+use std::{collections::VecDeque, mem};
 
 use bytes::Bytes;
 use prost::{
     Message,
-    encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len},
+    encoding::{WireType, encode_key, encode_varint},
 };
 use quorate_core::{
     kv::{Event, KeyValue},
     response::{DeleteRangeResponse, OpResponse},
-    selection::{AppliedTxn, DeferredRange, Pair, Selection},
+    selection::{AppliedTxn, DeferredRange, Selection},
     watch::WatchResponse,
 };
 use quorate_proto::{
@@ -19,7 +19,10 @@ use quorate_proto::{
     pair,
 };
 
+use self::step::{Buffer, EventFields, Item, Size, Step};
 use super::to_wire;
+
+mod step;
 
 /// Approximate maximum size of a step. A client that does not read keeps one in memory.
 pub(in super::super) const STEP_BYTES: usize = 64 << 10;
@@ -46,14 +49,17 @@ mod field {
 /// The rest of an encoded message. Parts of it are encoded when they are needed.
 pub(in super::super) struct Encoding {
     parts: VecDeque<Part>,
-    bytes: u64,
+    size: Size,
+    /// The parts that have ended in the last step. They keep its stored values from being freed.
+    ended: Vec<Part>,
 }
 
 enum Part {
     Encoded(Vec<u8>),
     Shared(Bytes),
     Pairs(Pairs),
-    Events(vec::IntoIter<Event>),
+    /// With the position of the first event that is not encoded yet.
+    Events(Vec<Event>, usize),
     /// Read again when it is needed, because a transaction can have many ranges.
     Deferred {
         range: DeferredRange,
@@ -92,10 +98,7 @@ impl Encoding {
         let header = to_wire::only(selection.revision);
         let (more, count, keys) = (selection.more, selection.count, selection.len());
         let pairs = Pairs::new(field::RANGE_KVS, Source::Selected(selection));
-        let pairs = Self {
-            bytes: pairs.encoded_len(),
-            parts: [Part::Deferred { range, keys }].into(),
-        };
+        let pairs = Self::of(pairs.size(), Part::Deferred { range, keys });
         Self::whole_range(pairs, more, count, header)
     }
 
@@ -141,15 +144,11 @@ impl Encoding {
     pub(in super::super) fn watch(mut response: WatchResponse, header: ResponseHeader) -> Self {
         let events = mem::take(&mut response.events);
         let response = to_wire::watch_response(response, header);
-        let bytes = events.iter().map(|event| {
-            let bytes = to_wire::event(event.clone()).encoded_len();
-            key_len(field::WATCH_EVENTS) + encoded_len_varint(bytes as u64) + bytes
-        });
-        let events = Self {
-            bytes: bytes.sum::<usize>() as u64,
-            parts: [Part::Events(events.into_iter())].into(),
-        };
-        Self::whole(&response).then(events)
+        let sizes = events
+            .iter()
+            .map(|it| EventFields::from(it).size(field::WATCH_EVENTS));
+        let size = sizes.fold(Size::default(), Size::and);
+        Self::whole(&response).then(Self::of(size, Part::Events(events, 0)))
     }
 
     fn op(response: OpResponse<DeferredRange>) -> Self {
@@ -184,23 +183,25 @@ impl Encoding {
         }
     }
 
+    fn of(size: Size, part: Part) -> Self {
+        Self {
+            parts: [part].into(),
+            size,
+            ended: Vec::new(),
+        }
+    }
+
     fn whole(message: &impl Message) -> Self {
         let encoded = message.encode_to_vec();
-        Self {
-            bytes: encoded.len() as u64,
-            parts: [Part::Encoded(encoded)].into(),
-        }
+        Self::of(Size::of(encoded.len()), Part::Encoded(encoded))
     }
 
     fn pairs(pairs: Pairs) -> Self {
-        Self {
-            bytes: pairs.encoded_len(),
-            parts: [Part::Pairs(pairs)].into(),
-        }
+        Self::of(pairs.size(), Part::Pairs(pairs))
     }
 
     fn then(mut self, mut other: Self) -> Self {
-        self.bytes += other.bytes;
+        self.size = self.size.and(other.size);
         self.parts.append(&mut other.parts);
         self
     }
@@ -209,15 +210,15 @@ impl Encoding {
     fn into_field(mut self, field: u32) -> Self {
         let mut prefix = Vec::new();
         encode_key(field, WireType::LengthDelimited, &mut prefix);
-        encode_varint(self.bytes, &mut prefix);
-        self.bytes += prefix.len() as u64;
+        encode_varint(self.size.bytes, &mut prefix);
+        self.size.bytes += prefix.len() as u64;
         self.parts.push_front(Part::Encoded(prefix));
         self
     }
 
     /// Size of the rest of the message.
     pub(in super::super) fn bytes(&self) -> u64 {
-        self.bytes
+        self.size.bytes
     }
 
     /// Estimated memory while the message is sent, apart from data that is shared with the state.
@@ -225,53 +226,59 @@ impl Encoding {
         let held = self.parts.iter().map(|part| match part {
             Part::Pairs(pairs) => pairs.memory_bytes(),
             Part::Encoded(encoded) => encoded.len(),
-            Part::Events(events) => events.len() * size_of::<Event>(),
+            Part::Events(events, _) => events.len() * size_of::<Event>(),
+            Part::Deferred { range, keys } if range.is_sorted() => keys * SELECTED_BYTES,
             Part::Shared(_) | Part::Deferred { .. } => 0,
         });
         let read = self.parts.iter().map(|part| match part {
             Part::Deferred { keys, .. } => keys * SELECTED_BYTES,
             _ => 0,
         });
-        (STEP_BYTES + held.sum::<usize>() + read.max().unwrap_or(0)) as u64
+        (STEP_BYTES + self.size.stored_max + held.sum::<usize>() + read.max().unwrap_or(0)) as u64
     }
 }
 
-/// The steps of the message. None of them is empty.
+/// The steps of the message.
 impl Iterator for Encoding {
-    type Item = Bytes;
+    type Item = Step;
 
-    fn next(&mut self) -> Option<Bytes> {
-        let expected = usize::try_from(self.bytes).map_or(STEP_BYTES, |left| left.min(STEP_BYTES));
-        let mut step = Vec::with_capacity(expected);
-        while step.len() < STEP_BYTES {
+    fn next(&mut self) -> Option<Step> {
+        self.ended.clear();
+        // The last pair of a step usually goes beyond its size.
+        let most = STEP_BYTES + self.size.stored_max.min(STEP_BYTES);
+        let expected = usize::try_from(self.size.bytes).map_or(most, |left| left.min(most));
+        let mut step = Buffer {
+            bytes: Vec::with_capacity(expected),
+            gaps: Vec::new(),
+        };
+        while step.bytes.len() < STEP_BYTES {
             match self.parts.pop_front() {
                 None => break,
-                Some(Part::Encoded(encoded)) => step.extend_from_slice(&encoded),
-                Some(Part::Shared(value)) => {
-                    if step.is_empty() {
-                        self.bytes -= value.len() as u64;
-                        return Some(value);
-                    }
-                    self.parts.push_front(Part::Shared(value));
+                Some(Part::Shared(value)) if step.bytes.is_empty() => {
+                    self.size.bytes -= value.len() as u64;
+                    return Some(Step::Shared(value));
+                }
+                Some(shared @ Part::Shared(_)) => {
+                    self.parts.push_front(shared);
                     break;
                 }
+                Some(Part::Encoded(encoded)) => step.bytes.extend_from_slice(&encoded),
                 Some(Part::Deferred { range, .. }) => {
                     let pairs = Pairs::new(field::RANGE_KVS, Source::Selected(range.select()));
                     self.parts.push_front(Part::Pairs(pairs));
                 }
-                Some(Part::Events(mut events)) => {
-                    if let Some(event) = events.next() {
-                        let event = to_wire::event(event);
-                        encode_key(field::WATCH_EVENTS, WireType::LengthDelimited, &mut step);
-                        encode_varint(event.encoded_len() as u64, &mut step);
-                        event.encode_raw(&mut step);
-                        self.parts.push_front(Part::Events(events));
+                Some(Part::Events(events, next)) => match events.get(next) {
+                    Some(event) => {
+                        EventFields::from(event).encode(field::WATCH_EVENTS, &mut step);
+                        self.parts.push_front(Part::Events(events, next + 1));
                     }
-                }
+                    None => self.ended.push(Part::Events(events, next)),
+                },
                 Some(Part::Pairs(mut pairs)) => {
                     let end = pairs.encode(&mut step);
-                    if pairs.get(pairs.next).is_some() {
-                        self.parts.push_front(Part::Pairs(pairs));
+                    match pairs.get(pairs.next) {
+                        Some(_) => self.parts.push_front(Part::Pairs(pairs)),
+                        None => self.ended.push(Part::Pairs(pairs)),
                     }
                     if let Some(SharedEnd { value, after }) = end {
                         self.parts.push_front(Part::Encoded(after));
@@ -280,8 +287,8 @@ impl Iterator for Encoding {
                 }
             }
         }
-        self.bytes -= step.len() as u64;
-        (!step.is_empty()).then(|| step.into())
+        self.size.bytes -= step.bytes.len() as u64;
+        (!step.bytes.is_empty()).then_some(Step::Encoded(step))
     }
 }
 
@@ -295,10 +302,13 @@ impl Pairs {
         }
     }
 
-    fn get(&self, position: usize) -> Option<Pair<'_>> {
+    fn get(&self, position: usize) -> Option<Item<'_>> {
         match &self.source {
-            Source::Selected(selection) => selection.get(position),
-            Source::Owned(kvs) => kvs.get(position).map(Pair::from),
+            Source::Selected(selection) => Some(Item {
+                pair: selection.get(position)?,
+                stored: selection.reference(position),
+            }),
+            Source::Owned(kvs) => kvs.get(position).map(Item::from),
         }
     }
 
@@ -317,173 +327,32 @@ impl Pairs {
         }
     }
 
-    fn encoded_len(&self) -> u64 {
-        let pairs = (0..).map_while(|position| self.get(position));
-        let lens = pairs.map(|pair| pair::encoded_len(&pair));
-        lens.map(|len| (key_len(self.field) + encoded_len_varint(len as u64) + len) as u64)
-            .sum()
+    fn size(&self) -> Size {
+        let items = (0..).map_while(|position| self.get(position));
+        items
+            .map(|item| item.size(self.field))
+            .fold(Size::default(), Size::and)
     }
 
     /// Appends pairs until the step is complete or the next value is large.
-    fn encode(&mut self, step: &mut Vec<u8>) -> Option<SharedEnd> {
-        while step.len() < STEP_BYTES {
+    fn encode(&mut self, step: &mut Buffer) -> Option<SharedEnd> {
+        while step.bytes.len() < STEP_BYTES {
             let position = self.next;
-            let pair = self.get(position)?;
-            encode_before_value(self.field, &pair, step);
-            if pair.value.len() > COPIED_BYTES_MAX {
+            let item = self.get(position)?;
+            if item.pair.value.len() > COPIED_BYTES_MAX {
+                item.encode_before_value(self.field, &mut step.bytes);
                 let mut after = Vec::new();
-                pair::encode_after_value(&pair, &mut after);
+                pair::encode_after_value(&item.pair, &mut after);
                 self.next += 1;
                 let value = self.shared_value(position);
                 return Some(SharedEnd { value, after });
             }
-            step.extend_from_slice(pair.value);
-            pair::encode_after_value(&pair, step);
+            item.encode(self.field, step);
             self.next += 1;
         }
         None
     }
 }
 
-/// Encodes a pair as an element of a repeated field, up to the length of its value.
-fn encode_before_value(field: u32, pair: &Pair<'_>, out: &mut Vec<u8>) {
-    encode_key(field, WireType::LengthDelimited, out);
-    encode_varint(pair::encoded_len(pair) as u64, out);
-    pair::encode_before_value(pair, out);
-}
-
 #[cfg(test)]
-mod tests {
-    use quorate_core::{
-        Command, Entry, Response, StateMachine, Valid,
-        auth::Author,
-        kv::{KeyRange, LeaseId},
-        request::{DeleteRangeRequest, Op, PutRequest, RangeRequest, TxnRequest},
-    };
-
-    use super::*;
-
-    const KEYS: usize = 500;
-
-    fn apply(machine: &mut StateMachine, command: Command) -> Response {
-        let applied = machine.apply(Entry {
-            index: machine.applied_index() + 1,
-            term: 1,
-            time_ms: 0,
-            author: Author::Anonymous,
-            command,
-        });
-        applied.result.expect("a valid command")
-    }
-
-    /// Some keys are empty, have large values or have a lease.
-    fn state() -> StateMachine {
-        let mut machine = StateMachine::new();
-        let lease = LeaseId::new(-7);
-        apply(
-            &mut machine,
-            Command::LeaseGrant {
-                id: lease.expect("not 0"),
-                ttl_s: 60,
-            },
-        );
-        let keys = (0..KEYS).map(|number| (format!("{number:03}"), number * number % 40_000));
-        for (key, value_bytes) in keys.chain([("#".to_owned(), 50_000)]) {
-            let request = PutRequest {
-                lease: lease.filter(|_| value_bytes % 3 == 0),
-                ..PutRequest::new(key, vec![b'v'; value_bytes])
-            };
-            let request = Valid::<PutRequest>::check(request).expect("valid");
-            apply(&mut machine, Command::Put(request));
-        }
-        machine
-    }
-
-    /// Returns the whole message. Its steps must have the expected size.
-    fn encoded(encoding: Encoding) -> Vec<u8> {
-        let bytes = encoding.bytes();
-        let steps: Vec<Bytes> = encoding.collect();
-        let sizes = steps.iter().map(Bytes::len);
-        assert!(sizes.clone().min() > Some(0) && sizes.max() < Some(2 * STEP_BYTES));
-        let whole = steps.concat();
-        assert_eq!(whole.len() as u64, bytes);
-        whole
-    }
-
-    fn all() -> KeyRange {
-        KeyRange::From("0".into())
-    }
-
-    #[test]
-    fn a_range_in_steps_equals_the_whole_response() {
-        let machine = state();
-        let header = ResponseHeader {
-            member_id: u64::MAX,
-            revision: 9,
-            ..Default::default()
-        };
-        for (limit, keys_only) in [(0, false), (100, false), (0, true), (1, false)] {
-            let request = RangeRequest {
-                limit,
-                keys_only,
-                ..RangeRequest::new(all())
-            };
-            let request = Valid::<RangeRequest>::check(request).expect("valid");
-            let read = machine.range(&request).expect("readable");
-            let selection = machine.select(&request).expect("readable");
-            let expected = to_wire::range_response(read, header).encode_to_vec();
-            assert_eq!(encoded(Encoding::range(selection, header)), expected);
-        }
-    }
-
-    #[test]
-    fn a_watch_response_in_steps_equals_the_whole_response() {
-        let machine = state();
-        let events = machine.history(2).expect("not compacted");
-        let response = WatchResponse {
-            watch_id: 3,
-            revision: machine.revision(),
-            fragment: true,
-            events: events.flat_map(|(_, events)| events.to_vec()).collect(),
-            ..WatchResponse::default()
-        };
-        let header = ResponseHeader::default();
-        let expected = to_wire::watch_response(response.clone(), header).encode_to_vec();
-        assert!(expected.len() > 4 * STEP_BYTES);
-        assert_eq!(encoded(Encoding::watch(response, header)), expected);
-    }
-
-    #[test]
-    fn a_transaction_in_steps_equals_the_whole_response() {
-        let mut machine = state();
-        let range = || Op::Range(RangeRequest::new(all()));
-        let delete = Op::DeleteRange(DeleteRangeRequest {
-            range: all(),
-            prev_kv: true,
-        });
-        let nested = TxnRequest {
-            success: vec![range(), delete, range()],
-            ..TxnRequest::default()
-        };
-        let put = |key| {
-            Op::Put(PutRequest {
-                prev_kv: true,
-                ..PutRequest::new(key, "new")
-            })
-        };
-        let key = Op::Range(RangeRequest::new(KeyRange::Key("100".into())));
-        let txn = TxnRequest {
-            success: vec![range(), put("#"), key, Op::Txn(nested), range()],
-            ..TxnRequest::default()
-        };
-        let txn = Valid::<TxnRequest>::check(txn, 128).expect("valid");
-        let Response::Txn(done) = apply(&mut machine, Command::Txn(txn)) else {
-            panic!("not the response of a transaction");
-        };
-        let header = ResponseHeader::default();
-        let whole = done.clone().map_ranges(&mut DeferredRange::read);
-        let expected = to_wire::txn_response(whole, header).encode_to_vec();
-        assert!(expected.len() > 4 * STEP_BYTES);
-        assert_eq!(encoded(Encoding::txn(done, header)), expected);
-    }
-}
+mod tests;

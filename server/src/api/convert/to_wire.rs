@@ -113,7 +113,7 @@ pub(crate) fn key_value(kv: KeyValue) -> mvccpb::KeyValue {
     }
 }
 
-pub(super) fn event(event: Event) -> mvccpb::Event {
+fn event(event: Event) -> mvccpb::Event {
     let (kind, kv, prev) = match event {
         Event::Put { kv, prev } => (mvccpb::event::EventType::Put, key_value(kv), prev),
         Event::Delete {

@@ -57,9 +57,11 @@ impl Observation {
         };
         match next {
             Ok(response) => Some((Ok(response), Some(observation))),
-            Err(error @ ApiError::Node(NodeError::Stopped | NodeError::NoLeader)) => {
-                Some((Err(error.into()), None))
-            }
+            Err(
+                error @ ApiError::Node(
+                    NodeError::Stopped | NodeError::NoLeader | NodeError::DamagedValue,
+                ),
+            ) => Some((Err(error.into()), None)),
             // As in etcd, the stream ends without an error in all other cases, for example without
             // permission.
             Err(_) => None,

@@ -8,6 +8,7 @@ use quorate_core::{
     watch::CreateRequest,
 };
 use quorate_replication::replica::WatchStream;
+use quorate_storage::Values;
 
 use crate::{
     api::{context::Context, errors::ApiError},
@@ -17,6 +18,7 @@ use crate::{
 /// The events of a watch.
 pub(in crate::api) struct Events {
     watch: WatchStream,
+    values: Values,
     ready: vec::IntoIter<Event>,
 }
 
@@ -36,6 +38,7 @@ impl Events {
         });
         Self {
             watch,
+            values: context.node.values().clone(),
             ready: Vec::new().into_iter(),
         }
     }
@@ -43,10 +46,11 @@ impl Events {
     /// The next event.
     ///
     /// # Errors
-    /// The event was compacted before it was read, or the server stops.
+    /// The event was compacted before it was read, its value is damaged, or the server stops.
     pub(in crate::api) async fn next(&mut self) -> Result<Event, ApiError> {
         loop {
-            if let Some(event) = self.ready.next() {
+            if let Some(mut event) = self.ready.next() {
+                self.values.load(&mut event).await?;
                 return Ok(event);
             }
             let response = self.watch.next().await.ok_or(NodeError::Stopped)?;

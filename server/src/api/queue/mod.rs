@@ -112,7 +112,9 @@ pub(super) async fn transact(
     let (_, Outcome::Txn(done)) = context.propose(caller, Command::Txn(request)).await? else {
         unreachable!("unexpected response to a transaction");
     };
-    Ok(done.map_ranges(&mut DeferredRange::read))
+    let mut done = done.map_ranges(&mut DeferredRange::read);
+    context.node.values().load(&mut done).await?;
+    Ok(done)
 }
 
 /// Waits until the range contains no keys that were created before this revision.

@@ -12,7 +12,7 @@ use quorate_proto::etcdserverpb::{
 };
 use quorate_replication::raft;
 use quorate_runtime::{clock, disk::memory::MemoryDisk};
-use quorate_storage::{Directory, LogOptions, Owner, StorageError};
+use quorate_storage::{Directory, LogOptions, Owner, StorageError, ValueOptions};
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
@@ -105,7 +105,9 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
         .await
         .expect("a new directory");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
-    let storage = directory.open(LogOptions::new(1), on_fatal).await;
+    let storage = directory
+        .open(LogOptions::new(1), ValueOptions::default(), on_fatal)
+        .await;
     let storage = storage.expect("a new directory");
     // A member serves without a leader only if it has once caught up with one.
     if cluster.members.len() > 1 {
@@ -119,11 +121,10 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
         };
         let members = cluster.members.iter().map(member).collect();
         let state = Import::of(&StateMachine::new()).finish(members);
-        let founded = raft::found_with(
-            &storage.checkpoints,
-            raft::FOUNDING_TERM,
-            state.expect("valid"),
-        );
+        let (files, read) = (storage.state_files(), |_| {
+            unreachable!("there are no values")
+        });
+        let founded = raft::found_with(&files, raft::FOUNDING_TERM, state.expect("valid"), &read);
         founded.await.expect("a checkpoint");
     }
     storage.log.close().await.expect("it closes");

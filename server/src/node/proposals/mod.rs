@@ -3,6 +3,7 @@
 mod forward;
 mod heavy_commands;
 mod leader_log;
+mod value_reads;
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +19,10 @@ use quorate_replication::{
 use quorate_runtime::{Signal, clock, stages};
 
 use self::forward::Forwarder;
-pub(super) use self::{heavy_commands::HeavyCommands, leader_log::LeaderLog};
+pub(crate) use self::value_reads::within_value_limit;
+pub(super) use self::{
+    heavy_commands::HeavyCommands, leader_log::LeaderLog, value_reads::check_values,
+};
 use super::{NodeError, NodeMetrics, Setup};
 use crate::slow_requests::APPLYING;
 

@@ -1,6 +1,6 @@
-//! Handles a full disk, and a state that has reached its quota. The member raises its NOSPACE alarm
-//! for the cluster, refuses writes that need space until all members have applied the alarm, and
-//! clears it when there is enough space again.
+//! Handles a full disk, and a state that has reached its quota or would outgrow the memory. The member
+//! raises its NOSPACE alarm for the cluster, refuses writes that need space until all members have
+//! applied the alarm, and clears it when there is enough space again.
 //!
 //! Alarms are part of the replicated state, not of this process. A member clears the alarm that it
 //! has raised itself since it was started. It also clears an alarm for itself that exists at its
@@ -46,6 +46,8 @@ struct OwnAlarm {
     is_settled: bool,
     /// Whether this member may clear the alarm.
     is_own: bool,
+    /// Whether the state is too large for the memory.
+    lacks_memory: bool,
     room_since: Option<clock::Instant>,
     /// Size of the state at the last check, bytes. `None` until all entries are applied that were
     /// in the log at the start.
@@ -69,6 +71,8 @@ pub(super) struct SpaceGuard {
     /// Space on the disk.
     space: Space,
     quota: Quota,
+    /// The same for the part of the state that is in memory.
+    memory: Quota,
     /// Whether commands have to be checked because of an alarm or a full disk.
     refusing: AtomicBool,
     /// The alarm that this member raises.
@@ -92,6 +96,7 @@ impl SpaceGuard {
             reads,
             space,
             quota: Quota::new(setup.options.quota_bytes),
+            memory: Quota::new(Some(setup.options.state_memory_bytes_max)),
             refusing: AtomicBool::new(false),
             alarm: Alarm {
                 kind: AlarmKind::NoSpace,
@@ -126,15 +131,18 @@ impl SpaceGuard {
         if is_raised {
             self.alarm_is_raised();
         }
-        let size_bytes = self.replica.size_bytes();
+        let (size_bytes, memory_bytes) = (self.replica.size_bytes(), self.replica.memory_bytes());
         // Writes accepted by members with a larger quota can exceed the quota of this one. A member
         // that starts above its quota raises the alarm only after the first write, like etcd.
-        let is_overrun = own.notice_growth(size_bytes) && self.quota.is_reached(size_bytes);
-        if is_out || self.quota.has_refused() || is_overrun {
+        let has_grown = own.notice_growth(size_bytes);
+        let is_full =
+            |quota: &Quota, bytes| quota.has_refused() || has_grown && quota.is_reached(bytes);
+        own.lacks_memory = is_full(&self.memory, memory_bytes);
+        if is_out || is_full(&self.quota, size_bytes) || own.lacks_memory {
             own.room_since = None;
             return (!is_raised).then_some(AlarmAction::Activate);
         }
-        if !self.quota.has_room_again(size_bytes) {
+        if !self.quota.has_room_again(size_bytes) || !self.memory.has_room_again(memory_bytes) {
             own.room_since = None;
             return None;
         }
@@ -161,6 +169,7 @@ impl SpaceGuard {
     /// Called when the alarm is raised.
     fn alarm_is_raised(&self) {
         self.quota.alarm_is_raised();
+        self.memory.alarm_is_raised();
         self.raised.announce();
     }
 
@@ -176,6 +185,13 @@ impl SpaceGuard {
             (Ok(_), AlarmAction::Activate) => {
                 self.alarm_is_raised();
                 tracing::warn!("NOSPACE alarm raised: writes are refused until space is freed");
+                if own.lacks_memory {
+                    tracing::warn!(
+                        memory_bytes = self.replica.memory_bytes(),
+                        "the keys and small values would outgrow the memory; compact or delete keys, \
+                         or restart the member with more memory and a higher --memory-limit"
+                    );
+                }
             }
             (Ok(_), AlarmAction::Deactivate) => {
                 own.is_own = false;
@@ -206,11 +222,15 @@ impl SpaceGuard {
 
     /// See [`Node::check_quota`](super::Node::check_quota).
     pub(super) async fn check_quota(&self, cost: u64) -> Result<(), NodeError> {
-        if self.quota.has_room(self.replica.size_bytes(), cost) {
+        let full = if !self.quota.has_room(self.replica.size_bytes(), cost) {
+            &self.quota
+        } else if !self.memory.has_room(self.replica.memory_bytes(), cost) {
+            &self.memory
+        } else {
             return Ok(());
-        }
+        };
         if !self.is_raised() {
-            self.quota.refuse();
+            full.refuse();
             let raised = self.raised.until(|| self.is_raised().then_some(()));
             let raised = self.stopping.unless_raised(raised);
             // Without a majority, the alarm cannot be raised, but there is still no space.

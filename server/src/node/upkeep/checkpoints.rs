@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock};
+use quorate_storage::LargeValues;
 
 use crate::node::{NodeError, Setup};
 
@@ -14,9 +15,13 @@ const POLL: Duration = Duration::from_millis(10);
 /// otherwise triggers the next one.
 const SENDING_LOG_FACTOR: u64 = 4;
 
-/// Size of the state from which the number of entries starts no checkpoint. Each one writes the whole
-/// state, and deployments pass a `--snapshot-count` that suits etcd, which writes only what has changed.
+/// Size of the state from which the number of entries starts no checkpoint. Each one writes all
+/// keys, and deployments pass a `--snapshot-count` that suits etcd, which writes only what has changed.
 const COUNTED_STATE_BYTES_MAX: u64 = 64 << 20;
+
+/// Checkpoints are written to free disk space if that is this many times their size. It takes two to
+/// replace both old ones.
+const FREED_FACTOR_MIN: u64 = 2;
 
 /// Decides when checkpoints are written.
 pub(in crate::node) struct Checkpoints {
@@ -40,7 +45,7 @@ impl Checkpoints {
         }
     }
 
-    /// Starts a checkpoint if the log has grown enough, or if the last one cannot be sent.
+    /// Starts a checkpoint if the log has grown enough, if the last one cannot be sent, or to free space.
     pub(in crate::node) async fn start_if_due(&self) {
         let growth = self.replica.log_growth();
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
@@ -55,10 +60,40 @@ impl Checkpoints {
         let in_use = self.consensus.is_sending_checkpoint()
             && growth.bytes() / SENDING_LOG_FACTOR < bytes_max
             && entries_max.is_none_or(|max| entries / SENDING_LOG_FACTOR < max);
-        if damaged || (growth.bytes() >= bytes_max || many) && !in_use {
+        let frees_space = !self.consensus.is_sending_checkpoint() && self.holds_space();
+        if frees_space && growth.written_index() >= applied_index {
+            self.consensus.retire_older_checkpoint().await;
+        } else if frees_space || damaged || (growth.bytes() >= bytes_max || many) && !in_use {
             growth.restart(applied_index);
             self.consensus.checkpoint().await;
         }
+    }
+
+    /// Whether the oldest checkpoint keeps much space in use: by values that only it needs, or by values
+    /// that it includes although they are in files now.
+    fn holds_space(&self) -> bool {
+        let values = &self.replica.values;
+        let Some(oldest) = self
+            .consensus
+            .oldest_checkpoint()
+            .filter(|_| values.uses_files())
+        else {
+            return false;
+        };
+        let (stored_bytes, index_bytes) = self
+            .replica
+            .with_state(|it| (it.stored_value_bytes(), it.memory_bytes()));
+        let held_bytes = values.held_by_checkpoints(oldest.position.entry_index())
+            + match oldest.values {
+                LargeValues::Included => oldest.content.bytes.min(stored_bytes),
+                LargeValues::InFiles => 0,
+            };
+        let next_bytes = self
+            .replica
+            .log_growth()
+            .checkpoint_bytes()
+            .min(index_bytes);
+        held_bytes > (FREED_FACTOR_MIN * next_bytes).max(values.options().file_bytes)
     }
 
     /// See [`Node::defragment`](crate::node::Node::defragment).

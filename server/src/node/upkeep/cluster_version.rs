@@ -20,6 +20,8 @@ pub(in crate::node) struct ClusterVersion {
     consensus: Consensus,
     peers: Arc<Peers>,
     log: Arc<LeaderLog>,
+    /// See [`NodeOptions::value_files_from_index`](crate::node::NodeOptions::value_files_from_index).
+    value_files_from_index: u64,
 }
 
 impl ClusterVersion {
@@ -29,6 +31,7 @@ impl ClusterVersion {
             consensus: setup.consensus.clone(),
             peers: setup.peers.clone(),
             log,
+            value_files_from_index: setup.options.value_files_from_index,
         }
     }
 
@@ -41,10 +44,14 @@ impl ClusterVersion {
         let (applied_term, known) = self
             .replica
             .with_state(|state| (state.applied_term(), state.cluster_version()));
-        if applied_term != term || known == Some(Version::LATEST) {
+        let newest = match self.replica.applied_index.get() < self.value_files_from_index {
+            true => Version::MEMBER_DIRECTORY,
+            false => Version::LATEST,
+        };
+        if applied_term != term || known >= Some(newest) {
             return;
         }
-        let supported = self.supported().await;
+        let supported = self.supported().await.map(|it| it.min(newest));
         if let Some(version) = supported.filter(|version| Some(*version) > known) {
             let command = Command::ClusterVersion { version };
             if self.log.apply(term, &command).await.is_some() {

@@ -6,6 +6,7 @@ mod checkpoints;
 mod cluster_version;
 mod compaction;
 mod corruption;
+mod value_files;
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,7 +16,7 @@ use quorate_runtime::clock;
 pub use self::auto_compaction::Retention;
 pub(super) use self::{
     auto_compaction::AutoCompaction, checkpoints::Checkpoints, cluster_version::ClusterVersion,
-    compaction::Compaction, corruption::CorruptionCheck,
+    compaction::Compaction, corruption::CorruptionCheck, value_files::ValueFiles,
 };
 use super::Setup;
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use quorate_core::{Valid, View, kv::KeyRange, request::RangeRequest};
 use quorate_replication::raft;
 use quorate_runtime::disk::Disk;
-use quorate_storage::{Checkpoints, Layout, REPLACES_FILE, Space};
+use quorate_storage::{Layout, REPLACES_FILE, Space, StateFiles, ValueOptions};
 
 use super::{TakeoverError, source::apart};
 use crate::{
@@ -21,6 +21,7 @@ use crate::{
 /// Checks that the files of etcd are what the directory was meant to replace.
 pub(super) async fn check(
     config: &Config,
+    options: ValueOptions,
     layout: &Arc<Layout>,
     paths: EtcdPaths,
 ) -> Result<(), StartError> {
@@ -30,7 +31,7 @@ pub(super) async fn check(
     let has_state = layout.has_state().await?;
     apart(async move {
         let root = layout.root().clone();
-        let read = EtcdDirectory::read(&*root, &paths, learners_max).await;
+        let read = EtcdDirectory::read(&*root, &paths, learners_max, options.threshold).await;
         if let Err(in_use @ ReadError::InUse(_)) = read {
             return Err(TakeoverError::Read(in_use).into());
         }
@@ -39,13 +40,16 @@ pub(super) async fn check(
         }
         let theirs = match read {
             Ok(None) => return Ok(()),
-            Ok(Some(read)) => read.data.finish(Vec::new()).ok(),
+            Ok(Some(read)) => read.data.data.finish(Vec::new()).ok(),
             Err(_) => None,
         };
-        let checkpoints = Checkpoints::open(layout, Space::default()).await?;
+        let StateFiles {
+            checkpoints,
+            values,
+        } = StateFiles::open(layout, options, Space::default()).await?;
         let first = checkpoints.oldest().filter(|it| it.position.index == 0);
         if let Some((first, theirs)) = first.zip(theirs) {
-            let imported = raft::restore(checkpoints.read(first).await?).await;
+            let imported = raft::restore(checkpoints.read(first).await?, values).await;
             let imported = imported.map_err(StartError::Restore)?;
             if has_same_data(&imported, &theirs) {
                 return Ok(());
@@ -67,6 +71,7 @@ async fn is_recorded(root: &dyn Disk, paths: &EtcdPaths) -> bool {
     recorded.is_ok_and(|recorded| recorded == found)
 }
 
+/// Large values are compared by their checksums.
 fn has_same_data(imported: &View, theirs: &View) -> bool {
     let all = Valid::<RangeRequest>::check(RangeRequest::new(KeyRange::From("\0".into())));
     let all = all.expect("a valid range");

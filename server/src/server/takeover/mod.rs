@@ -55,7 +55,9 @@ use quorate_replication::{
     raft::{self, FOUNDING_TERM},
 };
 use quorate_runtime::disk::{Disk, DiskFile};
-use quorate_storage::{Directory, EtcdFiles, Identity, InitialData, Layout, Owner, Provenance};
+use quorate_storage::{
+    Directory, EtcdFiles, Identity, InitialData, Layout, Owner, Provenance, ValueOptions,
+};
 use quorate_tls::Tls;
 
 use super::{
@@ -68,7 +70,7 @@ use crate::{
     admission::{Admission, AdmissionError},
     config::Config,
     http::{self, Activity},
-    import::EtcdPaths,
+    import::{EtcdPaths, ImportedValues},
 };
 
 mod choice;
@@ -90,6 +92,7 @@ pub(super) struct Takeover {
     owner: Owner,
     /// The state after etcd's log.
     state: StateMachine,
+    values: ImportedValues,
     /// The term before that of the first leader.
     term: u64,
     way: Way,
@@ -120,7 +123,7 @@ pub(super) async fn prepare(
     };
     let paths = EtcdPaths::new(found, config.wal_dir.as_deref());
     if layout.is_flat() {
-        leftover::check(config, layout, paths).await?;
+        leftover::check(config, tuning.values, layout, paths).await?;
         files::give_up_etcd_files(layout).await?;
         return Ok(None);
     }
@@ -142,14 +145,14 @@ pub(super) async fn prepare(
         cluster_id: source.owner.cluster_id,
         name: config.name.clone(),
     };
-    let (log, mut term) = (source.log, source.term.saturating_add(1));
+    let (log, mut term) = (source.log.clone(), source.term.saturating_add(1));
     let survey = Survey::new(source.owner, tls.clone());
     let way = if config.force_new_cluster {
         survey.check_that_none_runs(&log).await?;
-        Way::Restore(source.state.state_hash())
+        Way::Restore(source.hash().await?)
     } else if source.is_restored {
         term = FOUNDING_TERM;
-        Way::Restore(source.state.state_hash())
+        Way::Restore(source.hash().await?)
     } else {
         standing.set_log(source.owner, log.clone());
         let choice = Choice::new(config, owner.member_id, log, survey, activity.clone());
@@ -162,6 +165,7 @@ pub(super) async fn prepare(
     Ok(Some(Takeover {
         owner,
         state: source.state,
+        values: source.values,
         term,
         way,
         activity,
@@ -221,6 +225,7 @@ impl Takeover {
         identity: &Identity,
         peers: &Peers,
         admission: &Admission,
+        options: ValueOptions,
     ) -> Result<(KnownCluster, Option<(StateMachine, FirstElection)>), StartError> {
         let mut cluster = KnownCluster {
             members: self.state.members().clone(),
@@ -243,8 +248,11 @@ impl Takeover {
             election = choice.into_election();
         }
         announce(&self.activity, "storing the data");
-        let checkpoints = admission.checkpoints().await?;
-        let state = raft::found_with(&checkpoints, self.term, self.state).await;
+        let (files, read) = (
+            admission.state_files(options).await?,
+            self.values.into_source(),
+        );
+        let state = raft::found_with(&files, self.term, self.state, &*read).await;
         let state = state.map_err(TakeoverError::Write)?;
         let revision = state.revision();
         tracing::info!(revision, "the data of etcd was taken over");

@@ -14,7 +14,7 @@ use quorate_storage::{EtcdFiles, Layout};
 use super::{TakeoverError, founders};
 use crate::{
     config::Config,
-    import::{EtcdDirectory, EtcdLog, EtcdPaths, ReadError},
+    import::{EtcdDirectory, EtcdLog, EtcdPaths, ImportedValues, ReadError},
     server::{StartError, Tuning},
 };
 
@@ -32,6 +32,20 @@ pub(super) struct Source {
     pub(super) files: Vec<Arc<dyn DiskFile>>,
     /// The state that the cluster begins with if it continues this log.
     pub(super) state: StateMachine,
+    /// The values that it refers to.
+    pub(super) values: ImportedValues,
+}
+
+impl Source {
+    /// Returns the hash on which founders with the same data agree. Reads all values.
+    pub(super) async fn hash(&self) -> Result<u64, StartError> {
+        let (state, values) = (self.state.clone(), self.values.clone());
+        apart(async move {
+            let hash = state.state_hash_with(&mut |it| values.load(it));
+            hash.map_err(|error| StartError::Restore(io::Error::other(error)))
+        })
+        .await
+    }
 }
 
 /// Runs operations that block on a thread of their own.
@@ -53,8 +67,10 @@ pub(super) async fn read(
 ) -> Result<Option<Source>, StartError> {
     let (config, root) = (config.clone(), layout.root().clone());
     let log_bytes = LOG_SEGMENTS * tuning.log.segment_bytes;
+    let threshold = tuning.values.threshold;
     apart(async move {
-        let read = EtcdDirectory::read(&*root, &paths, config.member_rules.learners_max).await;
+        let read =
+            EtcdDirectory::read(&*root, &paths, config.member_rules.learners_max, threshold).await;
         let Some(read) = read.map_err(TakeoverError::Read)? else {
             return Ok(None);
         };
@@ -83,7 +99,7 @@ fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source
         );
     }
     let members = founders(config, read.owner.member_id, &read.log.after)?;
-    let state = read.data.finish(members.iter().cloned().collect());
+    let state = read.data.data.finish(members.iter().cloned().collect());
     let state = state.map_err(|error| {
         let (path, reason) = (root.path(""), format!("the database is invalid: {error}"));
         TakeoverError::Read(ReadError::File { path, reason })
@@ -103,6 +119,7 @@ fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source
         is_restored: read.is_restored,
         files: read.files,
         state,
+        values: read.data.values,
     })
 }
 

@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use super::{
     super::{
-        Extent, LogEntry,
+        Extent, LargeValues, LogEntry,
         testing::{disk, open, run},
     },
     *,
@@ -49,7 +49,10 @@ async fn crashed_with(ends: &[LogPosition]) -> MemoryDisk {
     let disk = disk(1);
     let storage = open(&disk).await;
     append(&storage.log, 0, ends).await;
-    let writer = storage.checkpoints.create(COVERED, b"").await;
+    let writer = storage
+        .checkpoints
+        .create(COVERED, b"", LargeValues::Included)
+        .await;
     writer.expect("created").commit().await.expect("durable");
     // Otherwise its threads would continue after the crash and write to the files of the next
     // process.
@@ -106,6 +109,7 @@ fn refuses_a_gap_between_checkpoint_and_log() {
         Some(Checkpoint {
             position: at(1, index),
             content: Extent::default(),
+            values: LargeValues::Included,
         })
     };
     let purged = |index| Some(at(1, index));

@@ -2,11 +2,15 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::{super::log::LogPosition, Extent};
+use super::{super::log::LogPosition, Extent, LargeValues};
 
-pub(super) const CHECKPOINT_FORMAT: u32 = 2;
+/// The formats differ only in the content of the chunks. This one has references to value files.
+pub(super) const CHECKPOINT_FORMAT: u32 = 3;
 
-/// An older format that can be read. It differs only in the content of the chunks.
+/// The format with all values. It is written until the cluster can read the newer one.
+pub(super) const WHOLE_FORMAT: u32 = 2;
+
+/// An older format that can be read.
 pub(super) const FRAMED_FORMAT: u32 = 1;
 
 pub(super) const HEADER_BYTES: usize = 40;
@@ -46,10 +50,17 @@ pub(crate) fn is_checkpoint_file(name: &str) -> bool {
 
 /// Encodes the header and the description. Also returns their checksum, which the checksum of the
 /// first chunk continues.
-pub(super) fn encode_header(position: LogPosition, meta: &[u8]) -> (Bytes, u32) {
+pub(super) fn encode_header(
+    position: LogPosition,
+    meta: &[u8],
+    values: LargeValues,
+) -> (Bytes, u32) {
     let mut out = BytesMut::with_capacity(HEADER_BYTES + meta.len());
     out.put_slice(MAGIC);
-    out.put_u32_le(CHECKPOINT_FORMAT);
+    out.put_u32_le(match values {
+        LargeValues::Included => WHOLE_FORMAT,
+        LargeValues::InFiles => CHECKPOINT_FORMAT,
+    });
     out.put_u32_le(0);
     out.put_u64_le(position.term);
     out.put_u64_le(position.index);

@@ -1,4 +1,4 @@
-//! Checkpoints: files that contain the whole state at one log index.
+//! Checkpoints: files that contain the state at one log index, with references to large values.
 //!
 //! A checkpoint is written to a temporary file, synced and renamed; then the directory is synced.
 //! So a checkpoint is either complete or does not exist. The last two are kept. If the newest one
@@ -20,6 +20,7 @@ use quorate_runtime::{
 use super::{
     background::{Background, on_thread},
     error::{Context, StorageError},
+    file::remove,
     log::LogPosition,
     metrics::SyncMetrics,
     space::Space,
@@ -49,6 +50,17 @@ pub struct Checkpoint {
     pub position: LogPosition,
     /// Extent of the whole content.
     pub content: Extent,
+    /// Where its large values are.
+    pub values: LargeValues,
+}
+
+/// Where the large values of a checkpoint are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LargeValues {
+    /// In the checkpoint: format 2, and format 1.
+    Included,
+    /// In value files: format 3.
+    InFiles,
 }
 
 /// A prefix of a checkpoint's content. Checkpoints with the same position and extent are identical.
@@ -131,14 +143,33 @@ impl Checkpoints {
         &self,
         position: LogPosition,
         meta: &[u8],
+        values: LargeValues,
     ) -> Result<CheckpointWriter, StorageError> {
         let attempt = self.shared.attempts.fetch_add(1, Ordering::Relaxed);
-        CheckpointWriter::create(self.clone(), position, meta, attempt).await
+        CheckpointWriter::create(self.clone(), position, meta, values, attempt).await
     }
 
     /// Opens a checkpoint. It remains readable to its end even if it is replaced in the meantime.
     pub async fn read(&self, checkpoint: Checkpoint) -> Result<CheckpointReader, StorageError> {
         CheckpointReader::open(self.disk(), checkpoint.position).await
+    }
+
+    /// Returns the newest checkpoint that ends at this index or before.
+    pub fn latest_up_to(&self, index: u64) -> Option<Checkpoint> {
+        let kept = self.kept();
+        kept.iter().rfind(|it| it.position.index <= index).copied()
+    }
+
+    /// Removes the older checkpoint, if there are two, so that values can be freed that only it needs.
+    pub async fn retire_older(&self) {
+        let older = {
+            let mut kept = self.kept();
+            (kept.len() > 1).then(|| kept.remove(0))
+        };
+        if let Some(older) = older {
+            remove(self.disk(), &checkpoint_name(older.position)).await;
+            probe!(CheckpointRetired);
+        }
     }
 
     /// The writes of checkpoints so far. A checkpoint consists of many.
@@ -200,7 +231,7 @@ async fn find(disk: &dyn Disk) -> Result<Vec<Checkpoint>, StorageError> {
             continue;
         }
         match check(disk, position).await {
-            Ok(content) => kept.insert(0, Checkpoint { position, content }),
+            Ok(checkpoint) => kept.insert(0, checkpoint),
             Err(error @ StorageError::Corrupt { .. }) => {
                 probe!(CheckpointDamaged);
                 tracing::error!(
@@ -213,13 +244,6 @@ async fn find(disk: &dyn Disk) -> Result<Vec<Checkpoint>, StorageError> {
     Ok(kept)
 }
 
-async fn check(disk: &dyn Disk, position: LogPosition) -> Result<Extent, StorageError> {
+async fn check(disk: &dyn Disk, position: LogPosition) -> Result<Checkpoint, StorageError> {
     CheckpointReader::open(disk, position).await?.check().await
-}
-
-/// Removes a file. A failure only wastes space, and the next start tries again.
-async fn remove(disk: &dyn Disk, name: &str) {
-    if let Err(error) = disk.remove(name).await {
-        tracing::warn!("cannot remove {}: {error}", disk.path(name));
-    }
 }

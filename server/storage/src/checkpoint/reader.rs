@@ -9,10 +9,11 @@ use super::{
         log::LogPosition,
         read_ahead::ReadAhead,
     },
-    Extent,
+    Checkpoint, Extent, LargeValues,
     format::{
         CHECKPOINT_FORMAT, CHUNK_BYTES_MAX, CHUNK_HEADER_BYTES, FOOTER_BYTES, FRAMED_FORMAT,
-        HEADER_BYTES, Header, META_BYTES_MAX, checkpoint_name, chunk_crc, encode_footer,
+        HEADER_BYTES, Header, META_BYTES_MAX, WHOLE_FORMAT, checkpoint_name, chunk_crc,
+        encode_footer,
     },
 };
 
@@ -28,7 +29,7 @@ pub struct CheckpointReader {
     file: ReadAhead,
     position: LogPosition,
     meta: Bytes,
-    is_outdated: bool,
+    format: u32,
     /// Length of the header and the description, in bytes.
     header_bytes: u64,
     read: Extent,
@@ -37,11 +38,19 @@ pub struct CheckpointReader {
 
 impl CheckpointReader {
     pub(super) async fn open(disk: &dyn Disk, position: LogPosition) -> Result<Self, StorageError> {
+        Self::open_named(disk, &checkpoint_name(position), position).await
+    }
+
+    pub(super) async fn open_named(
+        disk: &dyn Disk,
+        name: &str,
+        position: LogPosition,
+    ) -> Result<Self, StorageError> {
         let mut reader = Self {
-            file: ReadAhead::open(disk, &checkpoint_name(position), READ_BYTES).await?,
+            file: ReadAhead::open(disk, name, READ_BYTES).await?,
             position,
             meta: Bytes::new(),
-            is_outdated: false,
+            format: CHECKPOINT_FORMAT,
             header_bytes: 0,
             read: Extent::default(),
             ended: false,
@@ -63,7 +72,15 @@ impl CheckpointReader {
     /// Whether the file has an older format. A [`CheckpointWriter`](super::CheckpointWriter) cannot
     /// copy it, because the checksums of the chunks depend on the format in the header.
     pub fn is_outdated(&self) -> bool {
-        self.is_outdated
+        self.format == FRAMED_FORMAT
+    }
+
+    /// Where its large values are.
+    pub fn values(&self) -> LargeValues {
+        match self.format {
+            CHECKPOINT_FORMAT => LargeValues::InFiles,
+            _ => LargeValues::Included,
+        }
     }
 
     /// Returns the next chunk, or `None` after the last one if the footer is valid.
@@ -112,10 +129,14 @@ impl CheckpointReader {
         self.read = read;
     }
 
-    /// Reads and verifies the whole checkpoint. Returns the extent of its content.
-    pub(super) async fn check(mut self) -> Result<Extent, StorageError> {
+    /// Reads and verifies the whole checkpoint.
+    pub(super) async fn check(mut self) -> Result<Checkpoint, StorageError> {
         while self.next().await?.is_some() {}
-        Ok(self.read)
+        Ok(Checkpoint {
+            position: self.position,
+            content: self.read,
+            values: self.values(),
+        })
     }
 
     async fn read_header(&mut self) -> Result<(), StorageError> {
@@ -129,8 +150,8 @@ impl CheckpointReader {
         if bytes.len() < header_bytes || !header.is_intact(&bytes) {
             return Err(self.corrupt("header checksum mismatch"));
         }
-        self.is_outdated = header.format == FRAMED_FORMAT;
-        if !self.is_outdated {
+        self.format = header.format;
+        if ![FRAMED_FORMAT, WHOLE_FORMAT].contains(&header.format) {
             check_format(&self.file.path, header.format, CHECKPOINT_FORMAT)?;
         }
         if header.position != self.position {

@@ -30,7 +30,10 @@ fn chunks(index: u64, count: usize) -> Vec<Bytes> {
 }
 
 async fn write(checkpoints: &Checkpoints, index: u64, count: usize) -> Checkpoint {
-    let mut writer = checkpoints.create(at(index), b"members").await.unwrap();
+    let mut writer = checkpoints
+        .create(at(index), b"members", LargeValues::Included)
+        .await
+        .unwrap();
     for chunk in chunks(index, count) {
         writer.write(chunk).await.unwrap();
     }
@@ -76,8 +79,14 @@ fn ignores_uncommitted_checkpoints() {
         let disk = disk(1);
         let checkpoints = open(&disk).await;
         write(&checkpoints, 10, 3).await;
-        let aborted = checkpoints.create(at(20), b"").await.unwrap();
-        let dropped = checkpoints.create(at(20), b"").await.unwrap();
+        let aborted = checkpoints
+            .create(at(20), b"", LargeValues::Included)
+            .await
+            .unwrap();
+        let dropped = checkpoints
+            .create(at(20), b"", LargeValues::Included)
+            .await
+            .unwrap();
         aborted.abort().await.unwrap();
         drop(dropped);
         assert_eq!(disk.names().len(), 2);
@@ -95,7 +104,10 @@ fn can_abort_after_a_failed_write() {
     run(async {
         let disk = disk(1);
         let checkpoints = open(&disk).await;
-        let mut failed = checkpoints.create(at(20), b"").await.unwrap();
+        let mut failed = checkpoints
+            .create(at(20), b"", LargeValues::Included)
+            .await
+            .unwrap();
         disk.fail_next_write();
         let chunk = Bytes::from(vec![0; CHUNK_BYTES_MAX]);
         failed.write(chunk).await.unwrap_err();
@@ -126,7 +138,10 @@ fn can_read_a_checkpoint_committed_after_newer_ones() {
     run(async {
         let disk = disk(1);
         let checkpoints = open(&disk).await;
-        let mut late = checkpoints.create(at(10), b"members").await.unwrap();
+        let mut late = checkpoints
+            .create(at(10), b"members", LargeValues::Included)
+            .await
+            .unwrap();
         late.write(chunks(10, 1).remove(0)).await.unwrap();
         for index in [20, 30] {
             write(&checkpoints, index, 3).await;
@@ -144,7 +159,10 @@ fn writes_and_reads_a_large_checkpoint() {
         let disk = disk(1);
         let checkpoints = open(&disk).await;
         let chunk = Bytes::from(vec![7; 700_000]);
-        let mut writer = checkpoints.create(at(10), b"").await.unwrap();
+        let mut writer = checkpoints
+            .create(at(10), b"", LargeValues::Included)
+            .await
+            .unwrap();
         for _ in 0..20 {
             writer.write(chunk.clone()).await.unwrap();
         }
@@ -189,7 +207,9 @@ fn uses_the_previous_checkpoint_if_the_newest_is_damaged() {
 fn refuses_a_newer_format_and_keeps_the_file() {
     run(async {
         let disk = disk(1);
-        let mut header = format::encode_header(at(10), b"").0.to_vec();
+        let mut header = format::encode_header(at(10), b"", LargeValues::Included)
+            .0
+            .to_vec();
         header[8] += 1;
         header[12..16].fill(0);
         let crc = crc32c::crc32c(&header);

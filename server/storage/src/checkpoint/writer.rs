@@ -12,7 +12,7 @@ use super::{
         file::{TEMPORARY_SUFFIX, publish},
         log::LogPosition,
     },
-    Checkpoint, CheckpointReader, Checkpoints, Extent,
+    Checkpoint, CheckpointReader, Checkpoints, Extent, LargeValues,
     format::{
         CHUNK_BYTES_MAX, META_BYTES_MAX, checkpoint_name, encode_chunk_header, encode_footer,
         encode_header,
@@ -42,6 +42,8 @@ pub struct CheckpointWriter {
     is_synced: bool,
     last_sync: Duration,
     content: Extent,
+    /// Whether the footer is written.
+    is_complete: bool,
 }
 
 impl CheckpointWriter {
@@ -49,6 +51,7 @@ impl CheckpointWriter {
         checkpoints: Checkpoints,
         position: LogPosition,
         meta: &[u8],
+        values: LargeValues,
         attempt: u64,
     ) -> Result<Self, StorageError> {
         // The attempt number keeps two writers of the same position from using the same file.
@@ -63,7 +66,7 @@ impl CheckpointWriter {
             .open(&temporary, true)
             .await
             .context("create", &path)?;
-        let (header, checksum) = encode_header(position, meta);
+        let (header, checksum) = encode_header(position, meta, values);
         Ok(Self {
             checkpoints,
             position,
@@ -79,6 +82,7 @@ impl CheckpointWriter {
                 checksum,
                 ..Extent::default()
             },
+            is_complete: false,
         })
     }
 
@@ -131,21 +135,36 @@ impl CheckpointWriter {
         Ok(true)
     }
 
+    /// Ends the content, and returns a reader for it. The checkpoint does not exist yet.
+    pub async fn preview(&mut self) -> Result<CheckpointReader, StorageError> {
+        self.complete().await?;
+        CheckpointReader::open_named(self.checkpoints.disk(), &self.temporary, self.position).await
+    }
+
+    async fn complete(&mut self) -> Result<(), StorageError> {
+        if !self.is_complete {
+            let footer = encode_footer(self.content);
+            self.buffer.extend_from_slice(&footer);
+            self.write_buffer(true).await?;
+            self.is_complete = true;
+        }
+        Ok(())
+    }
+
     /// Makes the checkpoint durable and removes all but the last two. If there are already two
     /// newer ones, this one is removed as well, but the returned reader can still read it.
     pub async fn commit(mut self) -> Result<(Checkpoint, CheckpointReader), StorageError> {
-        let footer = encode_footer(self.content);
-        self.buffer.extend_from_slice(&footer);
-        self.write_buffer(true).await?;
+        self.complete().await?;
         probe!(CheckpointWritten);
         let disk = self.checkpoints.disk();
         publish(disk, &self.temporary, &checkpoint_name(self.position)).await?;
         probe!(CheckpointPublished);
+        let reader = CheckpointReader::open(disk, self.position).await?;
         let checkpoint = Checkpoint {
             position: self.position,
             content: self.content,
+            values: reader.values(),
         };
-        let reader = CheckpointReader::open(disk, self.position).await?;
         self.checkpoints.add(checkpoint).await;
         Ok((checkpoint, reader))
     }

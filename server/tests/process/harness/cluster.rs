@@ -131,6 +131,7 @@ impl Member {
         command
             .env_clear()
             .arg(format!("--name={}", self.spec.name));
+        command.envs(std::env::vars().filter(|(name, _)| name == "QUORATE_TEST_VALUE_LIMITS"));
         command.arg(format!("--data-dir={}", self.data_dir().display()));
         command.arg(format!("--listen-client-urls={client}"));
         command.arg(format!("--advertise-client-urls={client}"));

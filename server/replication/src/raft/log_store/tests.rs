@@ -2,7 +2,9 @@
 
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use quorate_runtime::disk::memory::MemoryDisk;
-use quorate_storage::{Directory, LogOptions, Owner, Storage, StorageError};
+use quorate_storage::{
+    Directory, LargeValues, LogOptions, Owner, Storage, StorageError, ValueOptions,
+};
 
 use super::*;
 use crate::raft::types::Payload;
@@ -18,7 +20,7 @@ async fn open() -> Storage {
     let directory = Directory::claim(disk, &owner, 7).await;
     let mut directory = directory.expect("the directory can be claimed");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
-    let opened = directory.open(LogOptions::new(5), on_fatal);
+    let opened = directory.open(LogOptions::new(5), ValueOptions::default(), on_fatal);
     opened.await.expect("storage opens")
 }
 
@@ -42,7 +44,10 @@ async fn a_snapshot_replaces_a_shorter_log_of_a_newer_term() {
     // Usually the log is kept from the older of these checkpoints on.
     for (term, index) in [(1, 4), (5, 10)] {
         let position = LogPosition { term, index };
-        let writer = storage.checkpoints.create(position, b"").await;
+        let writer = storage
+            .checkpoints
+            .create(position, b"", LargeValues::Included)
+            .await;
         writer.expect("created").commit().await.expect("durable");
     }
     let covered = convert::log_id(5, 10);

@@ -1,23 +1,31 @@
 //! Checkpoints as Raft snapshots, with their log position and membership.
 //!
-//! `send` and `receive` transfer them to other members.
+//! `send` and `receive` transfer them to other members. `missing` completes a received checkpoint with
+//! the large values that the receiver lacks.
 
 use std::io;
 
+use openraft::alias::SnapshotOf;
 use prost::Message as _;
+use quorate_core::StateMachine;
 use quorate_proto::peer;
-use quorate_storage::{Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent};
-
-use super::{
-    convert,
-    types::{LogId, SnapshotMeta},
+use quorate_storage::{
+    Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues, Values,
 };
 
+use super::{
+    convert, founding,
+    types::{LogId, SnapshotMeta, TypeConfig},
+};
+
+mod missing;
 pub(super) mod receive;
 pub(super) mod send;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests;
+
+pub(super) type Snapshot = SnapshotOf<TypeConfig, StoredSnapshot>;
 
 /// A complete checkpoint on this member's disk, used as openraft's snapshot data. Its file is kept
 /// open, so that it can be read even after newer checkpoints have replaced it.
@@ -26,6 +34,8 @@ pub(super) struct StoredSnapshot {
     content: Extent,
     /// Positioned at the beginning.
     reader: CheckpointReader,
+    /// Its state, if that was restored when the checkpoint was received.
+    state: Option<StateMachine>,
 }
 
 impl StoredSnapshot {
@@ -34,6 +44,7 @@ impl StoredSnapshot {
         Self {
             content: checkpoint.content,
             reader,
+            state: None,
         }
     }
 
@@ -48,6 +59,14 @@ impl StoredSnapshot {
     /// Returns a reader, which verifies each chunk, and at the end that the snapshot is complete.
     pub(super) fn read(&self) -> CheckpointReader {
         self.reader.clone()
+    }
+
+    /// Returns the state of the checkpoint.
+    pub(super) async fn into_state(self, values: &Values) -> io::Result<StateMachine> {
+        match self.state {
+            Some(state) => Ok(state),
+            None => founding::restore(self.reader, values.clone()).await,
+        }
     }
 
     /// Extent of the whole content.
@@ -75,11 +94,12 @@ pub(super) async fn begin(
     checkpoints: &Checkpoints,
     last: Option<LogId>,
     membership: &peer::StoredMembership,
+    values: LargeValues,
 ) -> io::Result<CheckpointWriter> {
     let last = last.ok_or_else(|| io::Error::other("cannot write a snapshot of an empty state"))?;
     let position = convert::log_position(&last);
     Ok(checkpoints
-        .create(position, &membership.encode_to_vec())
+        .create(position, &membership.encode_to_vec(), values)
         .await?)
 }
 

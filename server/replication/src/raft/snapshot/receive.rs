@@ -3,44 +3,48 @@
 
 use std::{
     future::Future,
+    io,
     pin::pin,
     sync::{Arc, Mutex},
     time::Duration,
 };
 
-use futures_util::{Stream, StreamExt as _};
-use openraft::alias::SnapshotOf;
-use quorate_core::probe;
+use futures_util::{Stream, StreamExt as _, stream};
+use quorate_core::{StateMachine, probe};
 use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
 use quorate_runtime::{Signal, clock, task};
-use quorate_storage::{Checkpoint, CheckpointWriter, Checkpoints, Extent, StorageError};
+use quorate_storage::{Checkpoint, CheckpointWriter, Extent, LargeValues, StateFiles};
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 use tonic::Status;
 
-use super::{StoredSnapshot, begin, extent_from_wire, extent_to_wire};
+use super::{Snapshot, StoredSnapshot, begin, extent_from_wire, extent_to_wire, missing};
 use crate::{
-    peers::PeersMetrics,
+    peers::{PeerClient, PeersMetrics},
     raft::{
         applier::Raft,
-        convert,
-        types::{SnapshotMeta, TypeConfig, Vote},
+        convert, founding,
+        types::{SnapshotMeta, Vote},
     },
 };
 
 /// How often the sender gets a message while the received snapshot is being installed.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
 
+/// How long [`Receiver::fetch`] waits for the head, and for each further part.
+const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
+const PART_TIMEOUT: Duration = Duration::from_secs(10);
+
 /// Maximum number of queued answers. Progress messages beyond that are dropped.
 const ANSWERS_WAITING_MAX: usize = 4;
 
-type Answer = Result<SnapshotResponse, Status>;
+pub(super) type Answer = Result<SnapshotResponse, Status>;
 
 /// Receives snapshots, one at a time. Clones share everything.
 #[derive(Clone)]
 pub(in crate::raft) struct Receiver {
-    checkpoints: Checkpoints,
+    files: StateFiles,
     /// Locked during a transfer.
     partial: Arc<AsyncMutex<Option<Partial>>>,
     /// Aborts the current transfer.
@@ -60,12 +64,13 @@ pub(super) struct Offer {
     /// The membership as it is stored in the sender's file.
     pub(super) membership: peer::StoredMembership,
     pub(super) content: Extent,
+    pub(super) values: LargeValues,
 }
 
 impl Receiver {
-    pub(in crate::raft) fn new(checkpoints: Checkpoints) -> Self {
+    pub(in crate::raft) fn new(files: StateFiles) -> Self {
         Self {
-            checkpoints,
+            files,
             partial: Arc::default(),
             superseded: Arc::default(),
         }
@@ -98,17 +103,15 @@ impl Receiver {
         parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
         answers: &mpsc::Sender<Answer>,
     ) -> Result<Vote, Status> {
-        let Some(Part::Head(head)) = next_part(parts).await? else {
-            return Err(Status::invalid_argument("missing snapshot header"));
-        };
+        let head = next_head(parts).await?;
         let sender_id = head.vote.as_ref().map_or(0, |vote| vote.voted_for);
-        let (vote, offer) = parse_head(head)?;
+        let (vote, offer) = (convert::vote_from_wire(head.vote)?, parse_head(head)?);
         let sender = peers.of(sender_id);
         let (began, running) = (clock::now(), sender.snapshots_received.begin());
         // A snapshot contains only committed entries. So it may be stored even if Raft then refuses
         // it because its sender is no longer the leader.
         let snapshot = self.receive(&offer, parts, answers).await?;
-        let snapshot = SnapshotOf::<TypeConfig, StoredSnapshot> {
+        let snapshot = Snapshot {
             meta: offer.meta,
             snapshot,
         };
@@ -117,6 +120,41 @@ impl Receiver {
         let response = response.map_err(|error| Status::unavailable(error.to_string()))?;
         running.succeeded(began.elapsed());
         Ok(response.vote)
+    }
+
+    /// Gets the newest checkpoint of another member, if that contains the entry with this index. Does not
+    /// interrupt a transfer from the leader.
+    pub(in crate::raft) async fn fetch(
+        &self,
+        peer: &PeerClient,
+        index: u64,
+    ) -> Result<StoredSnapshot, Status> {
+        let (answers, mut queue) = mpsc::channel::<Answer>(ANSWERS_WAITING_MAX);
+        let requests = stream::poll_fn(move |cx| queue.poll_recv(cx).map(|it| it?.ok()));
+        let begin = async {
+            let mut parts = peer.rpc().fetch_snapshot(requests).await?.into_inner();
+            Ok::<_, Status>((parse_head(next_head(&mut parts).await?)?, parts))
+        };
+        let silent = || Status::deadline_exceeded("no answer in time");
+        let (offer, parts) = clock::timeout(HEAD_TIMEOUT, begin)
+            .await
+            .map_err(|_| silent())??;
+        if offer
+            .meta
+            .last_log_id
+            .is_none_or(|last| convert::entry_index(&last) < index)
+            || self.partial.try_lock().is_err()
+        {
+            return Err(Status::failed_precondition("the snapshot is not needed"));
+        }
+        let parts = stream::unfold(parts, |mut parts| async move {
+            let part = clock::timeout(PART_TIMEOUT, parts.next()).await;
+            Some((part.unwrap_or_else(|_| Some(Err(silent())))?, parts))
+        });
+        let snapshot = self.receive(&offer, &mut pin!(parts), &answers).await?;
+        let progress = Some(Progress::Installed(peer::Vote::default()));
+        let _ = answers.try_send(Ok(SnapshotResponse { progress }));
+        Ok(snapshot)
     }
 
     /// Receives a checkpoint into its file, and continues where the last attempt has ended. A new
@@ -132,24 +170,59 @@ impl Receiver {
         if let Some(whole) = self.find_whole(offer) {
             probe!(SnapshotKnown);
             tell(answers, offer.content);
-            let snapshot = StoredSnapshot::open(&self.checkpoints, whole).await;
+            let snapshot = StoredSnapshot::open(&self.files.checkpoints, whole).await;
             return snapshot.map_err(|error| report(&error));
         }
         let mut partial = self.resume(kept.take(), offer).await?;
         tell(answers, partial.writer.extent());
-        match partial.copy(parts, &superseded).await {
-            Ok(()) => {}
+        let received = async {
+            partial.copy(parts, &superseded).await?;
+            if offer.values == LargeValues::Included {
+                return Ok(None);
+            }
+            let complete = self.complete(&mut partial, parts, answers, &superseded);
+            with_signs_of_life(answers, offer.content, complete)
+                .await
+                .map(Some)
+        };
+        let state = match received.await {
+            Ok(state) => state,
             Err(Ended::Disk(error)) => return Err(cannot_keep(partial, &error).await),
             Err(Ended::Stream(status)) => {
                 *kept = Some(partial);
                 return Err(status);
             }
-        }
+        };
         let commit = partial.writer.commit();
         match with_signs_of_life(answers, offer.content, commit).await {
-            Ok((whole, reader)) => Ok(StoredSnapshot::new(whole, reader)),
+            Ok((whole, reader)) => Ok(StoredSnapshot {
+                state,
+                ..StoredSnapshot::new(whole, reader)
+            }),
             Err(error) => Err(report(&error)),
         }
+    }
+
+    /// Makes the values of a checkpoint durable, which must happen before the checkpoint is. Returns
+    /// its state.
+    async fn complete(
+        &self,
+        partial: &mut Partial,
+        parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
+        answers: &mpsc::Sender<Answer>,
+        superseded: &Signal,
+    ) -> Result<StateMachine, Ended> {
+        let values = &self.files.values;
+        let decode =
+            async { founding::decode(partial.writer.preview().await?, values.clone()).await };
+        let (state, missing) = decode.await.map_err(Ended::Disk)?;
+        let freed = values.free_abandoned().await;
+        freed.map_err(|error| Ended::Stream(report(&error)))?;
+        let lost = missing::fetch(values, missing, parts, answers, superseded).await;
+        founding::report_missing(values, &lost.map_err(Ended::Stream)?);
+        let written = values.write_up_to(state.revision()).await;
+        written.map_err(|error| Ended::Stream(report(&error)))?;
+        Ok(state)
     }
 
     /// Removes the partial file of a snapshot that ends at `index` or before, because it is no
@@ -180,8 +253,10 @@ impl Receiver {
         let offered = Checkpoint {
             position: convert::log_position(&last),
             content: offer.content,
+            values: offer.values,
         };
-        self.checkpoints
+        self.files
+            .checkpoints
             .latest()
             .filter(|latest| *latest == offered)
     }
@@ -195,7 +270,13 @@ impl Receiver {
             }
             kept.discard().await;
         }
-        let begun = begin(&self.checkpoints, offer.meta.last_log_id, &offer.membership).await;
+        let begun = begin(
+            &self.files.checkpoints,
+            offer.meta.last_log_id,
+            &offer.membership,
+            offer.values,
+        )
+        .await;
         Ok(Partial {
             writer: begun.map_err(|error| report(&error))?,
             content: offer.content,
@@ -208,7 +289,7 @@ enum Ended {
     /// The partial file is intact.
     Stream(Status),
     /// The content of the partial file is unknown.
-    Disk(StorageError),
+    Disk(io::Error),
 }
 
 impl Partial {
@@ -218,26 +299,14 @@ impl Partial {
         superseded: &Signal,
     ) -> Result<(), Ended> {
         while self.writer.extent() != self.content {
-            let part = tokio::select! {
-                biased;
-                () = superseded.raised() => {
-                    probe!(TransferSuperseded);
-                    Err(Status::aborted("superseded by a newer call"))
-                }
-                part = next_part(parts) => part,
-            };
-            let chunk = match part.map_err(Ended::Stream)? {
-                Some(Part::Chunk(chunk)) => chunk,
-                Some(Part::Head(_)) => {
-                    return Err(Ended::Stream(Status::invalid_argument("a second header")));
-                }
-                None => {
-                    let text = "the snapshot is incomplete";
-                    return Err(Ended::Stream(Status::data_loss(text)));
-                }
+            let part = next_part_unless(superseded, parts).await;
+            let Part::Chunk(chunk) = part.map_err(Ended::Stream)? else {
+                return Err(Ended::Stream(Status::invalid_argument(
+                    "a chunk was expected",
+                )));
             };
             let copied = self.writer.copy(chunk.content, chunk.checksum).await;
-            if !copied.map_err(Ended::Disk)? {
+            if !copied.map_err(|error| Ended::Disk(error.into()))? {
                 let at = self.writer.extent().chunks;
                 let text = format!("chunk {at} of the snapshot was damaged in transit");
                 tracing::error!("{text}");
@@ -254,16 +323,30 @@ impl Partial {
     }
 }
 
-async fn next_part(
+async fn next_head(
     parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
-) -> Result<Option<Part>, Status> {
-    match parts.next().await.transpose()? {
-        None => Ok(None),
-        Some(SnapshotRequest { part: Some(part) }) => Ok(Some(part)),
-        Some(SnapshotRequest { part: None }) => {
-            Err(Status::invalid_argument("empty part of a snapshot"))
-        }
+) -> Result<peer::SnapshotHead, Status> {
+    match parts.next().await.transpose()?.and_then(|it| it.part) {
+        Some(Part::Head(head)) => Ok(head),
+        _ => Err(Status::invalid_argument("missing snapshot header")),
     }
+}
+
+pub(super) async fn next_part_unless(
+    superseded: &Signal,
+    parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
+) -> Result<Part, Status> {
+    let next = tokio::select! {
+        biased;
+        () = superseded.raised() => {
+            probe!(TransferSuperseded);
+            return Err(Status::aborted("superseded by a newer call"));
+        }
+        next = parts.next() => next.transpose()?,
+    };
+    let next = next.ok_or_else(|| Status::data_loss("the snapshot is incomplete"))?;
+    next.part
+        .ok_or_else(|| Status::invalid_argument("empty part of a snapshot"))
 }
 
 /// Reports the received extent to the sender, unless too many answers are queued.
@@ -289,17 +372,17 @@ async fn with_signs_of_life<T>(
 
 /// After a failed write, the content of the file is unknown, so the next attempt starts from the
 /// beginning.
-async fn cannot_keep(partial: Partial, error: &StorageError) -> Status {
+async fn cannot_keep(partial: Partial, error: &io::Error) -> Status {
     partial.discard().await;
     report(error)
 }
 
-fn report(error: &dyn std::fmt::Display) -> Status {
+pub(super) fn report(error: &dyn std::fmt::Display) -> Status {
     tracing::error!("cannot store the snapshot: {error}");
     Status::internal(format!("cannot store the snapshot: {error}"))
 }
 
-fn parse_head(head: peer::SnapshotHead) -> Result<(Vote, Offer), Status> {
+fn parse_head(head: peer::SnapshotHead) -> Result<Offer, Status> {
     let missing = |what| move || Status::invalid_argument(what);
     let stored = head.membership.ok_or_else(missing("missing membership"))?;
     let content = head.content.ok_or_else(missing("missing extent"))?;
@@ -308,10 +391,13 @@ fn parse_head(head: peer::SnapshotHead) -> Result<(Vote, Offer), Status> {
         last_membership: convert::stored_membership_from_wire(stored.clone())?,
     };
     let content = extent_from_wire(content);
-    let offer = Offer {
+    Ok(Offer {
         meta,
         membership: stored,
         content,
-    };
-    Ok((convert::vote_from_wire(head.vote)?, offer))
+        values: match head.refers_to_values {
+            true => LargeValues::InFiles,
+            false => LargeValues::Included,
+        },
+    })
 }

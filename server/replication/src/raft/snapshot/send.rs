@@ -11,20 +11,21 @@ use std::{
 };
 
 use futures_util::{Stream, StreamExt as _, stream};
-use openraft::alias::SnapshotOf;
 use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
-use quorate_runtime::clock::{self, Instant};
-use quorate_storage::{CheckpointReader, Extent, StorageError};
+use quorate_runtime::{
+    clock::{self, Instant},
+    task,
+};
+use quorate_storage::{CheckpointReader, Extent, LargeValues, StateFiles, StorageError};
 use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::{StoredSnapshot, extent_from_wire, extent_to_wire};
-use crate::raft::{
-    convert,
-    traffic::TracedPeer,
-    types::{TypeConfig, Vote},
+use crate::{
+    raft::{convert, traffic::TracedPeer, types::Vote},
+    values,
 };
 
 /// A transfer is aborted if the receiver accepts no chunk and sends no message for this time. The
@@ -39,25 +40,61 @@ const GOING_ON: Duration = Duration::from_secs(30);
 const CHUNKS_AHEAD: usize = 1;
 
 /// Status of the transfers to other members. Clones share it.
-#[derive(Clone, Default)]
+#[derive(Clone)]
 pub(in crate::raft) struct Transfers(Arc<Shared>);
 
-#[derive(Default)]
 struct Shared {
-    /// When a peer last accepted a chunk.
-    moved: Mutex<Option<Instant>>,
+    files: StateFiles,
+    /// When a peer last accepted a part, and the log index of that snapshot.
+    moved: Mutex<Option<(Instant, u64)>>,
     damaged: AtomicBool,
 }
 
 impl Transfers {
-    fn moved(&self) -> MutexGuard<'_, Option<Instant>> {
+    pub(in crate::raft) fn new(files: StateFiles) -> Self {
+        Self(Arc::new(Shared {
+            files,
+            moved: Mutex::default(),
+            damaged: AtomicBool::new(false),
+        }))
+    }
+
+    fn moved(&self) -> MutexGuard<'_, Option<(Instant, u64)>> {
         self.0.moved.lock().expect("no holder of this lock panics")
     }
 
-    /// Whether a peer is receiving a snapshot, or was until recently and is likely to continue.
-    pub(in crate::raft) fn are_going_on(&self) -> bool {
-        let moved = *self.moved();
-        moved.is_some_and(|moved| moved.elapsed() < GOING_ON)
+    /// Returns the log index of a snapshot that a peer is receiving, or was until recently and is likely
+    /// to continue with.
+    pub(in crate::raft) fn going_on(&self) -> Option<u64> {
+        let (moved, index) = (*self.moved())?;
+        (moved.elapsed() < GOING_ON).then_some(index)
+    }
+
+    /// Handles a call of a member that asks for the newest checkpoint.
+    pub(in crate::raft) fn serve<A>(
+        &self,
+        answers: A,
+    ) -> impl Stream<Item = SnapshotRequest> + use<A>
+    where
+        A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin + Send + 'static,
+    {
+        let (parts, mut queue) = mpsc::channel(CHUNKS_AHEAD);
+        let transfers = self.clone();
+        // After a failure, the caller sees the end of the stream, and asks again.
+        task::spawn(async move {
+            let checkpoints = &transfers.0.files.checkpoints;
+            let snapshot = StoredSnapshot::open(checkpoints, checkpoints.latest()?)
+                .await
+                .ok()?;
+            let part = Some(Part::Head(head(&snapshot).ok()?));
+            parts.send(SnapshotRequest { part }).await.ok()?;
+            let transfer = Transfer::new(answers, transfers);
+            transfer
+                .run(snapshot.read(), snapshot.content(), parts)
+                .await
+                .ok()
+        });
+        stream::poll_fn(move |cx| queue.poll_recv(cx))
     }
 
     /// Whether a checkpoint to be sent was found damaged or outdated since the last call.
@@ -81,22 +118,33 @@ pub(in crate::raft) enum Broken {
     /// This member's checkpoint file has a format that the peer cannot store.
     #[error("the checkpoint has an older format; a new one will be sent")]
     Outdated,
+    /// Values of the checkpoint were freed during the transfer.
+    #[error("the checkpoint is too old; a newer one will be sent")]
+    Freed,
+}
+
+/// Returns the first part of a transfer, without a vote.
+fn head(snapshot: &StoredSnapshot) -> io::Result<peer::SnapshotHead> {
+    Ok(peer::SnapshotHead {
+        vote: None,
+        last_log_id: snapshot.meta()?.last_log_id.map(convert::log_id_to_wire),
+        membership: Some(snapshot.membership()?),
+        content: Some(extent_to_wire(snapshot.content())),
+        refers_to_values: snapshot.reader.values() == LargeValues::InFiles,
+    })
 }
 
 /// Sends a snapshot. Returns the receiver's vote after the snapshot is installed.
 pub(in crate::raft) async fn send(
     peer: &TracedPeer,
     vote: Vote,
-    snapshot: SnapshotOf<TypeConfig, StoredSnapshot>,
+    snapshot: StoredSnapshot,
     transfers: Transfers,
 ) -> Result<Vote, Broken> {
-    let content = snapshot.snapshot.content();
     let unreadable = |error: io::Error| Broken::Refused(Status::internal(error.to_string()));
     let head = peer::SnapshotHead {
         vote: Some(convert::vote_to_wire(&vote)),
-        last_log_id: snapshot.meta.last_log_id.map(convert::log_id_to_wire),
-        membership: Some(snapshot.snapshot.membership().map_err(unreadable)?),
-        content: Some(extent_to_wire(content)),
+        ..head(&snapshot).map_err(unreadable)?
     };
     let (parts, mut queue) = mpsc::channel(CHUNKS_AHEAD);
     let chunks = stream::poll_fn(move |cx| queue.poll_recv(cx));
@@ -105,7 +153,9 @@ pub(in crate::raft) async fn send(
         Err(_) => return Err(Broken::Silent),
     };
     let transfer = Transfer::new(answers, transfers);
-    transfer.run(snapshot.snapshot.read(), content, parts).await
+    transfer
+        .run(snapshot.read(), snapshot.content(), parts)
+        .await
 }
 
 /// A call in progress.
@@ -125,7 +175,7 @@ impl<A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin> Transfer<A> {
         }
     }
 
-    /// Sends the chunks that the receiver does not have, and waits until it has installed the
+    /// Sends the chunks and values that the receiver does not have, and waits until it has installed the
     /// snapshot.
     pub(super) async fn run(
         mut self,
@@ -145,25 +195,30 @@ impl<A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin> Transfer<A> {
         tracing::info!(index, bytes, from_byte, "sending a snapshot");
         let feed = Feed {
             parts,
+            index: reader.position().entry_index(),
             transfers: self.transfers.clone(),
             taken: self.taken.clone(),
         };
-        let mut feed = std::pin::pin!(feed.run(reader, have));
-        let mut fed = false;
+        let mut chunks = std::pin::pin!(feed.send_chunks(reader, have));
+        let (mut fed, mut sent_bytes) = (false, bytes.saturating_sub(from_byte));
         loop {
-            tokio::select! {
+            let answer = tokio::select! {
                 biased;
-                answer = self.next_answer() => {
-                    if let Progress::Installed(vote) = answer? {
-                        *self.transfers.moved() = None;
-                        tracing::info!(index, sent_bytes = bytes - from_byte, "sent database snapshot");
-                        let vote = convert::vote_from_wire(Some(vote));
-                        return vote.map_err(|error| Broken::Refused(error.into()));
-                    }
-                }
-                done = &mut feed, if !fed => {
+                answer = self.next_answer() => answer?,
+                done = &mut chunks, if !fed => {
                     done?;
                     fed = true;
+                    continue;
+                }
+            };
+            match answer {
+                Progress::Have(_) => {}
+                Progress::Want(wanted) => sent_bytes += feed.send_values(&wanted).await?,
+                Progress::Installed(vote) => {
+                    *self.transfers.moved() = None;
+                    tracing::info!(index, sent_bytes, "sent database snapshot");
+                    let vote = convert::vote_from_wire(Some(vote));
+                    return vote.map_err(|error| Broken::Refused(error.into()));
                 }
             }
         }
@@ -188,16 +243,18 @@ impl<A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin> Transfer<A> {
     }
 }
 
-/// Reads chunks and adds them to the call.
+/// Reads chunks and values, and adds them to the call.
 struct Feed {
     parts: mpsc::Sender<SnapshotRequest>,
+    /// The log index of the snapshot.
+    index: u64,
     transfers: Transfers,
     taken: Arc<AtomicU64>,
 }
 
 impl Feed {
     /// Sends the chunks after `have`, each as soon as the call accepts it.
-    async fn run(self, mut reader: CheckpointReader, have: Extent) -> Result<(), Broken> {
+    async fn send_chunks(&self, mut reader: CheckpointReader, have: Extent) -> Result<(), Broken> {
         reader.skip_to(have);
         loop {
             let content = match reader.next().await {
@@ -213,15 +270,39 @@ impl Feed {
                 content,
                 checksum: reader.extent().checksum,
             };
-            let part = SnapshotRequest {
-                part: Some(Part::Chunk(chunk)),
-            };
-            if self.parts.send(part).await.is_err() {
-                // The call has ended. Its answers contain the reason.
+            if !self.send(Part::Chunk(chunk)).await {
                 return Ok(());
             }
-            self.taken.fetch_add(1, Ordering::Relaxed);
-            *self.transfers.moved() = Some(clock::now());
         }
+    }
+
+    /// Answers a request for values, and returns their length. Those that are lost here stay empty: the
+    /// receiver may get them from another member.
+    async fn send_values(&self, wanted: &peer::ValuesRequest) -> Result<u64, Broken> {
+        let (values, references) = (&self.transfers.0.files.values, values::requested(wanted));
+        let answer = match values.read(&references).await {
+            Ok(values) => peer::ValuesResponse { values },
+            Err(_) if references.iter().all(|it| values.knows(*it)) => {
+                values::answer(values, wanted).await
+            }
+            Err(_) => return Err(Broken::Freed),
+        };
+        let bytes = answer.values.iter().map(|value| value.len() as u64).sum();
+        let sent = clock::timeout(STALL, self.send(Part::Values(answer))).await;
+        sent.map(|_| bytes).map_err(|_| Broken::Silent)
+    }
+
+    /// Returns `false` if the call has ended. Its answers contain the reason.
+    async fn send(&self, part: Part) -> bool {
+        let is_sent = self
+            .parts
+            .send(SnapshotRequest { part: Some(part) })
+            .await
+            .is_ok();
+        if is_sent {
+            self.taken.fetch_add(1, Ordering::Relaxed);
+            *self.transfers.moved() = Some((clock::now(), self.index));
+        }
+        is_sent
     }
 }

@@ -15,7 +15,7 @@ use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
 use quorate_runtime::disk::memory::MemoryDisk;
-use quorate_storage::{CheckpointWriter, Checkpoints, Space};
+use quorate_storage::{CheckpointWriter, LargeValues, Space, StateFiles, ValueOptions};
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -38,22 +38,32 @@ enum Wire {
 
 struct Member {
     disk: MemoryDisk,
-    checkpoints: Checkpoints,
+    files: StateFiles,
 }
 
 async fn member() -> Member {
-    let disk = MemoryDisk::new(|_| 0);
-    let checkpoints = Checkpoints::open(Arc::new(disk.clone()), Space::default())
-        .await
-        .unwrap();
-    Member { disk, checkpoints }
+    member_on(MemoryDisk::new(|_| 0)).await
+}
+
+async fn member_on(disk: MemoryDisk) -> Member {
+    let options = ValueOptions::default();
+    let files = StateFiles::open(Arc::new(disk.clone()), options, Space::default());
+    let files = files.await.unwrap();
+    Member { disk, files }
 }
 
 impl Member {
     async fn begin(&self, index: u64) -> CheckpointWriter {
         let membership = peer::StoredMembership::default();
         let last = Some(convert::log_id(2, index));
-        begin(&self.checkpoints, last, &membership).await.unwrap()
+        begin(
+            &self.files.checkpoints,
+            last,
+            &membership,
+            LargeValues::Included,
+        )
+        .await
+        .unwrap()
     }
 
     async fn write(&self, index: u64, chunks: u64) -> StoredSnapshot {
@@ -115,13 +125,17 @@ async fn call(
         meta: snapshot.meta().unwrap(),
         membership: snapshot.membership().unwrap(),
         content: snapshot.content(),
+        values: LargeValues::Included,
     };
     let heard = Box::pin(stream::unfold(heard, |mut heard| async move {
         let answer = heard.recv().await?;
         Some((answer, heard))
     }));
-    let send =
-        Transfer::new(heard, Transfers::default()).run(snapshot.read(), snapshot.content(), parts);
+    let send = Transfer::new(heard, Transfers::new(member().await.files)).run(
+        snapshot.read(),
+        snapshot.content(),
+        parts,
+    );
     let receive = async {
         let mut parts = through(wire, queue, sent.clone());
         let received = receiver.receive(&offer, &mut parts, &answers).await;
@@ -151,7 +165,7 @@ async fn assert_copied(from: &Member, to: &Member, snapshot: &StoredSnapshot) {
 async fn resumes_an_interrupted_transfer() {
     let (from, to) = (member().await, member().await);
     let snapshot = from.write(10, 100).await;
-    let receiver = Receiver::new(to.checkpoints.clone());
+    let receiver = Receiver::new(to.files.clone());
     let (received, sent) = call(&receiver, &snapshot, Wire::Breaks(60)).await;
     assert_eq!(received.err().unwrap().code(), tonic::Code::Unavailable);
     assert_eq!(sent, 60);
@@ -173,12 +187,12 @@ async fn resumes_an_interrupted_transfer() {
 async fn detects_and_repeats_a_damaged_chunk() {
     let (from, to) = (member().await, member().await);
     let snapshot = from.write(10, 100).await;
-    let receiver = Receiver::new(to.checkpoints.clone());
+    let receiver = Receiver::new(to.files.clone());
     let (received, _) = call(&receiver, &snapshot, Wire::Damages(30)).await;
     let status = received.err().unwrap();
     assert_eq!(status.code(), tonic::Code::DataLoss);
     assert!(status.message().contains("chunk 30"), "{status}");
-    assert_eq!(to.checkpoints.latest(), None);
+    assert_eq!(to.files.checkpoints.latest(), None);
     let (received, sent) = call(&receiver, &snapshot, Wire::Good).await;
     assert!(received.is_ok());
     assert_eq!(sent, 70);
@@ -189,7 +203,7 @@ async fn detects_and_repeats_a_damaged_chunk() {
 async fn does_not_repeat_a_complete_transfer() {
     let (from, to) = (member().await, member().await);
     let snapshot = from.write(10, 50).await;
-    let receiver = Receiver::new(to.checkpoints.clone());
+    let receiver = Receiver::new(to.files.clone());
     assert!(call(&receiver, &snapshot, Wire::Good).await.0.is_ok());
     let (received, sent) = call(&receiver, &snapshot, Wire::Good).await;
     assert!(received.is_ok());
@@ -202,7 +216,7 @@ async fn starts_over_for_another_checkpoint() {
     let snapshot = from.write(10, 50).await;
     // The same log position with different content: the two must not be mixed.
     let same_place = other.write(10, 51).await;
-    let receiver = Receiver::new(to.checkpoints.clone());
+    let receiver = Receiver::new(to.files.clone());
     let (_, sent) = call(&receiver, &snapshot, Wire::Breaks(20)).await;
     assert_eq!(sent, 20);
     let (received, sent) = call(&receiver, &same_place, Wire::Good).await;
@@ -215,7 +229,7 @@ async fn starts_over_for_another_checkpoint() {
 async fn removes_a_partial_file_that_is_no_longer_needed() {
     let (from, to) = (member().await, member().await);
     let snapshot = from.write(10, 50).await;
-    let receiver = Receiver::new(to.checkpoints.clone());
+    let receiver = Receiver::new(to.files.clone());
     let (_, sent) = call(&receiver, &snapshot, Wire::Breaks(20)).await;
     assert_eq!(sent, 20);
     receiver.forget_up_to(9).await;
@@ -232,12 +246,11 @@ async fn asks_for_a_new_checkpoint_instead_of_sending_an_outdated_one() {
     let disk = MemoryDisk::new(|_| 0);
     let file = disk.open_file(name, true).unwrap();
     file.write(0, content.into()).unwrap();
-    let checkpoints = Checkpoints::open(Arc::new(disk), Space::default());
-    let checkpoints = checkpoints.await.unwrap();
-    let snapshot = StoredSnapshot::open(&checkpoints, checkpoints.latest().unwrap());
+    let files = member_on(disk).await.files;
+    let snapshot = StoredSnapshot::open(&files.checkpoints, files.checkpoints.latest().unwrap());
     let snapshot = snapshot.await.unwrap();
 
-    let (transfers, (parts, mut sent)) = (Transfers::default(), mpsc::channel(1));
+    let (transfers, (parts, mut sent)) = (Transfers::new(files), mpsc::channel(1));
     let transfer = Transfer::new(stream::empty(), transfers.clone());
     let ended = transfer
         .run(snapshot.read(), snapshot.content(), parts)
@@ -257,7 +270,7 @@ async fn reports_a_full_disk_and_removes_the_partial_file() {
     }
     let (written, reader) = writer.commit().await.unwrap();
     let snapshot = StoredSnapshot::new(written, reader);
-    let receiver = Receiver::new(to.checkpoints.clone());
+    let receiver = Receiver::new(to.files.clone());
     to.disk.set_capacity_bytes(Some(2 << 20));
     let (received, _) = call(&receiver, &snapshot, Wire::Good).await;
     let status = received.err().unwrap();
@@ -284,7 +297,7 @@ proptest! {
         runtime.block_on(async {
             let (from, to) = (member().await, member().await);
             let snapshot = from.write(10, chunks).await;
-            let receiver = Receiver::new(to.checkpoints.clone());
+            let receiver = Receiver::new(to.files.clone());
             let (mut total, mut damaged) = (0, 0);
             for (kind, at) in wires {
                 let wire = if kind == 0 { Wire::Breaks(at) } else { Wire::Damages(at) };

@@ -114,4 +114,12 @@ impl TracedService {
         let (_, parts) = self.receive(request);
         self.service.snapshot(self.peers.clone(), parts)
     }
+
+    /// Sends the newest checkpoint to a member that asks for it. This is not a message of Raft.
+    pub fn fetch_snapshot(
+        &self,
+        answers: Streaming<SnapshotResponse>,
+    ) -> impl Stream<Item = Result<SnapshotRequest, Status>> + Send + use<> {
+        self.service.transfers.serve(answers).map(Ok)
+    }
 }

@@ -115,6 +115,11 @@ impl DiskFile for MemoryFile {
         Ok(data.len())
     }
 
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        let read = self.read_blocking(offset, buffer);
+        read.is_ok_and(|read| read == buffer.len())
+    }
+
     fn try_lock(&self) -> DiskFuture<'_, bool> {
         Box::pin(async { Ok(true) })
     }

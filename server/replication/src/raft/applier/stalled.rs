@@ -1,0 +1,66 @@
+//! Entries that cannot be applied at once.
+//!
+//! An entry that compares or keeps a damaged value waits for its repair. But the other members may have
+//! compacted and freed the value. Their checkpoints are then newer than the entry, so this member
+//! fetches one, and continues with its state. Raft is not told: it passes the entries in between as
+//! usual, and they are skipped. A checkpoint has only committed entries, so that changes no result.
+
+use std::io;
+
+use quorate_core::{probe, values::NotLoaded};
+
+use super::{Applier, StoredSnapshot};
+use crate::replica::DecodedProposal;
+
+impl Applier {
+    /// Waits until the values of earlier entries are in files, and not only in memory.
+    pub(super) async fn wait_for_disk(&self) -> io::Result<()> {
+        probe!(ApplyWaitsForDisk);
+        match self.replica.values.make_room().await {
+            Err(error) if !error.is_out_of_space() => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns when the state contains an entry whose value was not available.
+    pub(super) async fn overcome(
+        &self,
+        proposal: &DecodedProposal,
+        missing: NotLoaded,
+    ) -> io::Result<()> {
+        probe!(ApplyWaitsForRepair);
+        let index = proposal.entry.index;
+        tracing::error!(
+            index,
+            revision = missing.0.id.main,
+            "an entry needs a damaged value, and waits for another member; if there is none, restore a backup"
+        );
+        loop {
+            if let Some(snapshot) = self.find_snapshot(index).await {
+                probe!(EntriesSkipped);
+                self.replace_state(snapshot).await?;
+                self.follow_members();
+                return Ok(());
+            }
+            // Each attempt waits a while for the repair.
+            if self.replica.apply(proposal).await.is_ok() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Returns a checkpoint that contains the entry with this index. The leader may have sent one.
+    async fn find_snapshot(&self, index: u64) -> Option<StoredSnapshot> {
+        let latest = self.checkpoints.latest();
+        if let Some(received) = latest.filter(|it| it.position.entry_index() >= index) {
+            return StoredSnapshot::open(&self.checkpoints, received).await.ok();
+        }
+        for peer in self.peers.others() {
+            match self.snapshots.fetch(&peer, index).await {
+                Ok(snapshot) => return Some(snapshot),
+                Err(status) => tracing::debug!(peer = peer.name(), %status, "no snapshot"),
+            }
+        }
+        None
+    }
+}

@@ -1,0 +1,107 @@
+//! Writes checkpoints of this member's state.
+
+use std::{io, sync::Arc, time::Duration};
+
+use openraft::RaftSnapshotBuilder;
+use quorate_core::View;
+use quorate_runtime::{clock, task};
+use quorate_storage::{
+    Checkpoint, CheckpointReader, Checkpoints, LargeValues, Need, SPACE_RETRY_INTERVAL,
+    is_out_of_space,
+};
+
+use super::{
+    convert,
+    snapshot::{self, Snapshot, StoredSnapshot},
+    types::{SnapshotMeta, TypeConfig},
+};
+use crate::replica::Replica;
+
+/// A checkpoint is written in bursts of this length. After each burst, the writer pauses for a
+/// multiple of the burst's duration, so that requests can use the CPU and the disk.
+const ENCODE_BURST: Duration = Duration::from_millis(1);
+const ENCODE_REST_FACTOR: u32 = 2;
+
+/// Maximum pause. A long burst is usually caused by a slow sync, and needs no pause of the same
+/// length.
+const ENCODE_REST_MAX: Duration = Duration::from_millis(50);
+
+/// Writes a checkpoint from a view of the state, while further entries are applied.
+pub(super) struct CheckpointBuilder {
+    pub(super) checkpoints: Checkpoints,
+    pub(super) chunk_bytes: usize,
+    pub(super) replica: Arc<Replica>,
+    pub(super) meta: SnapshotMeta,
+    /// `None` after the checkpoint is written. Dropping the view may free large parts of an old
+    /// state.
+    pub(super) view: Option<View>,
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
+    type SnapshotData = StoredSnapshot;
+
+    /// Retries while the disk is full. The log is not trimmed until the checkpoint is written.
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
+        let space = self.checkpoints.space();
+        let built_before = || io::Error::other("this builder has already written its snapshot");
+        let view = self.view.take().ok_or_else(built_before)?;
+        let began = clock::now();
+        let (checkpoint, reader) = loop {
+            match self.write(&view).await {
+                Err(error) if is_out_of_space(&error) => space.lacks(Need::Checkpoint, &error),
+                written => break written?,
+            }
+            clock::sleep(SPACE_RETRY_INTERVAL).await;
+        };
+        space.has(Need::Checkpoint);
+        let (index, bytes) = (view.applied_index(), checkpoint.content.bytes);
+        task::drop_in_background(view);
+        tracing::info!(index, bytes, "checkpoint written");
+        let times = &self.replica.metrics.checkpoints;
+        times.observe_time(began.elapsed());
+        self.replica.checkpointed(index, bytes);
+        Ok(Snapshot {
+            meta: self.meta.clone(),
+            snapshot: StoredSnapshot::new(checkpoint, reader),
+        })
+    }
+}
+
+impl CheckpointBuilder {
+    async fn write(&self, view: &View) -> io::Result<(Checkpoint, CheckpointReader)> {
+        let values = self.replica.values.clone();
+        let large = match values.uses_files() {
+            true => LargeValues::InFiles,
+            false => LargeValues::Included,
+        };
+        if large == LargeValues::InFiles {
+            values.write_up_to(view.revision()).await?;
+        }
+        let mut writer = {
+            let membership = convert::stored_membership_to_wire(&self.meta.last_membership);
+            snapshot::begin(&self.checkpoints, self.meta.last_log_id, &membership, large).await?
+        };
+        let (view, chunk_bytes) = (view.clone(), self.chunk_bytes);
+        // Encoding takes long. On a separate thread, it does not delay requests.
+        let write = task::spawn_thread("checkpoint-encode", move || async move {
+            task::lower_priority();
+            let mut begun = clock::now();
+            let mut chunks = view.checkpoint_in_chunks(chunk_bytes);
+            let mut next = || match large {
+                LargeValues::InFiles => Ok(chunks.next()),
+                LargeValues::Included => chunks.next_with(&mut |it| values.read_blocking(it)),
+            };
+            while let Some(chunk) = next().map_err(io::Error::other)? {
+                writer.write(chunk).await?;
+                let worked = begun.elapsed();
+                if worked >= ENCODE_BURST {
+                    clock::sleep((worked * ENCODE_REST_FACTOR).min(ENCODE_REST_MAX)).await;
+                    begun = clock::now();
+                }
+            }
+            Ok(writer.commit().await?)
+        })?;
+        let written = write.join().await;
+        written.unwrap_or_else(|| Err(io::Error::other("checkpoint encoding panicked")))
+    }
+}

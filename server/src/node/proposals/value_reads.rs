@@ -1,0 +1,60 @@
+//! Reads the stored values that a command needs before it is proposed.
+//!
+//! A member cannot skip an entry. So a command that needs a damaged value, or too many values, is
+//! refused here, where only its client notices that.
+
+use quorate_core::{
+    Command,
+    limits::INLINE_COMMAND_KEYS_MAX,
+    values::{Load, NotLoaded, Reference},
+};
+use quorate_replication::replica::Replica;
+
+use crate::node::NodeError;
+
+/// Maximum length of the stored values that one command may compare or keep.
+const VALUE_BYTES_MAX: usize = 256 << 20;
+
+/// Checks a command against this member's state.
+///
+/// # Errors
+/// [`NodeError::DamagedValue`] and [`NodeError::TooManyValues`].
+pub(in crate::node) async fn check_values(
+    replica: &Replica,
+    command: &Command,
+) -> Result<(), NodeError> {
+    let is_checked = replica.with_state(|state| {
+        state.stored_value_bytes() == 0
+            || !state.is_expensive(command, INLINE_COMMAND_KEYS_MAX)
+                && state
+                    .check_values(command, &mut replica.values.prompt())
+                    .is_ok()
+    });
+    if is_checked {
+        return Ok(());
+    }
+    let (view, command) = (replica.view(), command.clone());
+    let check =
+        move |load: Load<'_>| within_value_limit(load, |load| view.check_values(&command, load));
+    let checked = replica.values.compute(check).await;
+    checked.unwrap_or(Err(NodeError::DamagedValue))
+}
+
+/// Runs `check`, unless it loads more values than a command may.
+pub(crate) fn within_value_limit<E>(
+    load: Load<'_>,
+    check: impl FnOnce(Load<'_>) -> Result<(), E>,
+) -> Result<Result<(), NodeError>, E> {
+    let mut bytes = 0;
+    let checked = check(&mut |reference: Reference| {
+        bytes += reference.value_bytes();
+        match bytes <= VALUE_BYTES_MAX {
+            true => load(reference),
+            false => Err(NotLoaded(reference)),
+        }
+    });
+    match bytes <= VALUE_BYTES_MAX {
+        true => checked.map(Ok),
+        false => Ok(Err(NodeError::TooManyValues)),
+    }
+}

@@ -1,0 +1,305 @@
+//! Where each value is, and who needs it. There is no I/O here.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{Bound, RangeInclusive},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use quorate_core::values::{Reference, StoredValue, ValueId};
+
+use self::bucket::{Bucket, Entry, Need};
+pub(super) use self::sweep::Sweep;
+use super::file::{Index, ValueFile, space_bytes};
+
+mod bucket;
+mod sweep;
+
+/// A bucket has the values of this many revisions. Work under the lock is limited to one bucket.
+const BUCKET_REVISIONS: i64 = 256;
+
+/// All values that are in a file or that a version refers to.
+#[derive(Default)]
+pub(super) struct Catalog {
+    buckets: BTreeMap<i64, Bucket>,
+    places: Places,
+    /// The highest number that a file has had.
+    last_number: u32,
+}
+
+/// What has to change together with the entries.
+#[derive(Default)]
+struct Places {
+    files: BTreeMap<u32, FileUse>,
+    /// Values that are in no file, or only in a damaged place.
+    unwritten: BTreeMap<Reference, Bytes>,
+    unwritten_bytes: u64,
+    /// Values that cannot be read until they are repaired.
+    damaged: BTreeSet<Reference>,
+    /// Length of the values that were not released.
+    kept_bytes: u64,
+    /// Length of the others, by the log index of their release.
+    released_bytes: BTreeMap<u64, u64>,
+}
+
+/// A file, and how much of it is needed.
+#[derive(Clone)]
+pub(super) struct FileUse {
+    pub(super) file: Arc<ValueFile>,
+    pub(super) used_bytes: u64,
+    /// Contains the buckets of all its values.
+    pub(super) buckets: RangeInclusive<i64>,
+}
+
+/// Where a value can be read.
+pub(super) enum Location {
+    Memory(Bytes),
+    File(Arc<ValueFile>, u64),
+}
+
+/// How much is stored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Number of files.
+    pub files: usize,
+    /// Their total size in bytes.
+    pub file_bytes: u64,
+    /// Size of the values that are only in memory, in bytes.
+    pub unwritten_bytes: u64,
+    /// Number of values that wait for their repair.
+    pub damaged: usize,
+}
+
+fn bucket_of(id: ValueId) -> i64 {
+    id.main.div_euclid(BUCKET_REVISIONS)
+}
+
+impl Catalog {
+    pub(super) fn usage(&self) -> Usage {
+        let places = &self.places;
+        Usage {
+            files: places.files.len(),
+            file_bytes: places.files.values().map(|it| it.file.bytes).sum(),
+            unwritten_bytes: places.unwritten_bytes,
+            damaged: places.damaged.len(),
+        }
+    }
+
+    pub(super) fn unwritten_bytes(&self) -> u64 {
+        self.places.unwritten_bytes
+    }
+
+    /// Iterates over the values that wait to be written, in order.
+    pub(super) fn unwritten(&self) -> impl Iterator<Item = (&Reference, &Bytes)> {
+        self.places.unwritten.iter()
+    }
+
+    /// Iterates over the files, oldest first.
+    pub(super) fn files(&self) -> impl Iterator<Item = &FileUse> {
+        self.places.files.values()
+    }
+
+    pub(super) fn is_damaged(&self, reference: Reference) -> bool {
+        self.places.damaged.contains(&reference)
+    }
+
+    /// Whether a value that has a file is neither damaged there nor repaired in memory.
+    pub(super) fn is_read_from_file(&self, reference: Reference) -> bool {
+        !self.is_damaged(reference) && !self.places.unwritten.contains_key(&reference)
+    }
+
+    pub(super) fn next_damaged(&self, after: Option<Reference>) -> Option<Reference> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut later = self.places.damaged.range((start, Bound::Unbounded));
+        later.next().copied()
+    }
+
+    /// Returns the first bucket in this range that has entries.
+    pub(super) fn next_bucket(&self, range: &RangeInclusive<i64>) -> Option<i64> {
+        let (&found, _) = self.buckets.range(range.start()..).next()?;
+        range.contains(&found).then_some(found)
+    }
+
+    /// Iterates over the values of a bucket that are in this file, with their offsets.
+    pub(super) fn in_file(
+        &self,
+        bucket: i64,
+        number: u32,
+    ) -> impl Iterator<Item = (Reference, u64)> {
+        let entries = self
+            .buckets
+            .get(&bucket)
+            .into_iter()
+            .flat_map(|it| &it.entries);
+        let of_file = entries.filter(move |entry| entry.file == number);
+        of_file.map(|entry| (entry.reference(), entry.offset))
+    }
+
+    /// Returns the place of a value, even if it is known to be damaged there.
+    pub(super) fn locate(&self, reference: Reference) -> Option<Location> {
+        if let Some(value) = self.places.unwritten.get(&reference) {
+            return Some(Location::Memory(value.clone()));
+        }
+        let entry = self.entry(reference)?;
+        let file = self.places.files.get(&entry.file)?.file.clone();
+        Some(Location::File(file, entry.offset))
+    }
+
+    fn entry(&self, reference: Reference) -> Option<&Entry> {
+        let bucket = self.buckets.get(&bucket_of(reference.id))?;
+        bucket.entries.get(bucket.search(reference).ok()?)
+    }
+
+    /// Returns the bucket of a value and its position there. Creates the entry if there is none.
+    fn insert(&mut self, reference: Reference) -> (&mut Bucket, usize, &mut Places) {
+        let bucket = self.buckets.entry(bucket_of(reference.id)).or_default();
+        let position = bucket.search(reference).unwrap_or_else(|position| {
+            bucket.entries.insert(position, Entry::new(reference));
+            self.places.kept_bytes += u64::from(reference.bytes);
+            position
+        });
+        (bucket, position, &mut self.places)
+    }
+
+    /// Keeps a value as long as its version is used. Returns whether the value can be read.
+    pub(super) fn claim(&mut self, version: StoredValue) -> bool {
+        let reference = version.reference();
+        let (bucket, position, places) = self.insert(reference);
+        let entry = &mut bucket.entries[position];
+        let is_in_file = entry.file != Entry::NO_FILE;
+        match &entry.need {
+            Need::Version(known) if known.is_same(&version) => {}
+            _ => {
+                if let Some(other) = places.set_need(entry, Need::Version(version)) {
+                    bucket.others.extend(other.is_used().then_some(other));
+                }
+            }
+        }
+        let is_intact = is_in_file && !places.damaged.contains(&reference);
+        is_intact || places.unwritten.contains_key(&reference)
+    }
+
+    /// Takes the bytes of a value that is missing or damaged. Returns whether it was waiting for a
+    /// repair.
+    pub(super) fn supply(&mut self, reference: Reference, value: Bytes) -> bool {
+        let Some(is_in_file) = self.entry(reference).map(|it| it.file != Entry::NO_FILE) else {
+            return false;
+        };
+        let was_damaged = self.places.damaged.remove(&reference);
+        if (was_damaged || !is_in_file) && self.places.unwritten.insert(reference, value).is_none()
+        {
+            self.places.unwritten_bytes += u64::from(reference.bytes);
+        }
+        was_damaged
+    }
+
+    pub(super) fn note_missing(&mut self, reference: Reference) {
+        if self.entry(reference).is_some() && self.locate(reference).is_none() {
+            self.places.damaged.insert(reference);
+        }
+    }
+
+    /// Records that a read from this file has failed, unless the value has moved since.
+    pub(super) fn note_damage(&mut self, reference: Reference, number: u32) {
+        if let Some(Location::File(file, _)) = self.locate(reference)
+            && file.number == number
+        {
+            self.places.damaged.insert(reference);
+        }
+    }
+
+    /// Returns the number for a new file, or `None` if all were used.
+    pub(super) fn next_number(&mut self) -> Option<u32> {
+        self.last_number = self.last_number.checked_add(1)?;
+        Some(self.last_number)
+    }
+
+    /// Adds a file that was there at the start. No version has claimed its values yet.
+    pub(super) fn add_found(&mut self, file: ValueFile, index: Index) {
+        self.last_number = self.last_number.max(file.number);
+        for (reference, _) in &index {
+            self.insert(*reference);
+        }
+        let number = self.add_file(file, &index);
+        self.move_to(number, &index);
+    }
+
+    /// Adds a durable file that no value uses yet, and returns its number.
+    pub(super) fn add_file(&mut self, file: ValueFile, index: &Index) -> u32 {
+        let buckets = index.iter().map(|(reference, _)| bucket_of(reference.id));
+        let number = file.number;
+        let added = FileUse {
+            file: Arc::new(file),
+            used_bytes: 0,
+            buckets: buckets.clone().min().unwrap_or(0)..=buckets.max().unwrap_or(0),
+        };
+        self.places.files.insert(number, added);
+        number
+    }
+
+    /// Lets values be read from this file from now on.
+    pub(super) fn move_to(&mut self, number: u32, values: &[(Reference, u64)]) {
+        for &(reference, offset) in values {
+            let Some(bucket) = self.buckets.get_mut(&bucket_of(reference.id)) else {
+                continue;
+            };
+            if let Ok(position) = bucket.search(reference) {
+                let entry = &mut bucket.entries[position];
+                self.places.vacate(entry);
+                (entry.file, entry.offset) = (number, offset);
+                let file = self.places.files.entry(number);
+                file.and_modify(|file| file.used_bytes += space_bytes(reference));
+            }
+        }
+    }
+
+    /// Forgets a file that no value uses.
+    pub(super) fn remove_file(&mut self, number: u32) {
+        let removed = self.places.files.remove(&number);
+        debug_assert!(removed.is_some_and(|it| it.used_bytes == 0));
+    }
+}
+
+impl Places {
+    /// Changes who needs a value. Returns the version that has needed it so far.
+    fn set_need(&mut self, entry: &mut Entry, need: Need) -> Option<StoredValue> {
+        self.uncount(entry);
+        let bytes = u64::from(entry.reference().bytes);
+        match need {
+            Need::Checkpoints { before } => {
+                *self.released_bytes.entry(before).or_default() += bytes
+            }
+            Need::Unknown | Need::Version(_) => self.kept_bytes += bytes,
+        }
+        match std::mem::replace(&mut entry.need, need) {
+            Need::Version(version) => Some(version),
+            Need::Unknown | Need::Checkpoints { .. } => None,
+        }
+    }
+
+    fn uncount(&mut self, entry: &Entry) {
+        let bytes = u64::from(entry.reference().bytes);
+        let Need::Checkpoints { before } = entry.need else {
+            self.kept_bytes -= bytes;
+            return;
+        };
+        let released = self.released_bytes.entry(before).or_default();
+        *released -= bytes;
+        if *released == 0 {
+            self.released_bytes.remove(&before);
+        }
+    }
+
+    /// Takes a value from its file and from memory.
+    fn vacate(&mut self, entry: &Entry) {
+        let reference = entry.reference();
+        if let Some(file) = self.files.get_mut(&entry.file) {
+            file.used_bytes -= space_bytes(reference);
+        }
+        if self.unwritten.remove(&reference).is_some() {
+            self.unwritten_bytes -= u64::from(reference.bytes);
+        }
+        self.damaged.remove(&reference);
+    }
+}

@@ -1,0 +1,234 @@
+//! Frees the space of values that nobody needs.
+//!
+//! A sweep finds these values. A file is replaced when at least half of it is free, so cleaning copies
+//! at most one byte for each byte that it frees.
+
+use std::{io, ops::RangeInclusive, sync::atomic::Ordering::Relaxed, time::Duration};
+
+use quorate_core::{View, probe};
+use quorate_runtime::{BoxFuture, clock, disk::Disk};
+
+use super::{
+    Values,
+    catalog::{FileUse, Sweep},
+    file::{self, Index},
+    too_many_files,
+    write::Batch,
+};
+use crate::{
+    error::{Context as _, StorageError},
+    space::Need,
+};
+
+/// A sweep is worth its time if it may release this part of a full file (1/16).
+const SWEEP_DIVISOR: u64 = 16;
+
+/// A sweep pauses after this many buckets, for this time.
+const SWEEP_BURST_BUCKETS: usize = 64;
+const SWEEP_REST: Duration = Duration::from_millis(1);
+
+/// Files with less than this part of the full size (1/4) are merged when there are this many.
+const SMALL_DIVISOR: u64 = 4;
+const SMALL_FILES_MAX: usize = 8;
+
+/// Disk space that puts must leave for cleaning, in full files.
+const RESERVED_FILES: u64 = 8;
+
+impl Values {
+    /// Length of the values that only checkpoints from this log index on keep from being freed.
+    pub fn held_by_checkpoints(&self, oldest_checkpoint: u64) -> u64 {
+        let catalog = self.catalog();
+        let held = catalog
+            .releases()
+            .filter(|(index, _)| *index > oldest_checkpoint);
+        held.map(|(_, bytes)| bytes).sum()
+    }
+
+    /// Whether a sweep is likely to release or free values. `state_bytes` is the length of those that
+    /// the state has.
+    pub fn needs_sweep(&self, state_bytes: u64, oldest_checkpoint: u64) -> bool {
+        let catalog = self.catalog();
+        catalog.kept_bytes().saturating_sub(state_bytes) > self.0.options.file_bytes / SWEEP_DIVISOR
+            || catalog
+                .releases()
+                .any(|(index, _)| index <= oldest_checkpoint)
+            || catalog.next_damaged(None).is_some()
+    }
+
+    /// Finds the values that neither `state`, nor anything else in memory, nor a checkpoint needs. No
+    /// checkpoint that may still be used must be older than the log index `oldest_checkpoint`.
+    ///
+    /// # Errors
+    /// The thread of the files has stopped.
+    pub fn sweep(
+        &self,
+        state: View,
+        oldest_checkpoint: u64,
+    ) -> BoxFuture<'_, Result<(), StorageError>> {
+        let sweep = Sweep {
+            index: state.applied_index(),
+            revision: state.revision(),
+            oldest_checkpoint,
+            kept_revision: i64::MAX,
+        };
+        Box::pin(self.on_disk(move |values, _| async move {
+            values.sweep_all(sweep).await;
+            // Until now, it has kept a later compaction from releasing what a checkpoint at its index
+            // would need.
+            drop(state);
+            Ok(())
+        }))
+    }
+
+    /// Frees what earlier transfers of snapshots have left, after the state of a new one was claimed.
+    ///
+    /// # Errors
+    /// The thread of the files has stopped.
+    pub fn free_abandoned(&self) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(self.on_disk(|values, disk| async move {
+            let sweep = Sweep {
+                index: u64::MAX,
+                revision: i64::MIN,
+                oldest_checkpoint: 0,
+                kept_revision: values.0.checkpointed_revision.load(Relaxed),
+            };
+            values.sweep_all(sweep).await;
+            values.remove_unused(&*disk).await;
+            Ok(())
+        }))
+    }
+
+    /// Records that a checkpoint may refer to values up to this revision.
+    pub fn note_checkpoint(&self, revision: i64) {
+        self.0.checkpointed_revision.fetch_max(revision, Relaxed);
+    }
+
+    async fn sweep_all(&self, sweep: Sweep) {
+        for (count, bucket) in (1..).zip(self.buckets(i64::MIN..=i64::MAX)) {
+            let is_needed = self.catalog().needs_sweep(bucket, sweep);
+            if is_needed {
+                self.change().sweep(bucket, sweep);
+            }
+            if count % SWEEP_BURST_BUCKETS == 0 {
+                clock::sleep(SWEEP_REST).await;
+            }
+        }
+    }
+
+    /// Removes the files that nobody needs, and copies the values of some wasteful or damaged ones to a
+    /// new file. Returns whether it has copied any.
+    ///
+    /// # Errors
+    /// The file cannot be written. Nothing is lost.
+    pub async fn clean(&self) -> Result<bool, StorageError> {
+        if !self.uses_files() || self.wasteful().is_empty() {
+            return Ok(false);
+        }
+        Box::pin(self.on_disk(|values, disk| async move {
+            values.remove_unused(&*disk).await;
+            let batch = values.read_wasteful().await;
+            if !batch.is_empty() {
+                values.write_file(&*disk, &batch).await?;
+                probe!(ValuesMoved);
+                values.remove_unused(&*disk).await;
+            }
+            Ok(!batch.is_empty())
+        }))
+        .await
+    }
+
+    /// Treats the disk as full while there is just enough space to free more: for the unwritten values,
+    /// for a checkpoint of this size, and for cleaning. The same holds if no more files may be open.
+    ///
+    /// # Errors
+    /// The free space is not known.
+    pub async fn check_reserve(&self, checkpoint_bytes: u64) -> Result<(), StorageError> {
+        let (usage, disk) = (self.usage(), &self.0.disk);
+        let for_cleaning = (usage.file_bytes / 2).min(RESERVED_FILES * self.0.options.file_bytes);
+        let needed_bytes = usage.unwritten_bytes + checkpoint_bytes + for_cleaning;
+        let free_bytes = match usage.files {
+            0 => u64::MAX,
+            _ => disk
+                .free_bytes()
+                .await
+                .context("check free space for", &disk.path(""))?,
+        };
+        if free_bytes < needed_bytes || usage.files >= self.0.options.files_max {
+            let (action, file) = ("reserve space for cleaning in", disk.path(""));
+            let source = match free_bytes < needed_bytes {
+                true => io::ErrorKind::StorageFull.into(),
+                false => too_many_files(usage.files),
+            };
+            let full = StorageError::Io {
+                action,
+                file,
+                source,
+            };
+            self.0.space.lacks(Need::Reserve, &full);
+        } else {
+            self.0.space.has(Need::Reserve);
+        }
+        Ok(())
+    }
+
+    /// Iterates over the buckets in a range. The lock is not held between them.
+    fn buckets(&self, mut range: RangeInclusive<i64>) -> impl Iterator<Item = i64> {
+        std::iter::from_fn(move || {
+            let bucket = self.catalog().next_bucket(&range)?;
+            range = bucket + 1..=*range.end();
+            Some(bucket)
+        })
+    }
+
+    /// Returns the values that are read from a file, except those that are known to be damaged.
+    pub(super) fn values_in(&self, file: &FileUse) -> Index {
+        let mut index = Index::new();
+        for bucket in self.buckets(file.buckets.clone()) {
+            let catalog = self.catalog();
+            let values = catalog.in_file(bucket, file.file.number);
+            index.extend(values.filter(|(reference, _)| catalog.is_read_from_file(*reference)));
+        }
+        index
+    }
+
+    /// Returns the files that should be replaced, ordered by revision, so that neighbours are merged.
+    fn wasteful(&self) -> Vec<FileUse> {
+        let catalog = self.catalog();
+        let is_small = |it: &FileUse| it.used_bytes < self.0.options.file_bytes / SMALL_DIVISOR;
+        let merges = catalog.files().filter(|it| is_small(it)).count() >= SMALL_FILES_MAX;
+        let is_wasteful = |it: &&FileUse| {
+            2 * it.used_bytes <= it.file.bytes || it.file.is_damaged() || merges && is_small(it)
+        };
+        let mut files: Vec<FileUse> = catalog.files().filter(is_wasteful).cloned().collect();
+        files.sort_by_key(|it| *it.buckets.start());
+        files
+    }
+
+    /// Reads the values of wasteful files, until they fill a new one.
+    async fn read_wasteful(&self) -> Batch {
+        let (mut batch, mut bytes) = (Batch::new(), 0);
+        for old in self.wasteful() {
+            if bytes > 0 && bytes + old.used_bytes > self.0.options.file_bytes {
+                continue;
+            }
+            for (reference, offset) in self.values_in(&old) {
+                if let Ok(value) = self.read_in(&old.file, reference, offset).await {
+                    bytes += file::space_bytes(reference);
+                    batch.push((reference, value));
+                }
+            }
+        }
+        batch.sort_unstable_by_key(|(reference, _)| *reference);
+        batch
+    }
+
+    async fn remove_unused(&self, disk: &dyn Disk) {
+        let mut unused = self.wasteful();
+        unused.retain(|it| it.used_bytes == 0);
+        for FileUse { file, .. } in unused {
+            self.change().remove_file(file.number);
+            crate::file::remove(disk, &file::name(file.number)).await;
+            probe!(ValueFileRemoved);
+        }
+    }
+}

@@ -1,0 +1,291 @@
+use quorate_core::{
+    Command, Entry, Restore, StateMachine, Valid, auth::Author, request::PutRequest,
+    values::NotLoaded,
+};
+use quorate_runtime::disk::memory::MemoryDisk;
+
+use super::*;
+use crate::testing::{disk, run};
+
+const VALUE_BYTES: usize = 100;
+
+/// Ten values fill a file.
+const FILE_BYTES: u64 = 10 * (VALUE_BYTES as u64 + 32);
+
+const FIRST_FILE: &str = "values-0000000000000001";
+
+/// A state with its values.
+struct Member {
+    disk: MemoryDisk,
+    state: StateMachine,
+    values: Values,
+}
+
+async fn open(disk: &MemoryDisk) -> Result<Values, StorageError> {
+    let options = ValueOptions {
+        threshold: 0,
+        file_bytes: FILE_BYTES,
+        ..ValueOptions::default()
+    };
+    let values = Values::open(Arc::new(disk.clone()), options, Space::default()).await?;
+    values.use_files();
+    Ok(values)
+}
+
+fn value_of(revision: i64) -> Bytes {
+    format!("{revision:VALUE_BYTES$}").into()
+}
+
+impl Member {
+    /// Puts these keys, and writes their values to files.
+    async fn with(seed: u64, keys: impl IntoIterator<Item = u32>) -> Self {
+        let disk = disk(seed);
+        let (state, values) = (StateMachine::with_threshold(0), open(&disk).await.unwrap());
+        let mut member = Self {
+            disk,
+            state,
+            values,
+        };
+        member.put(keys);
+        member
+            .values
+            .write_up_to(member.state.revision())
+            .await
+            .unwrap();
+        member
+    }
+
+    fn apply(&mut self, command: Command) {
+        let entry = Entry {
+            index: self.state.applied_index() + 1,
+            term: 1,
+            time_ms: 0,
+            author: Author::Member,
+            command,
+        };
+        let applied = self.state.apply_with(&entry, &mut self.values.prompt());
+        self.values.add(applied.unwrap().1);
+    }
+
+    fn put(&mut self, keys: impl IntoIterator<Item = u32>) {
+        for key in keys {
+            let request = PutRequest::new(key.to_string(), value_of(self.state.revision() + 1));
+            self.apply(Command::Put(Valid::<PutRequest>::check(request).unwrap()));
+        }
+    }
+
+    fn compact(&mut self) {
+        self.put([u32::MAX]);
+        let revision = self.state.revision();
+        self.apply(Command::Compact { revision });
+        self.state.compact_step(usize::MAX);
+        self.state.hash_compactions();
+    }
+
+    /// Sweeps twice, because the first sweep only releases values.
+    async fn clean(&self, oldest_checkpoint: u64) -> Result<(), StorageError> {
+        for _ in 0..2 {
+            self.values
+                .sweep(self.state.view(), oldest_checkpoint)
+                .await?;
+        }
+        while self.values.clean().await? {}
+        Ok(())
+    }
+
+    /// Starts again with a checkpoint of the state. Returns the values that are missing.
+    async fn restart(&mut self) -> Vec<Reference> {
+        self.disk.crash();
+        let mut restore = Restore::with_threshold(0);
+        for chunk in self.state.checkpoint() {
+            restore.feed(&chunk).unwrap();
+        }
+        self.state = restore.finish().unwrap();
+        self.values = open(&self.disk).await.unwrap();
+        self.values.claim(&self.state)
+    }
+
+    /// Returns the values of a state that cannot be read. All others must be right.
+    fn unreadable(&self, state: &View) -> Vec<Reference> {
+        let references = state.stored_values().into_iter().map(|it| it.reference());
+        let is_unreadable = |reference: &Reference| {
+            let read = self.values.read_blocking(*reference);
+            assert_eq!(self.values.prompt()(*reference), read);
+            assert!(
+                read.iter()
+                    .all(|value| *value == value_of(reference.id.main))
+            );
+            read.is_err()
+        };
+        references.filter(is_unreadable).collect()
+    }
+}
+
+#[test]
+fn written_values_survive_a_power_failure() {
+    for seed in 0..20 {
+        run(async {
+            let mut member = Member::with(seed, 0..25).await;
+            let usage = member.values.usage();
+            assert_eq!((usage.files, usage.unwritten_bytes), (3, 0));
+            assert_eq!(member.restart().await, []);
+            assert_eq!(member.unreadable(&member.state), []);
+        });
+    }
+}
+
+#[test]
+fn values_that_are_applied_again_are_not_written_again() {
+    run(async {
+        let mut member = Member::with(1, 0..25).await;
+        member.state = StateMachine::with_threshold(0);
+        member.restart().await;
+        // They belong to entries that are not applied yet.
+        member.clean(u64::MAX).await.unwrap();
+        member.put(0..25);
+        assert_eq!(member.values.unwritten_bytes(), 0);
+        assert_eq!(member.unreadable(&member.state), []);
+    });
+}
+
+#[test]
+fn an_entry_that_is_applied_again_repairs_its_value() {
+    run(async {
+        let mut member = Member::with(1, 0..10).await;
+        assert!(member.disk.flip_bits(FIRST_FILE, FILE_BYTES as usize, 1));
+        member.state = StateMachine::with_threshold(0);
+        member.restart().await;
+        member.put(0..10);
+        assert_eq!(member.values.unwritten_bytes(), VALUE_BYTES as u64);
+        assert_eq!(member.unreadable(&member.state), []);
+    });
+}
+
+#[test]
+fn values_of_an_abandoned_transfer_are_freed_by_the_next_one() {
+    run(async {
+        let mut member = Member::with(1, (0..100).map(|number| number % 10)).await;
+        member.compact();
+        member.restart().await;
+        member.values.note_checkpoint(11);
+        member.values.free_abandoned().await.unwrap();
+        assert_eq!(member.disk.names(), [FIRST_FILE, "values-000000000000000a"]);
+    });
+}
+
+#[test]
+fn a_flipped_bit_loses_at_most_one_value_and_is_repaired() {
+    for offset in (0..16 + FILE_BYTES as usize).step_by(13) {
+        run(async {
+            let mut member = Member::with(1, 0..10).await;
+            assert!(member.disk.flip_bits(FIRST_FILE, offset, 4));
+            let missing = member.restart().await;
+            member.values.note_missing(&missing);
+            member.values.scrub().await;
+            let damaged: Vec<Reference> = member.values.damaged().collect();
+            assert_eq!(damaged.len(), usize::from(offset >= 16), "at {offset}");
+            assert_eq!(member.unreadable(&member.state), damaged);
+            for reference in damaged {
+                assert!(!member.values.supply(reference, value_of(0)));
+                assert_eq!(
+                    member.values.read_blocking(reference),
+                    Err(NotLoaded(reference))
+                );
+                assert!(member.values.supply(reference, value_of(reference.id.main)));
+            }
+            member.values.write_next().await.unwrap();
+            member.clean(0).await.unwrap();
+            assert_eq!(member.disk.content(FIRST_FILE), None, "at {offset}");
+            assert_eq!(member.restart().await, []);
+            assert_eq!(member.unreadable(&member.state), []);
+        });
+    }
+}
+
+#[test]
+fn space_is_freed_when_neither_a_view_nor_a_checkpoint_needs_it() {
+    run(async {
+        let mut member = Member::with(1, (0..100).map(|number| number % 10)).await;
+        let (before, full) = (member.state.view(), member.values.usage().file_bytes);
+        member.compact();
+        member.clean(u64::MAX).await.unwrap();
+        assert_eq!(member.unreadable(&before), []);
+
+        let checkpoint = before.applied_index();
+        drop(before);
+        member.clean(checkpoint).await.unwrap();
+        assert_eq!(member.values.usage().file_bytes, full);
+        assert_eq!(
+            member.values.held_by_checkpoints(checkpoint),
+            90 * VALUE_BYTES as u64
+        );
+
+        member.clean(member.state.applied_index()).await.unwrap();
+        assert_eq!(member.disk.names().len(), 1);
+        assert_eq!(member.unreadable(&member.state), []);
+    });
+}
+
+#[test]
+fn cleaning_loses_nothing_if_a_write_fails_and_the_power_does() {
+    for seed in 0..20 {
+        run(async {
+            // Each file has two values that stay.
+            let keys = (1..=100).map(|number| number * u32::from(number % 5 == 0));
+            let mut member = Member::with(seed, keys).await;
+            member.compact();
+            member.values.write_next().await.unwrap();
+            match seed % 2 {
+                0 => member.disk.fail_next_write(),
+                _ => member.disk.fail_next_sync(),
+            }
+            assert!(member.clean(u64::MAX).await.is_err());
+            assert_eq!(member.unreadable(&member.state), []);
+            assert_eq!(member.restart().await, []);
+            member.clean(u64::MAX).await.unwrap();
+            assert!(member.values.usage().file_bytes < 3 * FILE_BYTES);
+            assert_eq!(member.restart().await, []);
+            assert_eq!(member.unreadable(&member.state), []);
+        });
+    }
+}
+
+#[test]
+fn values_stay_in_memory_while_the_disk_is_full() {
+    run(async {
+        let mut member = Member::with(1, []).await;
+        member.disk.set_capacity_bytes(Some(0));
+        member.put(0..100);
+        assert!(member.values.is_congested());
+        assert!(
+            member
+                .values
+                .make_room()
+                .await
+                .unwrap_err()
+                .is_out_of_space()
+        );
+        assert!(!member.values.is_congested(), "deletes must go on");
+        assert_eq!(member.disk.names().len(), 0);
+        assert_eq!(member.unreadable(&member.state), []);
+
+        member.disk.set_capacity_bytes(None);
+        member.values.write_up_to(i64::MAX).await.unwrap();
+        assert!(!member.values.lacks_space());
+        assert_eq!(member.restart().await, []);
+    });
+}
+
+#[test]
+fn refuses_a_newer_format() {
+    run(async {
+        let disk = disk(1);
+        let mut header = b"QUORAVAL\x02\0\0\0".to_vec();
+        header.extend(crc32c::crc32c(&header).to_le_bytes());
+        let file = disk.open_file(FIRST_FILE, true).unwrap();
+        file.write(0, header.into()).unwrap();
+        let error = open(&disk).await.err().unwrap().to_string();
+        assert!(error.contains(FIRST_FILE), "{error}");
+        assert_eq!(disk.names(), [FIRST_FILE]);
+    });
+}
