@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        focus: [everything, crashes, founding, members, backups, lifecycle]
+        focus: [everything, crashes, founding, members, backups, lifecycle, values]
     steps:
       - uses: actions/checkout@v4
       - run: ci/setup

@@ -9,7 +9,7 @@ on:
       focus:
         description: The focus of the seed
         type: choice
-        options: [everything, crashes, founding, members, backups, lifecycle]
+        options: [everything, crashes, founding, members, backups, lifecycle, values]
 
 permissions:
   contents: read

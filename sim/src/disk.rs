@@ -21,8 +21,10 @@ use quorate_runtime::disk::{
 use crate::plan::{Span, Stream};
 
 mod rot;
+mod values;
 
 pub use rot::Rot;
+pub use values::BadReads;
 
 /// How the paths of log segments and of checkpoints begin.
 const SEGMENTS: &str = "member/log-";
@@ -51,6 +53,10 @@ struct Timing {
 struct Health {
     /// Selects the bits that flip.
     rot: Stream,
+    /// Decides about each read of a value.
+    reads: Stream,
+    /// Set by faults, with the number of the fault. The newest one applies.
+    bad_reads: Vec<(u64, BadReads)>,
     /// Names of damaged files.
     rotten: BTreeSet<String>,
     /// Whether a log batch could not be written. The process must stop then.
@@ -82,6 +88,8 @@ impl SimDisk {
         };
         let health = Health {
             rot: Stream::new(seed, &format!("disk/n{member}/rot")),
+            reads: Stream::new(seed, &format!("disk/n{member}/reads")),
+            bad_reads: Vec::new(),
             rotten: BTreeSet::new(),
             log_failed: false,
             has_power: true,
@@ -204,7 +212,13 @@ impl Disk for SimDisk {
             let file = self.content.open_file(name, create)?;
             let disk = self.clone();
             let is_log = name.starts_with(SEGMENTS);
-            Ok(Arc::new(SimFile { file, disk, is_log }) as Arc<dyn DiskFile>)
+            let has_values = name.starts_with(values::VALUES);
+            Ok(Arc::new(SimFile {
+                file,
+                disk,
+                is_log,
+                has_values,
+            }) as Arc<dyn DiskFile>)
         })
     }
 
@@ -258,6 +272,7 @@ struct SimFile {
     file: MemoryFile,
     disk: SimDisk,
     is_log: bool,
+    has_values: bool,
 }
 
 impl SimFile {
@@ -281,11 +296,28 @@ impl DiskFile for SimFile {
     }
 
     fn read_at(&self, offset: u64, len: usize) -> DiskFuture<'_, Bytes> {
-        self.file.read_at(offset, len)
+        // The index is at offset 0. A member that cannot read it does not start.
+        if !self.has_values || offset == 0 {
+            return self.file.read_at(offset, len);
+        }
+        Box::pin(async move {
+            if let Some(pause) = self.disk.read_time() {
+                pause.await;
+            }
+            self.disk.check_read()?;
+            self.file.read(offset, len)
+        })
     }
 
     fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.has_values {
+            self.disk.check_read()?;
+        }
         self.file.read_blocking(offset, buffer)
+    }
+
+    fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
+        self.disk.is_cached() && self.file.read_cached(offset, buffer)
     }
 
     fn try_lock(&self) -> DiskFuture<'_, bool> {

@@ -191,7 +191,9 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
     let view = server.node().view();
     server.node().read_barrier().await?;
     let all = RangeRequest::new(KeyRange::From("\0".into()));
-    Ok(view.range(&Valid::<RangeRequest>::check(all)?)?)
+    let mut read = view.range(&Valid::<RangeRequest>::check(all)?)?;
+    server.node().values().load(&mut read).await?;
+    Ok(read)
 }
 
 impl Store for BackupStore {

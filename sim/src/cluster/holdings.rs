@@ -7,9 +7,10 @@ use madsim::time::sleep;
 use quorate_replication::raft::RaftState;
 use quorate_server::node::{Load, Node};
 
-use super::options;
+use super::{options, values};
 use crate::{
     history::{Fill, RaftView, Told, What},
+    plan::Plan,
     recorder::Recorder,
 };
 
@@ -56,8 +57,8 @@ fn view(process: u64, state: &RaftState, name: impl Fn(u64) -> Option<u64>) -> R
 }
 
 /// Records the current and maximum length of each queue of member `number`.
-pub(super) fn record_queue_lengths(number: u64, node: &Node, recorder: &Recorder) {
-    for Load { name, now, max } in node.load() {
+pub(super) fn record_queue_lengths(number: u64, node: &Node, plan: &Plan, recorder: &Recorder) {
+    for Load { name, now, max } in final_load(node, plan) {
         let now = now as u64;
         let fill = Fill {
             name: name.to_owned(),
@@ -72,8 +73,17 @@ pub(super) fn record_queue_lengths(number: u64, node: &Node, recorder: &Recorder
     }
 }
 
+/// What a member must get rid of when there are no more faults and requests.
+fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
+    node.load().into_iter().chain([Load {
+        name: "wasted-value-bytes",
+        now: usize::try_from(values::wasted_bytes(node, plan)).unwrap_or(usize::MAX),
+        max: None,
+    }])
+}
+
 /// Whether all queues are empty. Open watches do not count, because clients may still have some.
-pub(super) fn is_idle(node: &Node) -> bool {
-    let mut load = node.load().into_iter();
+pub(super) fn is_idle(node: &Node, plan: &Plan) -> bool {
+    let mut load = final_load(node, plan);
     load.all(|load| load.now == 0 || load.name.starts_with("watch"))
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{
     BackupStore,
     reference::{Outcomes, Reference},
+    values::KnownValues,
 };
 use crate::{plan::Plan, recorder::Recorder};
 
@@ -18,6 +19,7 @@ pub struct Lineage {
     /// `None` if the lineage begins with data, which the reference model cannot.
     pub(super) reference: Option<Reference>,
     pub(super) outcomes: Outcomes,
+    pub(super) values: KnownValues,
     /// The entries up to this log index are part of its first state.
     pub(super) first_index: u64,
 }
@@ -31,6 +33,7 @@ impl Lineage {
             recorder,
             reference: (first_index == 0).then(Reference::new),
             outcomes: Outcomes::default(),
+            values: KnownValues::default(),
             first_index,
         })
     }

@@ -12,6 +12,7 @@ mod proposals;
 mod reference;
 mod scrapes;
 mod traffic;
+mod values;
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -19,6 +20,7 @@ pub use self::{
     backups::{BUMP_REVISION, BackupStore},
     lineage::Lineage,
     points::Points,
+    values::with_all_values,
 };
 pub use member::Member;
 pub use options::{Flags, Start, client_addr, ip as member_ip, number as member_number, peer_url};
@@ -27,6 +29,7 @@ use crate::{history::What, plan::Plan, recorder::Recorder};
 
 /// All members of a run.
 pub struct Cluster {
+    plan: Plan,
     members: Vec<Member>,
     points: Points,
     /// The newest cluster, which the operator looks after.
@@ -43,6 +46,7 @@ impl Cluster {
         let lineage = Lineage::new(plan, recorder.clone(), 0);
         let members = numbers.map(|number| Member::start(plan, number, &lineage));
         Self {
+            plan: plan.clone(),
             members: members.collect(),
             points: Points::watch(recorder),
             lineage: Mutex::new(lineage),
@@ -113,14 +117,14 @@ impl Cluster {
         let mut servers = members
             .iter()
             .filter_map(|number| self.member(*number).server());
-        servers.all(|server| holdings::is_idle(&server))
+        servers.all(|server| holdings::is_idle(&server, &self.plan))
     }
 
     /// Records the current and maximum queue lengths of these members.
     pub fn record_queue_lengths(&self, members: &[u64], recorder: &Recorder) {
         for &number in members {
             if let Some(server) = self.member(number).server() {
-                holdings::record_queue_lengths(number, &server, recorder);
+                holdings::record_queue_lengths(number, &server, &self.plan, recorder);
             }
         }
     }

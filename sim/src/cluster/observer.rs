@@ -5,6 +5,7 @@ use std::sync::Arc;
 use quorate_core::{
     Applied, Command, Entry, LeaseChange, StateMachine,
     members::{Member, Role},
+    values::NewValues,
 };
 use quorate_replication::replica::{Observer, Replica};
 
@@ -22,10 +23,15 @@ pub(super) struct ApplyObserver {
 }
 
 impl Observer for ApplyObserver {
+    fn stored(&self, values: &NewValues) {
+        self.lineage.values.add(values);
+    }
+
     fn applied(&self, entry: &Entry, applied: &Applied, state: &StateMachine) {
         if entry.index <= self.lineage.first_index {
             return;
         }
+        let applied = &self.lineage.values.resolve(applied);
         self.lineage
             .recorder
             .committed(entry.index, committed(entry, applied));

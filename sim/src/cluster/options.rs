@@ -1,11 +1,14 @@
 //! The configuration of members: addresses, command-line flags, and limits from the plan.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::{
+    net::{IpAddr, Ipv4Addr, SocketAddr},
+    time::Duration,
+};
 
 use quorate_core::limits::WatchLimits;
 use quorate_net::ConnectionLimit;
 use quorate_server::{config::Config, server::Tuning};
-use quorate_storage::LogOptions;
+use quorate_storage::{LogOptions, ValueOptions};
 
 use crate::{history::FIRST_LINEAGE, plan::Plan};
 
@@ -197,6 +200,15 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
             spare_segments_max: size(knobs.log_spare_segments),
             salt: plan.seed ^ number,
         },
+        values: ValueOptions {
+            threshold: size(knobs.value_threshold),
+            file_bytes: knobs.value_file_bytes,
+            scrub_interval: Duration::from_millis(knobs.scrub_interval_ms),
+            ..ValueOptions::default()
+        },
+        value_files_from_index: knobs.value_files_from_index,
+        // The memory in a plan limits only responses.
+        state_memory_bytes_max: Some(u64::MAX),
         watch: WatchLimits {
             replay_revisions_max: size(knobs.watch_replay_revisions),
             buffer_bytes_max: size(knobs.watch_buffer_bytes),

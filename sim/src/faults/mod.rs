@@ -10,6 +10,7 @@ mod membership;
 mod network;
 mod operations;
 mod points;
+mod values;
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,6 +26,7 @@ use disks::Operation;
 
 use crate::{
     cluster::Cluster,
+    disk::BadReads,
     plan::{Fault, Plan, Target},
     recorder::Recorder,
     workload::{Clients, Session, Users},
@@ -152,6 +154,36 @@ impl Injector {
                 for_ms,
             } => self.wipe(target, ms(down_ms), ms(for_ms)).await,
 
+            other => self.inject_further(number, other, time, operator).await,
+        }
+    }
+
+    /// Injects faults of value files, and carries out the actions of the operator.
+    async fn inject_further(
+        &self,
+        number: u64,
+        fault: Fault,
+        time: Duration,
+        operator: &Arc<Mutex<Session>>,
+    ) {
+        match fault {
+            Fault::BadReads {
+                target,
+                delay_ms,
+                failures_percent,
+                ..
+            } => {
+                let reads = BadReads {
+                    delay_ms,
+                    failures_percent,
+                };
+                self.impair_reads(number, target, reads, time).await;
+            }
+            Fault::RotValues {
+                target, percent, ..
+            } => self.rot_values(target, percent, time).await,
+            Fault::LoseValueFile { target, .. } => self.lose_value_file(target, time).await,
+
             Fault::Defragment { target } => self.defragment(target),
             Fault::ChangeRoles { target } => self.change_roles(number, target, operator).await,
             Fault::ChangeAuth { target, step } => self.change_auth(target, &step, operator).await,
@@ -162,6 +194,7 @@ impl Injector {
             Fault::Operate { step } => self.operate(step).await,
             Fault::ChangeMember { target, change } => self.change_member(target, change).await,
             Fault::ReplaceMember { target, by } => self.replace_member(target, by).await,
+            other => unreachable!("no code injects {}", other.kind()),
         }
     }
 

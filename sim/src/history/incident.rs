@@ -148,6 +148,12 @@ pub enum DiskFault {
         /// The position of the byte.
         offset: u64,
     },
+    /// Reads of values are slow, and this many percent of them fail.
+    ReadsFail(u64),
+    /// Bits flip in this many values.
+    ValuesRot(u64),
+    /// The value file with this name is gone.
+    LosesFile(String),
     /// The data directory is gone.
     IsWiped,
     /// The data directory was replaced by an older copy.

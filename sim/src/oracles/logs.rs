@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::auth::AuthRequest;
 
-use self::Cause::{FailedSync, FailedWrite, FullDisk, PowerLoss, Rot, Stall};
+use self::Cause::{FailedSync, FailedWrite, FullDisk, PowerLoss, Rot, Stall, ValueDamage};
 use super::{Finding, seconds};
 use crate::history::{
     DiskFault, History, Incident, Outcome, ProcessEvent, Record, Request, Severity, Told, What,
@@ -19,7 +19,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 27] = [
+const EXPECTED: [Expected; 32] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_server::peer_service",
@@ -140,6 +140,32 @@ const EXPECTED: [Expected; 27] = [
         "cannot store the snapshot",
         Reason::Own(&[FailedWrite, FailedSync, FullDisk]),
     ),
+    error(
+        "quorate_storage::values::file",
+        "a value file is damaged",
+        Reason::Own(&[ValueDamage]),
+    ),
+    // The sender of a snapshot may have lost them, too.
+    error(
+        "quorate_replication::raft::founding",
+        "values are missing",
+        Reason::Any(&[ValueDamage]),
+    ),
+    error(
+        "quorate_replication::raft::applier::stalled",
+        "an entry needs a damaged value",
+        Reason::Any(&[ValueDamage]),
+    ),
+    error(
+        "quorate_server::node::upkeep::value_files",
+        "cannot write a value file",
+        Reason::Own(&[FailedWrite, FailedSync]),
+    ),
+    error(
+        "quorate_storage::space",
+        "reserve space for cleaning",
+        Reason::Own(&[FullDisk]),
+    ),
     // Shutdown does not wait for a blocked disk indefinitely.
     warning(
         "quorate_server::server",
@@ -157,7 +183,7 @@ const EXPECTED: [Expected; 27] = [
         Reason::Own(&[FailedWrite, FailedSync]),
     ),
     warning(
-        "quorate_storage::checkpoint",
+        "quorate_storage::file",
         "cannot remove ",
         Reason::Own(&[FailedWrite, FailedSync]),
     ),
@@ -177,6 +203,7 @@ enum Cause {
     Stall,
     FullDisk,
     Rot,
+    ValueDamage,
 }
 
 impl Cause {
@@ -194,6 +221,9 @@ impl Cause {
                 DiskFault::Stalls(_) | DiskFault::StallsForGood => (*member, Stall),
                 DiskFault::IsFull(_) => (*member, FullDisk),
                 DiskFault::Rots { .. } => (*member, Rot),
+                DiskFault::ReadsFail(_) | DiskFault::ValuesRot(_) | DiskFault::LosesFile(_) => {
+                    (*member, ValueDamage)
+                }
                 DiskFault::IsWiped | DiskFault::HasOldCopy => return None,
             },
             _ => return None,
@@ -313,6 +343,10 @@ impl Past {
 
     /// Checks that the message is in the table and that its reason applies.
     fn explain(&self, member: u64, told: &Told, at_ns: u64) -> Result<(), &'static str> {
+        // After a crash at a point, its task runs until it waits next. A real process would be gone.
+        if matches!(told, Told::Logs { text, .. } if text.ends_with("opened before the crash")) {
+            return Ok(());
+        }
         let row = EXPECTED.iter().find(|row| row.is_about(told));
         let row = row.ok_or("is not in the table of expected messages")?;
         let mut causes = self.causes.iter();

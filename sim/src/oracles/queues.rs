@@ -2,6 +2,8 @@
 //! are no pending proposals, reads, renewals, leases or watch responses. Members may only have as
 //! many watchers as clients have watches, observations and waiting calls.
 //!
+//! Damaged values and the part of the value files above their bound count as queues, too.
+//!
 //! The second rule only applies to runs that reached the period without faults.
 
 use super::Finding;

@@ -100,10 +100,19 @@ impl Plan {
         {
             Some("schedule.lost does not name members of the cluster, each once, in order")
         } else if damaged.len() as u64 > minority(members) {
-            Some("bit-rot, wipe-disk and old-copy hit more than a minority of the members")
+            Some(
+                "lose-value-file, bit-rot, wipe-disk and old-copy hit more than a minority of the members",
+            )
         } else {
             None
         }
+    }
+
+    /// Whether each value is on two members, unless it rots.
+    fn keeps_all_copies(&self) -> bool {
+        let (cluster, schedule) = (&self.cluster, &self.schedule);
+        let has_damage = schedule.faults.iter().any(|timed| timed.fault.is_damage());
+        cluster.members >= 3 && cluster.spares == 0 && schedule.lost.is_empty() && !has_damage
     }
 
     fn wrong_fault(&self, timed: &TimedFault) -> Option<&'static str> {
@@ -127,6 +136,8 @@ impl Plan {
             && *by <= self.cluster.members
         {
             Some("does not name a spare member")
+        } else if matches!(fault, Fault::RotValues { .. }) && !self.keeps_all_copies() {
+            Some("needs three members, none of which is replaced, lost or damaged otherwise")
         } else if !fault.suits_procedures() && self.has_procedures() {
             Some("cannot be combined with `operate`")
         } else if let Fault::Operate { step } = fault {

@@ -233,6 +233,34 @@ pub enum Fault {
         /// How long it stays down, in milliseconds.
         down_ms: u64,
     },
+    /// Reads of a member's value files are slow, and some of them fail.
+    BadReads {
+        /// The member.
+        target: Target,
+        /// Maximum additional time of a read, in milliseconds.
+        delay_ms: u64,
+        /// How many reads fail, in percent.
+        failures_percent: u64,
+        /// Duration, in milliseconds.
+        for_ms: u64,
+    },
+    /// Bits flip in the value files of a member. No value is damaged on two members, so there must be
+    /// at least three, and no other damage.
+    RotValues {
+        /// The member.
+        target: Target,
+        /// How many of the values that may rot on this member do, in percent.
+        percent: u64,
+        /// If this is not 0, the member loses its power first, and stays down for this many milliseconds.
+        down_ms: u64,
+    },
+    /// A member loses its power, and starts again without one of its value files.
+    LoseValueFile {
+        /// The member, by number. All such faults together affect at most a minority.
+        target: Target,
+        /// How long it stays down, in milliseconds.
+        down_ms: u64,
+    },
     /// A member loses its power, and starts again with an empty directory. It must refuse to take
     /// part. Then the operator restores the directory.
     WipeDisk {

@@ -44,6 +44,8 @@ pub enum Focus {
     Backups,
     /// An operator who grows, restores and repairs a cluster, and makes mistakes, during other faults.
     Lifecycle,
+    /// Value files that are damaged, lost, slow and cleaned, during other faults.
+    Values,
 }
 
 impl Plan {
@@ -73,6 +75,7 @@ impl Plan {
                 plan.add_backups();
             }
             Focus::Lifecycle => plan.add_lifecycle(),
+            Focus::Values => plan.add_value_faults(),
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -200,7 +203,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
     let mut fsync_max = fsync_min * stream.pick(&[1, 4, 20]);
     let mut spares = 0;
     match focus {
-        Focus::Everything | Focus::Backups => {}
+        Focus::Everything | Focus::Backups | Focus::Values => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
         Focus::Lifecycle => {
@@ -250,6 +253,7 @@ mod tests {
             Focus::Members,
             Focus::Backups,
             Focus::Lifecycle,
+            Focus::Values,
         ] {
             for seed in 0..500 {
                 let plan = Plan::generate(seed, focus);

@@ -57,6 +57,14 @@ pub struct Limits {
     pub inline_command_keys: u64,
     /// Maximum number of events of one revision for which responses are made in place.
     pub watch_prompt_events: u64,
+    /// Length above which values are stored in files, in bytes.
+    pub value_threshold: u64,
+    /// Size of a full value file, in bytes.
+    pub value_file_bytes: u64,
+    /// Pause after all value files were verified, in milliseconds.
+    pub scrub_interval_ms: u64,
+    /// Log index before which the cluster keeps the format without value files, as during an upgrade.
+    pub value_files_from_index: u64,
     /// Memory for the state and for responses, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_bytes: Option<u64>,
@@ -94,6 +102,10 @@ impl Default for Limits {
             lease_batch: limits::LEASE_BATCH_MAX as u64,
             inline_command_keys: limits::INLINE_COMMAND_KEYS_MAX as u64,
             watch_prompt_events: limits::WATCH_INLINE_EVENTS_MAX as u64,
+            value_threshold: 512,
+            value_file_bytes: 32 << 20,
+            scrub_interval_ms: 24 * 60 * 60 * 1_000,
+            value_files_from_index: 0,
             memory_bytes: None,
             quota_bytes: None,
         }
@@ -132,6 +144,10 @@ impl Limits {
             watch_prompt_events: stream.magnitude(1, 100) - 1,
             memory_bytes: Some(stream.magnitude(1 << 20, 64 << 20)),
             quota_bytes: None,
+            value_threshold: stream.pick(&[0, 0, 16, 64, 512]),
+            value_file_bytes: stream.magnitude(1 << 10, 1 << 20),
+            scrub_interval_ms: stream.magnitude(500, 60_000),
+            value_files_from_index: stream.pick(&[0, 0, 1]) * stream.magnitude(10, 1_000),
         }
     }
 }

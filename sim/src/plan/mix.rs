@@ -206,7 +206,7 @@ impl Plan {
     /// Adds faults that are over when the clients stop, with random times of about `gap_ms` between
     /// their starts. In `apart_percent` of the cases, the next one begins only after the previous
     /// one is over.
-    fn scatter(
+    pub(super) fn scatter(
         &mut self,
         stream: &mut Stream,
         gap_ms: u64,

@@ -18,6 +18,7 @@ mod series;
 mod stream;
 mod takeover;
 mod target;
+mod values;
 mod workload;
 
 pub mod text;

@@ -14,7 +14,7 @@ use quorate_snapshot::{Export, Snapshot};
 
 use super::{Injector, POLL, numbers};
 use crate::{
-    cluster::{BUMP_REVISION, Flags, Lineage, Start},
+    cluster::{BUMP_REVISION, Flags, Lineage, Start, with_all_values},
     history::{Beginning, DiskFault, Procedure, ProcessEvent, What},
     plan::{Founder, Target},
     recorder::Recorder,
@@ -93,12 +93,13 @@ impl Injector {
 
     /// Saves a snapshot of the member that has applied most, and reads it again.
     pub(super) fn snapshot(&self) -> Option<Import> {
-        let view = self.newest_server()?.view();
+        let server = self.newest_server()?;
+        let view = server.view();
         if view.revision() < self.cluster.lineage().recorder.inherited_revision() {
             return None;
         }
         let export = Export::new(&view).expect("names of users and roles are short");
-        let file: Vec<u8> = export.flatten().collect();
+        let file = content(export.with_values(Arc::new(server.values().reader())));
         let snapshot = Snapshot::read(Cursor::new(file));
         Some(snapshot.expect("a snapshot can be read").data)
     }
@@ -130,7 +131,8 @@ impl Injector {
         }
         member.disk().power_on();
         let state = server::stored_state("".into(), Arc::new(member.disk().clone())).await;
-        let (_, state) = state.expect("the directory of a running member can be read");
+        let (_, state, values) = state.expect("the directory of a running member can be read");
+        let state = with_all_values(&state, &values);
         let own = member.member_id().and_then(|id| state.members().get(id));
         if own.is_none() {
             // It has not received the entry that adds it, and has nothing to continue with.
@@ -272,4 +274,11 @@ impl Injector {
         self.recorder.process(number, ProcessEvent::StartsAgain);
         self.cluster.member(number).start_with(flags);
     }
+}
+
+/// Returns the whole file.
+pub(super) fn content(export: Export) -> Vec<u8> {
+    export
+        .flat_map(|part| part.expect("no fault of these plans damages a value"))
+        .collect()
 }

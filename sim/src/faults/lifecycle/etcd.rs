@@ -193,7 +193,7 @@ impl Etcd {
             commit_index: BASE.index + member.committed as u64,
         });
         let database = Export::new(&self.base).expect("names of users and roles are short");
-        (database.flatten().collect(), wal.content().to_vec())
+        (super::beginnings::content(database), wal.content().to_vec())
     }
 
     fn entry(&self, payload: &Payload, term: u64, index: u64) -> WalEntry {

@@ -16,7 +16,7 @@ use super::{
     etcd::{BASE, Etcd},
 };
 use crate::{
-    cluster::{Flags, Lineage, Start, member_number, peer_url},
+    cluster::{Flags, Lineage, Start, member_number, peer_url, with_all_values},
     history::{Incident, Procedure},
     plan::{EtcdChange, Stream, Takeover},
 };
@@ -153,16 +153,14 @@ impl<'a> Run<'a> {
                 self.injector.recorder.fault(acknowledged);
             }
             sleep(ROUND).await;
-            let servers = self
+            let mut servers = self
                 .injector
                 .cluster
                 .members()
                 .filter_map(|(_, it)| it.server());
-            let found = servers
-                .map(|it| it.view())
-                .find(|it| !it.members().is_empty());
-            if let Some(state) = found.filter(|_| !self.has_begun) {
-                self.begin(&state);
+            let found = servers.find(|it| !it.members().is_empty());
+            if let Some(server) = found.filter(|_| !self.has_begun) {
+                self.begin(&with_all_values(&server.view(), server.values()));
             }
         }
     }

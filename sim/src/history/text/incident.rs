@@ -79,6 +79,9 @@ text_form!(DiskFault {
     Rots { file, offset } = "a bit of {} flips at {}",
     IsWiped = "its directory is gone",
     HasOldCopy = "it has an older copy of its directory",
+    ReadsFail(percent) = "reads are slow, and {} percent fail",
+    ValuesRot(count) = "bits flip in {} values",
+    LosesFile(file) = "the file {} is lost",
 });
 
 text_form!(SlowLinks {
@@ -143,6 +146,9 @@ disk of n2 breaks: 12 bytes are left
 disk of n2 breaks: a bit of log-01 flips at 7
 disk of n2 breaks: its directory is gone
 disk of n2 breaks: it has an older copy of its directory
+disk of n2 breaks: reads are slow, and 10 percent fail
+disk of n2 breaks: bits flip in 3 values
+disk of n2 breaks: the file values-01 is lost
 disk of n2 is well
 fsync of n3 takes 1000..4000 us
 fsync of n3 is mended

@@ -35,6 +35,11 @@ impl Fault {
             Self::StallFsync { target, for_ms } => ("stall-fsync", for_ms, vec![target]),
             Self::FullDisk { target, for_ms, .. } => ("full-disk", for_ms, vec![target]),
             Self::BitRot { target, down_ms } => ("bit-rot", down_ms, vec![target]),
+            Self::BadReads { target, for_ms, .. } => ("bad-reads", for_ms, vec![target]),
+            Self::RotValues {
+                target, down_ms, ..
+            } => ("rot-values", down_ms, vec![target]),
+            Self::LoseValueFile { target, down_ms } => ("lose-value-file", down_ms, vec![target]),
             Self::WipeDisk {
                 target,
                 down_ms,
@@ -117,6 +122,8 @@ impl Fault {
                     | Self::FailFsync { .. }
                     | Self::FailWrite { .. }
                     | Self::FullDisk { .. }
+                    | Self::BadReads { .. }
+                    | Self::RotValues { .. }
                     | Self::ChangeMember { .. }
                     | Self::ReplaceMember { .. }
                     | Self::Restore { .. }
@@ -127,7 +134,10 @@ impl Fault {
     pub(crate) fn is_damage(&self) -> bool {
         matches!(
             self,
-            Self::BitRot { .. } | Self::WipeDisk { .. } | Self::OldCopy { .. }
+            Self::BitRot { .. }
+                | Self::LoseValueFile { .. }
+                | Self::WipeDisk { .. }
+                | Self::OldCopy { .. }
         )
     }
 }

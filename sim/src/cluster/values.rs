@@ -1,0 +1,114 @@
+//! Puts large values back in the place of their references, so that oracles see what clients do.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, MutexGuard},
+};
+
+use bytes::Bytes;
+use quorate_core::{
+    Applied, Response, StateMachine, View,
+    kv::KeyValue,
+    selection::DeferredRange,
+    values::{NewValues, Pairs as _, Reference},
+};
+use quorate_server::node::Node;
+use quorate_storage::Values;
+
+use crate::plan::Plan;
+
+/// The space that a value needs in a file in addition to its bytes, and that of a file's header
+/// (`server/storage/FORMAT.md`).
+const ENTRY_BYTES: u64 = 32;
+const HEADER_BYTES: u64 = 16;
+
+/// Space for the few short values that are not those of the workload, in bytes.
+const OTHER_VALUES_BYTES: u64 = 2 << 10;
+
+/// The values that the members of a lineage have stored. They are not read from files, which may be
+/// damaged.
+#[derive(Default)]
+pub(super) struct KnownValues(Mutex<BTreeMap<Reference, Bytes>>);
+
+impl KnownValues {
+    pub(super) fn add(&self, values: &NewValues) {
+        let mut known = self.lock();
+        for (version, value) in values {
+            known
+                .entry(version.reference())
+                .or_insert_with(|| value.clone());
+        }
+    }
+
+    /// Returns the effects of an entry with their values. The result shares no stored version with the
+    /// state, because it would keep the member from freeing that value.
+    pub(super) fn resolve(&self, applied: &Applied) -> Applied {
+        let known = self.lock();
+        // Values that the lineage has inherited are zeros, on all members.
+        let value = |it: Reference| {
+            known
+                .get(&it)
+                .cloned()
+                .unwrap_or_else(|| vec![0; it.value_bytes()].into())
+        };
+        let load = &mut |kv: &mut KeyValue| {
+            if let Some(reference) = kv.reference() {
+                (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), value(reference));
+            }
+        };
+        let (mut result, mut events) = (applied.result.clone(), applied.events.to_vec());
+        events.for_each_pair(load);
+        match &mut result {
+            Ok(Response::Put(put)) => put.for_each_pair(load),
+            Ok(Response::DeleteRange(deleted)) => deleted.for_each_pair(load),
+            Ok(Response::Txn(done)) => {
+                done.sort_with(&mut |it| Ok(value(it)))
+                    .expect("all values are there");
+                let mut read = done.clone().map_ranges(&mut DeferredRange::read);
+                read.for_each_pair(load);
+                *done = read.map_ranges(&mut DeferredRange::from);
+            }
+            _ => {}
+        }
+        Applied {
+            result,
+            events: events.into(),
+            ..applied.clone()
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Reference, Bytes>> {
+        self.0.lock().expect("lock is not poisoned")
+    }
+}
+
+/// Returns a state with all values in memory. Its files must be intact.
+pub fn with_all_values(view: &View, values: &Values) -> StateMachine {
+    let mut checkpoint = view.checkpoint();
+    let next = || {
+        checkpoint
+            .next_with(&mut |it| values.read_blocking(it))
+            .expect("the files are intact")
+    };
+    StateMachine::from_checkpoint(std::iter::from_fn(next)).expect("a checkpoint is valid")
+}
+
+/// Returns by how many bytes the value files of a member exceed their bound (`docs/sizing.md`).
+pub(super) fn wasted_bytes(node: &Node, plan: &Plan) -> u64 {
+    // The values of an interrupted transfer are kept for a while.
+    if node.consensus().is_sending_checkpoint() {
+        return 0;
+    }
+    let (knobs, workload, usage) = (&plan.knobs, &plan.workload, node.values().usage());
+    let (needed, index) = node.with_state(|it| (it.stored_value_bytes(), it.memory_bytes()));
+    let not_swept = knobs.value_file_bytes / 16 + knobs.watch_recent_bytes;
+    let kept = needed + not_swept + (2 * index).max(knobs.value_file_bytes);
+    let shortest = match workload.contenders {
+        0 => workload.value_bytes.min().max(knobs.value_threshold + 1),
+        _ => knobs.value_threshold + 1,
+    };
+    let used = kept + kept / shortest * ENTRY_BYTES + OTHER_VALUES_BYTES;
+    usage
+        .file_bytes
+        .saturating_sub(2 * used + usage.files as u64 * HEADER_BYTES)
+}

@@ -1,0 +1,78 @@
+//! Faults of value files. None of them may stop a member.
+
+use std::time::Duration;
+
+use madsim::time::sleep;
+
+use super::Injector;
+use crate::{
+    disk::BadReads,
+    history::{DiskFault, ProcessEvent},
+    plan::Target,
+};
+
+impl Injector {
+    pub(super) async fn impair_reads(
+        &self,
+        fault: u64,
+        target: Target,
+        reads: BadReads,
+        time: Duration,
+    ) {
+        let number = self.resolve(target);
+        let disk = self.cluster.member(number).disk();
+        self.disk_breaks(number, DiskFault::ReadsFail(reads.failures_percent));
+        disk.begin_bad_reads(fault, reads);
+        sleep(time).await;
+        disk.end_bad_reads(fault);
+        self.disk_is_well(number);
+    }
+
+    /// Each revision belongs to one member, and only its values rot there. So all members can have
+    /// damage, while each value stays intact on another one.
+    pub(super) async fn rot_values(&self, target: Target, percent: u64, down: Duration) {
+        let number = self.resolve(target);
+        let (member, members) = (self.cluster.member(number), self.cluster.len());
+        let is_down = !down.is_zero() && self.cut_power_if_on(number);
+        let count = member
+            .disk()
+            .rot_values(percent, |revision| revision % members == number - 1);
+        if count > 0 {
+            self.disk_breaks(number, DiskFault::ValuesRot(count));
+            self.disk_is_well(number);
+        }
+        if is_down {
+            self.restart_after(number, down).await;
+        }
+    }
+
+    /// Does nothing if the member has no power.
+    pub(super) async fn lose_value_file(&self, target: Target, down: Duration) {
+        let number = self.resolve(target);
+        if !self.cut_power_if_on(number) {
+            return;
+        }
+        let disk = self.cluster.member(number).disk();
+        if let Some(file) = disk.some_value_file() {
+            disk.lose(&file).await;
+            self.disk_breaks(number, DiskFault::LosesFile(file));
+            self.disk_is_well(number);
+        }
+        self.restart_after(number, down).await;
+    }
+
+    /// Returns whether the member had power.
+    fn cut_power_if_on(&self, number: u64) -> bool {
+        let had_power = self.cluster.member(number).crash();
+        if had_power {
+            self.recorder.process(number, ProcessEvent::LosesPower);
+        }
+        had_power
+    }
+
+    async fn restart_after(&self, number: u64, down: Duration) {
+        sleep(down).await;
+        self.recorder.process(number, ProcessEvent::StartsAgain);
+        self.cluster.member(number).restart();
+    }
+}

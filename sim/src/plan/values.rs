@@ -1,0 +1,123 @@
+//! Plans in which most values are in files, which are written, freed and damaged all the time.
+
+use quorate_core::probe::Point;
+
+use super::{CrashAt, Fault, Focus, Plan, Span, Stream, Target, mix::target};
+
+/// Points between the steps in which value files and checkpoints replace each other.
+const CRASH_POINTS: [Point; 10] = [
+    Point::ValuesWritten,
+    Point::FileRenamed,
+    Point::ValuesPublished,
+    Point::ValuesMoved,
+    Point::ValueFileRemoved,
+    Point::CheckpointWritten,
+    Point::CheckpointPublished,
+    Point::CheckpointRetired,
+    Point::ValuesWanted,
+    Point::EntriesSkipped,
+];
+
+/// What destroys data in a plan. Two kinds together could destroy all copies of a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Damage {
+    None,
+    Values,
+    Files,
+    Checkpoints,
+}
+
+impl Plan {
+    pub(super) fn add_value_faults(&mut self) {
+        let stream = &mut self.stream("values");
+        self.use_value_files(stream);
+        self.add_mix(Focus::Values);
+        let members = self.cluster.members;
+        let damage = match members {
+            1 => Damage::None,
+            _ => stream.pick(&[
+                Damage::None,
+                Damage::Values,
+                Damage::Values,
+                Damage::Files,
+                Damage::Checkpoints,
+            ]),
+        };
+        let victim = Target::Member(stream.between(1, members));
+        let (isolations, damages) = (
+            u64::from(members > 1),
+            5 * u64::from(damage != Damage::None),
+        );
+        let weights = [stream.pick(&[0, 2, 4]), 2, 1, 1, isolations, damages];
+        let gap_ms = stream.between(400, 2_500);
+        self.scatter(stream, gap_ms, 30, |stream| {
+            let (target, ms) = (target(stream, members), stream.magnitude(50, 4_000));
+            match (stream.weighted(&weights), damage) {
+                (0, _) => bad_reads(stream, target, ms),
+                (1, _) => crash_at(stream, target, ms),
+                (2, _) => Fault::FullDisk {
+                    target,
+                    room_bytes: stream.magnitude(1, 64 << 10) - 1,
+                    copies: false,
+                    for_ms: ms,
+                },
+                (3, _) => Fault::Defragment { target },
+                (4, _) => Fault::Isolate {
+                    target,
+                    clients: false,
+                    until_behind: true,
+                    for_ms: 2 * ms,
+                },
+                (_, Damage::Files) => Fault::LoseValueFile {
+                    target: victim,
+                    down_ms: ms,
+                },
+                (_, Damage::Checkpoints) => Fault::BitRot {
+                    target: victim,
+                    down_ms: ms,
+                },
+                _ => Fault::RotValues {
+                    target,
+                    percent: stream.pick(&[5, 30, 100]),
+                    down_ms: stream.pick(&[0, ms]),
+                },
+            }
+        });
+        let gap_ms = stream.magnitude(150, 2_000);
+        self.scatter(stream, gap_ms, 0, |stream| Fault::Compact {
+            keep: stream.magnitude(1, 50) - 1,
+        });
+        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
+    }
+
+    /// Makes files and checkpoints frequent, and lets clients compare values.
+    fn use_value_files(&mut self, stream: &mut Stream) {
+        let (knobs, workload) = (&mut self.knobs, &mut self.workload);
+        knobs.value_threshold = stream.pick(&[0, 16]);
+        knobs.value_file_bytes = stream.magnitude(1, 32 << 10) - 1;
+        knobs.watch_recent_bytes = stream.magnitude(64, 4 << 10);
+        knobs.snapshot_entries = stream.magnitude(10, 300);
+        knobs.snapshot_keep_entries = stream.pick(&[0, knobs.snapshot_entries, 5_000]);
+        let shortest = stream.magnitude(32, 1_024);
+        workload.value_bytes = Span(shortest, 2 * shortest);
+        workload.weights.compare_and_swap = stream.pick(&[2, 8, 16]);
+        workload.large = None;
+    }
+}
+
+fn bad_reads(stream: &mut Stream, target: Target, for_ms: u64) -> Fault {
+    Fault::BadReads {
+        target,
+        delay_ms: stream.magnitude(1, 200) - 1,
+        failures_percent: stream.pick(&[0, 10, 100]),
+        for_ms,
+    }
+}
+
+fn crash_at(stream: &mut Stream, target: Target, down_ms: u64) -> Fault {
+    Fault::CrashAt(CrashAt {
+        point: stream.pick(&CRASH_POINTS),
+        passages: stream.magnitude(1, 4) - 1,
+        ..CrashAt::generate(stream, target, down_ms)
+    })
+}
