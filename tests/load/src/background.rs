@@ -94,7 +94,7 @@ async fn watch_silently(endpoint: &str, has_wide_window: bool) -> Result<(), Box
         .header("te", "trailers")
         .body(())?;
     let (response, mut body) = connection.send_request(request, false)?;
-    body.send_data(data::frame(&watch::create(data::all_keys())), false)?;
+    body.send_data(data::frame(&watch::create(data::all_keys(), false)), false)?;
     tokio::spawn(async move {
         let _open = (pipe, connection, response, body);
         let _ = driver.await;

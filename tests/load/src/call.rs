@@ -19,6 +19,9 @@ use crate::{LoadError, channel::Channel, data, poll::poll, run::runtime};
 /// Number of keys that [`Call::Delete`] keeps.
 pub const KEYS_LEFT: u64 = 1_000;
 
+/// Number of keys in a page of [`Call::List`], as in Kubernetes.
+const PAGE_KEYS: u64 = 500;
+
 /// Name and password of the only user.
 const ROOT: &str = "root";
 
@@ -32,6 +35,8 @@ pub enum Call {
     RangeAll,
     /// Reads all keys and values as a stream of responses.
     StreamAll,
+    /// Reads keys and values in pages, from the first key up to the one with this number.
+    List(u64),
     /// Counts all keys.
     CountAll,
     /// Deletes all keys except the first [`KEYS_LEFT`] in one request.
@@ -53,6 +58,7 @@ impl Call {
         let name = match self {
             Self::RangeAll => "read all keys",
             Self::StreamAll => "stream all keys",
+            Self::List(_) => "list keys",
             Self::CountAll => "count all keys",
             Self::Delete => "delete nearly all keys",
             Self::Compact => "compact",
@@ -67,6 +73,18 @@ impl Call {
         match self {
             Self::RangeAll => discard(channel, "KV/Range", &data::get_all()).await,
             Self::StreamAll => discard(channel, "KV/RangeStream", &data::get_all()).await,
+            Self::List(keys) => {
+                for first in (0..keys).step_by(PAGE_KEYS as usize) {
+                    let page = RangeRequest {
+                        key: data::key(first, data::KEY_BYTES),
+                        range_end: data::key(keys, data::KEY_BYTES),
+                        limit: PAGE_KEYS as i64,
+                        ..Default::default()
+                    };
+                    discard(channel.clone(), "KV/Range", &page).await?;
+                }
+                Ok(())
+            }
             Self::CountAll => count(&mut kv).await.map(drop),
             Self::Delete => {
                 let request = DeleteRangeRequest {

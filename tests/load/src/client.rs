@@ -29,6 +29,8 @@ const OWN_KEYS: u64 = 16;
 /// One of this many operations of the mixed workload is a put.
 const MIXED_PUT_ONE_IN: u64 = 10;
 
+const OVERWRITTEN: &str = "another client has written this client's key";
+
 /// State that all clients of a load share.
 pub(crate) struct Shared {
     pub(crate) load: Load,
@@ -42,7 +44,7 @@ pub(crate) struct Shared {
 impl Shared {
     pub(crate) fn new(load: Load) -> Self {
         Self {
-            value: data::value(load.value_bytes),
+            value: data::value(load.value_bytes.max(load.value_bytes_max.unwrap_or(0))),
             next: AtomicU64::new(0),
             begun: AtomicU64::new(0),
             load,
@@ -60,13 +62,37 @@ impl Shared {
     }
 
     fn put(&self, number: u64) -> PutRequest {
+        let value = match self.value.len() - self.load.value_bytes {
+            0 => self.value.clone(),
+            spread => {
+                let less = Numbers::of_client(0, number).below(spread as u64 + 1);
+                self.value.slice(less as usize..)
+            }
+        };
         PutRequest {
             key: self.key(number),
             value: match self.load.stamped {
-                true => data::stamped(&self.value, data::uptime()),
-                false => self.value.clone(),
+                true => data::stamped(&value, data::uptime()),
+                false => value,
             },
             ..Default::default()
+        }
+    }
+
+    /// Returns a transaction that puts a key if it has this revision, and reads it otherwise.
+    fn put_if_unchanged(&self, number: u64, revision: i64) -> TxnRequest {
+        let key = self.key(number);
+        let compare = Compare {
+            result: CompareResult::Equal.into(),
+            target: CompareTarget::Mod.into(),
+            key: key.clone(),
+            target_union: Some(TargetUnion::ModRevision(revision)),
+            ..Default::default()
+        };
+        TxnRequest {
+            compare: vec![compare],
+            success: vec![operation(Request::RequestPut(self.put(number)))],
+            failure: vec![operation(Request::RequestRange(data::get(key)))],
         }
     }
 }
@@ -126,6 +152,7 @@ impl Client {
                 let slot = self.numbers.below(OWN_KEYS);
                 self.compare_and_swap(slot).await?;
             }
+            Workload::Update => self.update().await?,
             Workload::LeaseGrant => self.lease.lease_grant(GRANT).await.map(drop)?,
             Workload::Connect => {
                 let connected = Channel::connect(&self.channel.endpoint).await;
@@ -186,25 +213,32 @@ impl Client {
         Ok(Some(end - first))
     }
 
+    /// The read stands for the cache of Kubernetes' API server, so it needs no value.
+    async fn update(&mut self) -> Result<(), Status> {
+        let load = &self.shared.load;
+        let clients = load.clients as u64;
+        let number = self.numbers.below(load.keys / clients) * clients + self.id;
+        let read = RangeRequest {
+            keys_only: true,
+            serializable: true,
+            ..data::get(self.shared.key(number))
+        };
+        let found = self.kv.range(read).await?.into_inner().kvs;
+        let revision = found.first().map_or(0, |kv| kv.mod_revision);
+        let txn = self.shared.put_if_unchanged(number, revision);
+        match self.kv.txn(txn).await?.into_inner().succeeded {
+            true => Ok(()),
+            false => Err(Status::aborted(OVERWRITTEN)),
+        }
+    }
+
     /// Puts one of the client's own keys if its revision is the last one seen. No other client
     /// writes the key, so the comparison can only fail for a key from an earlier run that the
     /// client has not read yet.
     async fn compare_and_swap(&mut self, slot: u64) -> Result<(), Status> {
         let number = self.id * OWN_KEYS + slot;
-        let key = self.shared.key(number);
         let expected = self.own_revisions[slot as usize];
-        let compare = Compare {
-            result: CompareResult::Equal.into(),
-            target: CompareTarget::Mod.into(),
-            key: key.clone(),
-            target_union: Some(TargetUnion::ModRevision(expected)),
-            ..Default::default()
-        };
-        let txn = TxnRequest {
-            compare: vec![compare],
-            success: vec![operation(Request::RequestPut(self.shared.put(number)))],
-            failure: vec![operation(Request::RequestRange(data::get(key)))],
-        };
+        let txn = self.shared.put_if_unchanged(number, expected);
         let answer = self.kv.txn(txn).await?.into_inner();
         let first = answer.responses.into_iter().next();
         self.own_revisions[slot as usize] = match first.and_then(|response| response.response) {
@@ -212,9 +246,7 @@ impl Client {
                 range.kvs.first().map_or(0, |kv| kv.mod_revision)
             }
             Some(Response::ResponseRange(_)) => {
-                return Err(Status::aborted(
-                    "another client has written this client's key",
-                ));
+                return Err(Status::aborted(OVERWRITTEN));
             }
             _ => answer.header.map_or(0, |header| header.revision),
         };

@@ -25,6 +25,8 @@ pub enum Workload {
     Mixed,
     /// Puts one of the client's own keys if its revision is the last one seen
     Cas,
+    /// Reads the revision of one of the client's own keys, and puts the key if it is unchanged
+    Update,
     /// Grants a lease
     LeaseGrant,
     /// Renews the client's own lease over its keep-alive stream
@@ -70,6 +72,9 @@ pub struct Load {
     /// Length of a value in bytes
     #[arg(long, default_value_t = 256)]
     pub value_bytes: usize,
+    /// Let the length of values depend on their keys, from `--value-bytes` up to this one
+    #[arg(long)]
+    pub value_bytes_max: Option<usize>,
     /// Keys per transaction of `load`
     #[arg(long, default_value_t = 100)]
     pub batch: u64,

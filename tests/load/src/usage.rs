@@ -1,6 +1,8 @@
 //! Resource usage of processes, from `/proc`. All values are 0 on systems other than Linux.
 
-use std::{fs, io, process};
+use std::{fs, io, os::unix::fs::MetadataExt as _, path::Path, process};
+
+use rustix::fs::{major, minor};
 
 use crate::data;
 
@@ -13,6 +15,10 @@ const PROCESS_TICKS: [usize; 2] = [11, 12];
 /// Positions of user, nice, system, irq, softirq and steal time in the first line of `/proc/stat`.
 /// Idle and iowait are left out.
 const BUSY_TICKS: [usize; 6] = [1, 2, 3, 6, 7, 8];
+
+/// Position of the written sectors in the statistics of a block device, and their size.
+const WRITTEN_SECTORS: [usize; 1] = [6];
+const SECTOR_BYTES: u64 = 512;
 
 /// Resource usage during a measurement.
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,6 +94,11 @@ pub(crate) fn resident_bytes(pid: u32) -> u64 {
     field(&read(&format!("/proc/{pid}/status")), "VmRSS:") * 1024
 }
 
+/// Returns the resident memory of a process that is not backed by files, in bytes.
+pub(crate) fn anonymous_bytes(pid: u32) -> u64 {
+    field(&read(&format!("/proc/{pid}/status")), "RssAnon:") * 1024
+}
+
 /// Returns the peak memory of a process since [`forget_peak`] in bytes.
 pub(crate) fn peak_bytes(pid: u32) -> u64 {
     field(&read(&format!("/proc/{pid}/status")), "VmHWM:") * 1024
@@ -97,6 +108,15 @@ pub(crate) fn peak_bytes(pid: u32) -> u64 {
 pub(crate) fn forget_peak(pid: u32) -> io::Result<()> {
     // See proc_pid_clear_refs(5).
     fs::write(format!("/proc/{pid}/clear_refs"), "5")
+}
+
+/// Returns how much all processes have written to the device of a directory, in bytes. Unlike the count
+/// of a process, this is not rounded up to folios of the page cache.
+pub(crate) fn device_written_bytes(directory: &Path) -> u64 {
+    let device = fs::metadata(directory).map_or(0, |it| it.dev());
+    let (major, minor) = (major(device as _), minor(device as _));
+    let stat = read(&format!("/sys/dev/block/{major}:{minor}/stat"));
+    numbers(&stat, &WRITTEN_SECTORS) as u64 * SECTOR_BYTES
 }
 
 fn written_bytes(pid: u32) -> u64 {

@@ -27,6 +27,8 @@ pub struct Crowd {
     /// Number of watchers on each stream, each of a different key. By default, a stream has one
     /// watcher of all keys.
     pub keys_per_stream: Option<usize>,
+    /// Whether events have the previous version of their key, too.
+    pub prev_kv: bool,
 }
 
 /// Running watchers, which stop on drop.
@@ -97,11 +99,12 @@ async fn open_stream(
     index: usize,
 ) -> Result<Streaming<WatchResponse>, Status> {
     let requests = match crowd.keys_per_stream {
-        None => vec![create(data::all_keys())],
+        None => vec![create(data::all_keys(), crowd.prev_kv)],
         Some(count) => {
             let keys = (index * count..).take(count);
             let keys = keys.map(|number| data::key(number as u64, data::KEY_BYTES));
-            keys.map(|key| create((key, Bytes::new()))).collect()
+            keys.map(|key| create((key, Bytes::new()), crowd.prev_kv))
+                .collect()
         }
     };
     let count = requests.len();
@@ -149,10 +152,11 @@ async fn receive(mut responses: Streaming<WatchResponse>, recorder: Arc<Mutex<Re
 }
 
 /// Returns a request that creates a watcher of a key or a range.
-pub(crate) fn create((key, range_end): (Bytes, Bytes)) -> WatchRequest {
+pub(crate) fn create((key, range_end): (Bytes, Bytes), prev_kv: bool) -> WatchRequest {
     let create = WatchCreateRequest {
         key,
         range_end,
+        prev_kv,
         ..Default::default()
     };
     WatchRequest {

@@ -102,6 +102,7 @@ fn watchers_receive_all_events_while_other_clients_do_not_read() {
         connections: 2,
         streams: 5,
         keys_per_stream,
+        prev_kv: false,
     };
     let _silent = background::silent(endpoint, 2).expect("it listens");
     let _idle = background::idle(endpoint, 10).expect("it serves");

@@ -21,7 +21,7 @@ use super::{
 use crate::{LoadError, Target, call, channel::TLS_PREFIX, poll::poll, usage};
 
 /// Maximum time for the start of a cluster, for an election and for the end of a process.
-pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(120);
+pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(600);
 
 /// How much of the end of a server's log is part of an error message.
 const LOG_TAIL_BYTES: usize = 600;
@@ -40,17 +40,22 @@ pub(super) struct Program {
     pub(super) tls_flags: Vec<String>,
     /// Limit of open files, if it differs from that of this process.
     pub(super) files_max: Option<u64>,
+    /// Directory of the control group in which it runs.
+    pub(super) cgroup: Option<PathBuf>,
 }
 
 impl Program {
     fn command(&self) -> Command {
-        let Some(files) = self.files_max else {
+        let mut steps = Vec::from_iter(self.files_max.map(|files| format!("ulimit -n {files}")));
+        if self.cgroup.is_some() {
+            steps.push("echo $$ >\"$0/cgroup.procs\"".to_owned());
+        }
+        if steps.is_empty() {
             return Command::new(&self.path);
-        };
+        }
         let mut shell = Command::new("/bin/sh");
-        shell
-            .arg("-c")
-            .arg(format!("ulimit -n {files} && exec \"$0\" \"$@\""));
+        shell.arg("-c").arg(steps.join(" && ") + " && exec \"$@\"");
+        shell.arg(self.cgroup.as_deref().unwrap_or(Path::new("sh")));
         shell.arg(&self.path);
         shell
     }
@@ -119,6 +124,12 @@ impl Cluster {
     pub(super) fn resident_bytes(&self) -> u64 {
         let pids = self.target().pids;
         pids.into_iter().map(usage::resident_bytes).sum()
+    }
+
+    /// Like [`Self::resident_bytes`], without what is backed by files.
+    pub(super) fn anonymous_bytes(&self) -> u64 {
+        let pids = self.target().pids;
+        pids.into_iter().map(usage::anonymous_bytes).sum()
     }
 
     /// Stops all members one after the other and starts them with additional flags. Returns the

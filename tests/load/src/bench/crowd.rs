@@ -48,6 +48,7 @@ pub(super) fn fan_out(trial: &mut Trial<'_>) -> Result<(), LoadError> {
         connections: 10,
         streams: 100,
         keys_per_stream: None,
+        prev_kv: false,
     };
     let watchers = Watchers::start(&cluster.endpoint(), crowd)?;
     let load = Load {
@@ -75,6 +76,7 @@ pub(super) fn many(trial: &mut Trial<'_>) -> Result<(), LoadError> {
         connections: 4,
         streams: 16,
         keys_per_stream: Some(load.keys as usize / 16),
+        prev_kv: false,
     };
     let (watchers, growth) = growth(&cluster, || Watchers::start(&cluster.endpoint(), crowd))?;
     let (outcome, events) = put_beside(trial, &cluster, &watchers, &load)?;
@@ -119,6 +121,7 @@ pub(super) fn silent(trial: &mut Trial<'_>) -> Result<(), LoadError> {
         connections: 1,
         streams: 1,
         keys_per_stream: None,
+        prev_kv: false,
     };
     let reader = Watchers::start(&cluster.endpoint(), crowd)?;
     let load = Load {

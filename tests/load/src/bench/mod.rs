@@ -10,6 +10,7 @@ mod cluster;
 mod crowd;
 mod failover;
 mod history;
+mod large;
 mod meanwhile;
 mod members;
 mod million;
@@ -38,7 +39,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`]
+    /// Workloads [default: all but `attacks` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -62,7 +63,16 @@ pub struct Options {
     /// Number of puts in `sustained`
     #[arg(long, default_value_t = 300_000, value_parser = value_parser!(u64).range(1..))]
     puts: u64,
-    /// Requests per second in `meanwhile` and `members`
+    /// Total size of the values in `large-values`, `kubernetes` and `catch-up`
+    #[arg(long, default_value_t = 983, value_parser = value_parser!(u64).range(1..))]
+    megabytes: u64,
+    /// Duration of `kubernetes`
+    #[arg(long, default_value_t = 2, value_parser = value_parser!(u32).range(1..))]
+    minutes: u32,
+    /// Run the servers in this control group, which must exist
+    #[arg(long, value_name = "DIR")]
+    cgroup: Option<PathBuf>,
+    /// Requests per second in `meanwhile`, `members` and `kubernetes`
     #[arg(long, default_value_t = 1000.0)]
     rate: f64,
     /// Attacks in `attacks` [default: all]
@@ -149,6 +159,7 @@ impl Options {
             path: path.clone(),
             tls_flags: tls_flags.to_vec(),
             files_max: None,
+            cgroup: self.cgroup.clone(),
         };
         let quorate = program(Side::Quorate, "Quorate", &self.quorate);
         let peer = self.peer.iter();

@@ -34,6 +34,13 @@ pub(super) const PEAK: Metric = "peak RSS MB";
 pub(super) const SETTLED: Metric = "RSS after/before";
 pub(super) const NEXT_WRITE: Metric = "time to next write s";
 pub(super) const ELECTIONS: Metric = "elections";
+pub(super) const ANONYMOUS: Metric = "anonymous memory MB";
+pub(super) const ANONYMOUS_AFTER_RESTART: Metric = "anonymous memory after restart MB";
+pub(super) const WRITTEN_TOTAL: Metric = "written MB";
+pub(super) const DISK_PEAK: Metric = "peak of disk used MB";
+pub(super) const LIST: Metric = "paged list, MB/s";
+pub(super) const SNAPSHOT: Metric = "snapshot s";
+pub(super) const NEW_MEMBER: Metric = "new member, s";
 
 /// Values of one row for one server in one round.
 pub(super) type Sample = Vec<(Metric, f64)>;
@@ -53,6 +60,7 @@ pub(super) enum Section {
     Steady,
     Million,
     History,
+    Large,
     Meanwhile,
     Crowd,
     Failover,

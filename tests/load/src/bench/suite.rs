@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::{
-    attacks, crowd, failover, history, meanwhile, members, million,
+    attacks, crowd, failover, history, large, meanwhile, members, million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot,
     trial::{Trial, load_keys, megabytes},
@@ -58,6 +58,13 @@ pub(super) enum Suite {
     Failover,
     /// Latency of puts while members are added, replaced and removed
     Members,
+    /// Values of 8 KiB, then small puts: memory, disk, restart, paged lists
+    LargeValues,
+    /// Updates of values of 1 to 10 KB with a watcher, lists and compactions; then a snapshot, a restart
+    /// and a new member
+    Kubernetes,
+    /// What a member writes to catch up after it has missed 1 % of the large values
+    CatchUp,
     /// Clients that try to stop the server: latency of other clients, and memory
     Attacks,
 }
@@ -91,7 +98,13 @@ impl Suite {
     /// Returns the workloads that run if none is given.
     pub(super) fn by_default() -> Vec<Self> {
         let all = Self::value_variants().iter().copied();
-        all.filter(|suite| *suite != Self::Attacks).collect()
+        let is_long = |suite: &Self| {
+            matches!(
+                suite,
+                Self::LargeValues | Self::Kubernetes | Self::CatchUp | Self::Attacks
+            )
+        };
+        all.filter(|suite| !is_long(suite)).collect()
     }
 
     /// Returns the cells for these numbers of clients, or for the defaults if `clients` is empty.
@@ -113,6 +126,9 @@ impl Suite {
             Self::WideRead => return single("all keys in one response", million::read),
             Self::Failover => return single("failover", failover::measure),
             Self::Members => return single("members", members::measure),
+            Self::LargeValues => return single(large::SMALL_PUTS, large::small_puts),
+            Self::Kubernetes => return single(large::KUBERNETES, large::kubernetes),
+            Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
             Self::Attacks => return attacks::cells(&[]),
             Self::Put => (Workload::Put, ladder),
             Self::PutSeq => (Workload::PutSeq, ladder),

@@ -32,6 +32,8 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
     out += &table.wide("Server resources", Section::Steady, &cost);
     out += &table.by_metric(&keys, Section::Million);
     out += &table.by_metric("Old versions", Section::History);
+    let large = format!("{} MB in large values", grouped(options.megabytes as f64));
+    out += &table.by_metric(&large, Section::Large);
     out += &table.wide(&latency, Section::Meanwhile, &delays);
     out += &table.by_metric("Many clients and large responses", Section::Crowd);
     out += &table.by_metric("Failover with three members", Section::Failover);
