@@ -68,6 +68,15 @@ fn mount(options: &[&str], place: &Path) -> bool {
     output.is_ok_and(|output| output.status.success())
 }
 
+/// Starts a member whose log and checkpoints fill the disk. In `images`, value files do that, too.
+async fn without_value_files(directory: &Path, flags: &[&str]) -> Cluster {
+    let mut cluster = Cluster::stopped(directory, 1, flags);
+    cluster.members[0].keep_values_in_memory();
+    cluster.members[0].start();
+    cluster.members[0].serves().await;
+    cluster
+}
+
 /// Waits until a new member has created all files in advance. The ballast is the last one.
 async fn is_prepared(data_dir: &Path) {
     eventually("the ballast", LIMIT, async || {
@@ -137,7 +146,7 @@ fn full_disk_refuses_writes_and_recovers_without_a_restart() {
         let Some(mounted) = Mounted::new(&data_dir, LOG_MIB + 8) else {
             return;
         };
-        let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let mut cluster = without_value_files(&directory, FAST_ALONE).await;
         let client = cluster.members[0].client().clone();
         is_prepared(&data_dir).await;
         let lease = lease_id(client.grant(0, 600).await);
@@ -200,7 +209,7 @@ fn checkpoint_is_retried_when_space_is_freed() {
             return;
         };
         let flags = [FAST_ALONE, &["--snapshot-count=10"]].concat();
-        let mut cluster = Cluster::start(&directory, 1, &flags).await;
+        let mut cluster = without_value_files(&directory, &flags).await;
         let client = cluster.members[0].client().clone();
         is_prepared(&data_dir).await;
         let mut acknowledged = put_until_refused(&client).await;

@@ -10,6 +10,12 @@ use crate::harness::{Client, Cluster, Member, eventually, run};
 const VALUE_BYTES: usize = 16 << 10;
 const KEYS: usize = 100;
 
+/// Files of 2 MiB.
+const SMALL_MEMORY: &str = "--memory-limit=67108864";
+
+/// So many overwrites fill more than one file, which is worth a checkpoint to free.
+const ROUNDS: usize = 8;
+
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn value(key: usize, round: usize) -> String {
@@ -71,7 +77,7 @@ fn damage(member: &Member) {
 
 /// Starts members with all keys, whose values are in files.
 async fn filled(directory: &std::path::Path, members: usize) -> Cluster {
-    let cluster = Cluster::start(directory, members, &[]).await;
+    let cluster = Cluster::start(directory, members, &[SMALL_MEMORY]).await;
     put_all(cluster.members[0].client(), 0).await;
     cluster.wait_until_caught_up().await;
     for member in &cluster.members {
@@ -86,19 +92,19 @@ fn values_survive_a_kill_and_their_space_comes_back_after_a_compaction() {
         let mut cluster = filled(&directory, 1).await;
         let member = &mut cluster.members[0];
         let mut revision = 0;
-        for round in 1..30 {
+        for round in 1..=ROUNDS {
             revision = put_all(member.client(), round).await;
         }
         let hash = member.client().call(HashKvRequest { revision }).await;
         member.kill_and_start_at_once();
         member.serves().await;
         member.client().get("k").await.expect("a leader");
-        assert_has_all(member, 29).await;
+        assert_has_all(member, ROUNDS).await;
         let again = member.client().call(HashKvRequest { revision }).await;
         assert_eq!(again.expect("a hash").hash, hash.expect("a hash").hash);
         let mut history = member.client().watch("k/0007", 1).await.expect("a watcher");
         for (round, event) in history
-            .events(30)
+            .events(ROUNDS + 1)
             .await
             .expect("events")
             .into_iter()
@@ -109,7 +115,7 @@ fn values_survive_a_kill_and_their_space_comes_back_after_a_compaction() {
         drop(history);
 
         store_values(member).await;
-        assert!(value_file_bytes(member) >= 30 * KEYS * VALUE_BYTES);
+        assert!(value_file_bytes(member) >= ROUNDS * KEYS * VALUE_BYTES);
         let physical = false;
         let compacted = member
             .client()
@@ -118,7 +124,7 @@ fn values_survive_a_kill_and_their_space_comes_back_after_a_compaction() {
         let is_small = async || (value_file_bytes(member) <= 2 * KEYS * VALUE_BYTES).then_some(());
         eventually("less disk space", LIMIT, is_small).await;
         member.kill_and_start_at_once();
-        assert_has_all(member, 29).await;
+        assert_has_all(member, ROUNDS).await;
     });
 }
 
@@ -170,8 +176,7 @@ fn a_damaged_value_without_a_copy_is_refused_and_can_be_overwritten() {
 fn only_what_is_in_memory_counts_against_the_memory_limit() {
     const LIMIT_BYTES: usize = 64 << 20;
     run(async |directory| {
-        let cluster =
-            Cluster::start(&directory, 1, &[&format!("--memory-limit={LIMIT_BYTES}")]).await;
+        let cluster = Cluster::start(&directory, 1, &[SMALL_MEMORY]).await;
         let (client, large) = (cluster.members[0].client(), vec![b'x'; 1 << 20]);
         for number in 0..=LIMIT_BYTES / large.len() {
             client

@@ -28,6 +28,9 @@ use super::{
 };
 use crate::{peers::Peers, replica::Replica, values::repair};
 
+/// The default of `--snapshot-catchup-entries`.
+const TRIMMED_CATCHUP_ENTRIES_MAX: u64 = 5_000;
+
 /// Handle of the running Raft instance.
 #[derive(Clone)]
 pub struct Consensus {
@@ -259,6 +262,19 @@ impl Consensus {
     pub fn checkpoint(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let _ = self.raft.trigger().snapshot().await;
+        })
+    }
+
+    /// Removes the entries before the older checkpoint, even those that are usually kept for slow
+    /// members. Does nothing if the operator has asked for more of these.
+    pub fn trim_log(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if self.raft.config().max_in_snapshot_log_to_keep <= TRIMMED_CATCHUP_ENTRIES_MAX
+                && let Some(older) = self.checkpoints.oldest()
+                && Some(older) != self.checkpoints.latest()
+            {
+                let _ = self.raft.trigger().purge_log(older.position.index).await;
+            }
         })
     }
 

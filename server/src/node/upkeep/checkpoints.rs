@@ -1,6 +1,12 @@
 //! Starts checkpoints, which allow the log to be trimmed.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock};
@@ -31,6 +37,8 @@ pub(in crate::node) struct Checkpoints {
     log_bytes: u64,
     /// See [`NodeOptions::checkpoint_entries`](crate::node::NodeOptions::checkpoint_entries).
     entries: Option<u64>,
+    /// The log is trimmed when a checkpoint covers this index; `u64::MAX` if that is not due.
+    trim_index: AtomicU64,
     stopping: Signal,
 }
 
@@ -41,12 +49,14 @@ impl Checkpoints {
             consensus: setup.consensus.clone(),
             log_bytes: setup.options.checkpoint_log_bytes,
             entries: setup.options.checkpoint_entries,
+            trim_index: AtomicU64::new(u64::MAX),
             stopping: setup.stopping.clone(),
         }
     }
 
     /// Starts a checkpoint if the log has grown enough, if the last one cannot be sent, or to free space.
     pub(in crate::node) async fn start_if_due(&self) {
+        self.trim_if_due().await;
         let growth = self.replica.log_growth();
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
         let applied_index = self.replica.applied_index.get();
@@ -64,8 +74,23 @@ impl Checkpoints {
         if frees_space && growth.written_index() >= applied_index {
             self.consensus.retire_older_checkpoint().await;
         } else if frees_space || damaged || (growth.bytes() >= bytes_max || many) && !in_use {
+            if growth.bytes() >= bytes_max || frees_space {
+                self.trim_index.fetch_min(applied_index, Relaxed);
+            }
             growth.restart(applied_index);
             self.consensus.checkpoint().await;
+        }
+    }
+
+    /// With large values, the entries that are kept for slow members could have gigabytes, which each
+    /// start reads. A snapshot is as cheap then, because it includes only the values that a member lacks.
+    async fn trim_if_due(&self) {
+        let is_due = self.replica.log_growth().written_index() >= self.trim_index.load(Relaxed);
+        if is_due && !self.consensus.is_sending_checkpoint() {
+            self.trim_index.store(u64::MAX, Relaxed);
+            if self.replica.values.usage().files > 0 {
+                self.consensus.trim_log().await;
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Clusters whose members are processes that can be stopped, killed and restarted.
 
 use std::{
-    fs,
+    env, fs,
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::{Command, ExitStatus},
@@ -33,6 +33,9 @@ pub(crate) struct MemberSpec {
     pub(crate) flags: Vec<String>,
 }
 
+/// Members inherit this variable, and no other.
+const VALUE_LIMITS: &str = "QUORATE_TEST_VALUE_LIMITS";
+
 /// A member, running or not. Its ports stay reserved until it is dropped.
 pub(crate) struct Member {
     spec: MemberSpec,
@@ -41,6 +44,7 @@ pub(crate) struct Member {
     client: Client,
     process: Option<Process>,
     working_directory: Option<PathBuf>,
+    value_limits: Option<String>,
 }
 
 impl Member {
@@ -53,6 +57,7 @@ impl Member {
             client,
             process: None,
             working_directory: None,
+            value_limits: env::var(VALUE_LIMITS).ok(),
         }
     }
 
@@ -69,6 +74,11 @@ impl Member {
     /// Sets the working directory for the next starts.
     pub(crate) fn run_in(&mut self, directory: &Path) {
         self.working_directory = Some(directory.to_owned());
+    }
+
+    /// From the next start on, no value is stored in a file.
+    pub(crate) fn keep_values_in_memory(&mut self) {
+        self.value_limits = Some(format!("{0},{0}", u32::MAX));
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -131,7 +141,7 @@ impl Member {
         command
             .env_clear()
             .arg(format!("--name={}", self.spec.name));
-        command.envs(std::env::vars().filter(|(name, _)| name == "QUORATE_TEST_VALUE_LIMITS"));
+        command.envs(self.value_limits.iter().map(|it| (VALUE_LIMITS, it)));
         command.arg(format!("--data-dir={}", self.data_dir().display()));
         command.arg(format!("--listen-client-urls={client}"));
         command.arg(format!("--advertise-client-urls={client}"));
