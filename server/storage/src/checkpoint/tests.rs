@@ -207,7 +207,7 @@ fn uses_the_previous_checkpoint_if_the_newest_is_damaged() {
 fn refuses_a_newer_format_and_keeps_the_file() {
     run(async {
         let disk = disk(1);
-        let mut header = format::encode_header(at(10), b"", LargeValues::Included)
+        let mut header = format::encode_header(at(10), b"", LargeValues::InFiles)
             .0
             .to_vec();
         header[8] += 1;
@@ -218,7 +218,7 @@ fn refuses_a_newer_format_and_keeps_the_file() {
         let file = disk.open_file(&name, true).unwrap();
         file.write(0, header.clone().into()).unwrap();
         let error = find(&disk).await.unwrap_err().to_string();
-        assert!(error.contains("version 3 is not supported"), "{error}");
+        assert!(error.contains("version 4 is not supported"), "{error}");
         assert_eq!(disk.content(&name), Some(header));
     });
 }
