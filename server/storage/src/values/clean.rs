@@ -55,8 +55,8 @@ impl Values {
             || catalog.next_damaged(None).is_some()
     }
 
-    /// Finds the values that neither `state`, nor anything else in memory, nor a checkpoint needs. No
-    /// checkpoint that may still be used must be older than the log index `oldest_checkpoint`.
+    /// Finds the values that are no longer needed in memory or by a checkpoint. `oldest_checkpoint` is
+    /// the log index of the oldest checkpoint that may still be used.
     ///
     /// # Errors
     /// The thread of the files has stopped.

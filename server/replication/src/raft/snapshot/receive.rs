@@ -203,8 +203,8 @@ impl Receiver {
         }
     }
 
-    /// Makes the values of a checkpoint durable, which must happen before the checkpoint is. Returns
-    /// its state.
+    /// Fetches and syncs the missing values of a checkpoint, and returns its state. The checkpoint may
+    /// be committed only afterwards.
     async fn complete(
         &self,
         partial: &mut Partial,
