@@ -59,7 +59,9 @@ impl ValueFiles {
         while !self.stopping.is_raised() {
             match self.step().await {
                 Ok(true) => {}
-                Ok(false) => clock::sleep(TICK).await,
+                Ok(false) => {
+                    let _ = clock::timeout(TICK, self.replica.values.until_full_file()).await;
+                }
                 Err(error) => {
                     // A lack of space was logged already.
                     if !error.is_out_of_space() {
@@ -87,7 +89,7 @@ impl ValueFiles {
     async fn write(&mut self, values: &Values) -> Result<bool, StorageError> {
         let (bytes, file_bytes) = (values.unwritten_bytes(), values.options().file_bytes);
         let repaired = values.metrics().repaired.get();
-        let is_due = bytes > file_bytes
+        let is_due = values.has_full_file()
             || bytes > file_bytes / EARLY_WRITE_DIVISOR
                 && self.written_at.elapsed() >= WRITE_INTERVAL
             || repaired != self.repaired

@@ -13,8 +13,9 @@ const QUEUE_BYTES_MAX: usize = 64 << 20;
 /// Maximum size of a single write, unless one append is longer.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
-/// Number of purged segments kept for recycling. Further ones are removed.
-const SPARE_SEGMENTS_MAX: usize = 4;
+/// Number of purged segments kept for recycling. Further ones are removed. With large values, one
+/// purge frees about a dozen.
+const SPARE_SEGMENTS_MAX: usize = 16;
 
 /// Limits of the log.
 #[derive(Clone, Debug)]
@@ -27,7 +28,7 @@ pub struct LogOptions {
     pub queue_bytes_max: usize,
     /// Maximum number of bytes in one write, unless a single append is longer.
     pub batch_bytes_max: usize,
-    /// Maximum number of purged segments kept for recycling.
+    /// Maximum number of purged segments kept for recycling. A log that grows slowly keeps a quarter.
     pub spare_segments_max: usize,
     /// Random number that is included in the checksums of new segments. Because clients do not know
     /// it, they cannot store a value that looks like a part of the log. It may be different at each

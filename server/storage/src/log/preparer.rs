@@ -2,7 +2,7 @@
 //! ones with zeros, so that the log only overwrites existing blocks. It also creates the ballast,
 //! which is needed on file systems where overwriting needs space.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use quorate_core::probe;
 use quorate_runtime::{
@@ -31,6 +31,11 @@ pub(super) const NEW_SUFFIX: &str = ".new";
 /// uses them for operations that are always allowed: deletes, compactions, lease expiry, alarms and
 /// votes.
 pub(super) const RESERVE_SEGMENTS: usize = 1;
+
+/// If the log needs no segment for this long, or the disk is full, only a part (1/4) of the purged
+/// segments is kept.
+const SPARE_PATIENCE: Duration = Duration::from_secs(10);
+const IDLE_SPARES_DIVISOR: usize = 4;
 
 /// A new segment with a durable header.
 pub(super) struct EmptySegment {
@@ -89,7 +94,7 @@ impl Preparer {
                 break;
             }
             let request = if wanted.is_empty() && !wants_ballast {
-                self.requests.recv().await
+                self.next_request(&mut spares).await
             } else {
                 let heard = clock::timeout(SPACE_RETRY_INTERVAL, self.requests.recv()).await;
                 let Ok(request) = heard else { continue };
@@ -109,6 +114,25 @@ impl Preparer {
         let Self { disk, ended, .. } = self;
         drop(disk);
         let _ = ended.send(());
+    }
+
+    /// Waits for a request. Meanwhile, removes the purged segments that only a busy log needs.
+    async fn next_request(&mut self, spares: &mut VecDeque<u64>) -> Option<Request> {
+        let kept = self
+            .options
+            .spare_segments_max
+            .div_ceil(IDLE_SPARES_DIVISOR);
+        let deadline = clock::now() + SPARE_PATIENCE;
+        while spares.len() > kept {
+            if clock::now() >= deadline || self.space.is_out() {
+                self.remove_spares(spares, kept).await;
+            } else if let Ok(request) =
+                clock::timeout(SPACE_RETRY_INTERVAL, self.requests.recv()).await
+            {
+                return request;
+            }
+        }
+        self.requests.recv().await
     }
 
     /// Creates the requested segments as far as there is disk space.

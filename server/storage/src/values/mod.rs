@@ -134,6 +134,8 @@ struct Shared {
     is_paced: AtomicBool,
     /// Announces that a value needs a repair.
     damage: Changes,
+    /// Announces that there are enough values for a full file.
+    filled: Changes,
     metrics: ValueMetrics,
 }
 
@@ -164,6 +166,7 @@ impl Values {
                 checkpointed_revision: AtomicI64::new(0),
                 is_paced: AtomicBool::new(true),
                 damage: Changes::default(),
+                filled: Changes::default(),
                 metrics: ValueMetrics::default(),
             })))
         })
@@ -228,6 +231,9 @@ impl Values {
             let value = Bytes::copy_from_slice(&value);
             if self.change().supply(reference, value) {
                 self.0.metrics.repaired.increment();
+            }
+            if self.has_full_file() {
+                self.0.filled.announce();
             }
         }
     }

@@ -19,16 +19,19 @@ use crate::{
     space::Need,
 };
 
-/// Size of a write. Each one is synced, and a sync of the log may have to wait for it.
+/// Size of a write. Usually each one is synced, and a sync of the log may have to wait for it.
 const WRITE_BYTES: usize = 512 << 10;
+
+/// How much is synced at once while the files fall behind.
+const HURRIED_SYNC_BYTES: u64 = 4 << 20;
 
 /// After a write, the disk is left to the log for as long as the write took, but at most this long.
 const REST_MAX: Duration = Duration::from_millis(20);
 
-/// The unwritten values, in full files, from which there are no such pauses, and from which
-/// [`Values::make_room`] waits.
-const HURRY_FILES: u64 = 2;
-const UNWRITTEN_FILES_MAX: u64 = 3;
+/// The unwritten values, in percent of a file, from which the files count as falling behind, and from
+/// which [`Values::make_room`] waits. They include the file that is being written.
+const HURRY_PERCENT: u64 = 125;
+const UNWRITTEN_PERCENT_MAX: u64 = 300;
 
 /// Values in the order of their references.
 pub(super) type Batch = Vec<(Reference, Bytes)>;
@@ -37,7 +40,7 @@ impl Values {
     /// Whether so many values are only in memory that no more should be added. Not on a full disk: then
     /// puts are refused, and deletes must go on.
     pub fn is_congested(&self) -> bool {
-        self.uses_files() && self.lags(UNWRITTEN_FILES_MAX) && !self.lacks_space()
+        self.uses_files() && self.lags(UNWRITTEN_PERCENT_MAX) && !self.lacks_space()
     }
 
     /// Whether the last file has not fit on the disk.
@@ -45,11 +48,22 @@ impl Values {
         self.0.space.is_lacking(Need::Values)
     }
 
-    /// Whether the unwritten values would fill this many files, beyond the backlog.
-    fn lags(&self, files: u64) -> bool {
+    /// Whether the unwritten values exceed this percentage of a file, beyond the backlog.
+    fn lags(&self, percent: u64) -> bool {
         let bytes = self.unwritten_bytes();
         let bytes = bytes.saturating_sub(self.0.backlog_bytes.load(Relaxed));
-        bytes > self.0.options.file_bytes.saturating_mul(files)
+        bytes > self.0.options.file_bytes.saturating_mul(percent) / 100
+    }
+
+    /// Whether there are enough values for a full file.
+    pub fn has_full_file(&self) -> bool {
+        self.uses_files() && self.unwritten_bytes() > self.0.options.file_bytes
+    }
+
+    /// Waits for [`Self::has_full_file`].
+    pub async fn until_full_file(&self) {
+        let is_full = || self.has_full_file().then_some(());
+        self.0.filled.until(is_full).await;
     }
 
     /// Writes files until this is not [congested](Self::is_congested).
@@ -175,7 +189,8 @@ impl Values {
         mut piece: Vec<u8>,
         batch: &Batch,
     ) -> io::Result<u64> {
-        let (mut values, mut offset) = (batch.iter().map(|(_, value)| value), 0);
+        let mut values = batch.iter().map(|(_, value)| value);
+        let (mut offset, mut synced_offset) = (0, 0);
         loop {
             while piece.len() < WRITE_BYTES
                 && let Some(value) = values.next()
@@ -183,15 +198,20 @@ impl Values {
                 piece.extend_from_slice(value);
             }
             let (bytes, began) = (piece.len() as u64, clock::now());
-            let is_synced = values.len() == 0 || self.0.is_paced.load(Relaxed);
+            let is_hurried = self.lags(HURRY_PERCENT);
+            let is_due = !is_hurried || offset + bytes - synced_offset >= HURRIED_SYNC_BYTES;
+            let is_synced = values.len() == 0 || is_due && self.0.is_paced.load(Relaxed);
             file.write_at(offset, piece.into(), is_synced).await?;
             let took = began.elapsed();
-            self.0.metrics.syncs.synced(bytes, took);
             offset += bytes;
+            if is_synced {
+                self.0.metrics.syncs.synced(offset - synced_offset, took);
+                synced_offset = offset;
+            }
             if values.len() == 0 {
                 return Ok(offset);
             }
-            if is_synced && !self.lags(HURRY_FILES) {
+            if is_synced && !is_hurried {
                 clock::sleep(took.min(REST_MAX)).await;
             }
             piece = Vec::with_capacity(WRITE_BYTES + WRITE_BYTES / 8);

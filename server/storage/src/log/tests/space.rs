@@ -1,6 +1,7 @@
 //! On a full disk, the log keeps acknowledged data and delays further appends until there is space.
 
 use super::*;
+use crate::space::{Need, SPACE_RETRY_INTERVAL};
 
 /// Size of the segment in use, the next one, the reserve, and the ballast.
 const SEGMENTS_BYTES: u64 = 4 * 2048;
@@ -196,5 +197,36 @@ fn recovery_removes_the_ballast_if_overwriting_needs_space() {
         let process = Process::start(&disk, &small_options()).await.unwrap();
         assert_eq!(process.observe().await.next_index(), 1);
         assert_eq!(process.fatal_errors.load(Ordering::Relaxed), 0);
+    });
+}
+
+#[test]
+fn a_busy_log_keeps_more_purged_segments_until_the_disk_is_full() {
+    run(async {
+        let disk = disk(1);
+        let options = LogOptions {
+            spare_segments_max: 8,
+            ..small_options()
+        };
+        let process = Process::start(&disk, &options).await.unwrap();
+        for index in 0..100 {
+            let entries = vec![entry(index, 1, ENTRY_BYTES)];
+            append(&process.log, entries).await.unwrap();
+        }
+        let last = LogPosition { term: 1, index: 99 };
+        process.log.purge(last).unwrap();
+        let entries = vec![entry(100, 1, 1)];
+        append(&process.log, entries).await.unwrap();
+        turns().await;
+        let busy = disk.names().len();
+
+        process.space.note(Need::Values);
+        let removed = async {
+            while disk.names().len() != busy - 6 {
+                tokio::time::sleep(SPACE_RETRY_INTERVAL / 10).await;
+            }
+        };
+        let in_time = tokio::time::timeout(10 * SPACE_RETRY_INTERVAL, removed).await;
+        assert!(in_time.is_ok(), "{busy} files, then {:?}", disk.names());
     });
 }
