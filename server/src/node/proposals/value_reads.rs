@@ -58,3 +58,33 @@ pub(crate) fn within_value_limit<E>(
         false => Ok(Err(NodeError::TooManyValues)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+    use quorate_core::values::ValueId;
+
+    use super::*;
+
+    #[test]
+    fn a_command_is_refused_before_it_loads_too_much() {
+        let half = Reference {
+            id: ValueId::default(),
+            bytes: u32::try_from(VALUE_BYTES_MAX / 2).unwrap(),
+            checksum: 0,
+        };
+        let check = |count| {
+            let mut loaded = 0;
+            let mut load = |_| {
+                loaded += 1;
+                Ok(Bytes::new())
+            };
+            let checked = within_value_limit(&mut load, |load| {
+                (0..count).try_for_each(|_| load(half).map(drop))
+            });
+            (checked, loaded)
+        };
+        assert!(matches!(check(2), (Ok(Ok(())), 2)));
+        assert!(matches!(check(9), (Ok(Err(NodeError::TooManyValues)), 2)));
+    }
+}

@@ -277,6 +277,27 @@ fn values_stay_in_memory_while_the_disk_is_full() {
 }
 
 #[test]
+fn too_many_files_first_refuse_puts_and_then_the_start() {
+    run(async {
+        let member = Member::with(1, 0..80).await;
+        let open_with = |files_max| {
+            let options = ValueOptions {
+                files_max,
+                ..*member.values.options()
+            };
+            Values::open(Arc::new(member.disk.clone()), options, Space::default())
+        };
+        for (files_max, is_full) in [(9, false), (8, true), (2, true)] {
+            let values = open_with(files_max).await.unwrap();
+            values.check_reserve(0).await.unwrap();
+            assert_eq!(values.0.space.is_out(), is_full, "{files_max}");
+        }
+        let error = open_with(1).await.err().unwrap().to_string();
+        assert!(error.contains("8 value files") && error.contains("LimitNOFILE"));
+    });
+}
+
+#[test]
 fn refuses_a_newer_format() {
     run(async {
         let disk = disk(1);
