@@ -123,6 +123,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.job }}: the alarm {{ $labels.alarm_type }} is raised; writes may be refused."
+      - alert: QuorateValueReadsFail
+        expr: increase(quorate_values_failed_reads_total{job=~".*etcd.*"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: values on the disk are damaged or cannot be read. Check the disk."
       - alert: QuorateBackupsFail
         expr: increase(quorate_backup_failures_total{job=~".*etcd.*"}[30m]) > 0
         for: 5m
