@@ -31,6 +31,7 @@ impl Plan {
     pub(super) fn add_value_faults(&mut self) {
         let stream = &mut self.stream("values");
         self.use_value_files(stream);
+        self.hold_old_values();
         self.add_mix(Focus::Values);
         let members = self.cluster.members;
         let damage = match members {
@@ -102,6 +103,24 @@ impl Plan {
         workload.value_bytes = Span(shortest, 2 * shortest);
         workload.weights.compare_and_swap = stream.pick(&[2, 8, 16]);
         workload.large = None;
+    }
+
+    /// In some plans, rarely written keys keep a few values in each old file. In others, the events of
+    /// slow watchers need values long after their compaction.
+    fn hold_old_values(&mut self) {
+        let stream = &mut self.stream("old-values");
+        let (knobs, workload) = (&mut self.knobs, &mut self.workload);
+        if stream.chance(25) {
+            (workload.keys, workload.hot_percent) = (60, 95);
+            (workload.weights.delete, workload.weights.delete_range) = (0, 0);
+            knobs.value_file_bytes = 16 * workload.value_bytes.max();
+            knobs.snapshot_entries = knobs.snapshot_entries.max(40);
+        } else if stream.chance(33) {
+            (workload.watchers, workload.slow_watch_percent) = (4, 80);
+            workload.window_bytes = 4 << 10;
+            (knobs.watch_buffer_bytes, knobs.watch_buffer_responses) = (1 << 20, 128);
+            knobs.snapshot_entries = knobs.snapshot_entries.min(30);
+        }
     }
 }
 
