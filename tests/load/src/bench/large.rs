@@ -12,7 +12,7 @@ use super::{
     cluster::{Cluster, WAIT_LIMIT, allocated_bytes},
     results::{
         ANONYMOUS, ANONYMOUS_AFTER_RESTART, CPU, DISK, DISK_PEAK, DURATION, EVENT_P99, LIST,
-        LOADED_KEYS, Metric, NEW_MEMBER, P50, P99, RESTART, SNAPSHOT, Section, WRITTEN,
+        LIST_AGAIN, LOADED_KEYS, Metric, NEW_MEMBER, P50, P99, RESTART, SNAPSHOT, Section, WRITTEN,
         WRITTEN_TOTAL,
     },
     trial::{SETTLE, Trial, megabytes},
@@ -87,20 +87,25 @@ fn seconds(work: impl FnOnce() -> Result<(), LoadError>) -> Result<f64, LoadErro
     work().map(|()| start.elapsed().as_secs_f64())
 }
 
-/// Kills the server, starts it again, and lists all keys.
+/// Kills the server, starts it again, and lists all keys twice. The second list finds them in the page
+/// cache, if they fit there.
 fn crash_and_list(
     trial: &Trial<'_>,
     cluster: &mut Cluster,
     keys: u64,
-) -> Result<[(Metric, f64); 3], LoadError> {
+) -> Result<[(Metric, f64); 4], LoadError> {
     let restart = cluster.crash()?;
     thread::sleep(SETTLE);
     let anonymous = cluster.anonymous_bytes();
-    let list_s = seconds(|| Call::List(keys).ask(&cluster.endpoint()))?;
+    let list = || {
+        let duration = seconds(|| Call::List(keys).ask(&cluster.endpoint()));
+        duration.map(|it| trial.options.megabytes as f64 / it)
+    };
     Ok([
         (RESTART, restart.as_secs_f64()),
         (ANONYMOUS_AFTER_RESTART, megabytes(anonymous)),
-        (LIST, trial.options.megabytes as f64 / list_s),
+        (LIST, list()?),
+        (LIST_AGAIN, list()?),
     ])
 }
 

@@ -39,6 +39,7 @@ pub(super) const ANONYMOUS_AFTER_RESTART: Metric = "anonymous memory after resta
 pub(super) const WRITTEN_TOTAL: Metric = "written MB";
 pub(super) const DISK_PEAK: Metric = "peak of disk used MB";
 pub(super) const LIST: Metric = "paged list, MB/s";
+pub(super) const LIST_AGAIN: Metric = "the same list again, MB/s";
 pub(super) const SNAPSHOT: Metric = "snapshot s";
 pub(super) const NEW_MEMBER: Metric = "new member, s";
 
