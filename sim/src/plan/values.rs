@@ -105,8 +105,8 @@ impl Plan {
         workload.large = None;
     }
 
-    /// In some plans, rarely written keys keep a few values in each old file. In others, the events of
-    /// slow watchers need values long after their compaction.
+    /// Gives some plans rarely written keys, so that old files keep a few live values and need cleaning.
+    /// Gives others slow watchers, whose queued events need values that were already compacted.
     fn hold_old_values(&mut self) {
         let stream = &mut self.stream("old-values");
         let (knobs, workload) = (&mut self.knobs, &mut self.workload);

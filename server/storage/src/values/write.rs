@@ -28,9 +28,11 @@ const HURRIED_SYNC_BYTES: u64 = 4 << 20;
 /// After a write, the disk is left to the log for as long as the write took, but at most this long.
 const REST_MAX: Duration = Duration::from_millis(20);
 
-/// The unwritten values, in percent of a file, from which the files count as falling behind, and from
-/// which [`Values::make_room`] waits. They include the file that is being written.
+/// Writing hurries when the unwritten values exceed this percentage of a full file. The values of the
+/// current file still count as unwritten.
 const HURRY_PERCENT: u64 = 125;
+
+/// [`Values::make_room`] waits while the unwritten values exceed this percentage of a full file.
 const UNWRITTEN_PERCENT_MAX: u64 = 300;
 
 /// Values in the order of their references.
