@@ -11,8 +11,10 @@ mod shapes;
 use std::{
     ffi::OsStr,
     fs,
+    io::{self, Read as _},
     path::{Path, PathBuf},
-    process::Command,
+    process::{Command, Stdio},
+    time::Duration,
 };
 
 use quorate_proto::etcdserverpb::{
@@ -20,7 +22,7 @@ use quorate_proto::etcdserverpb::{
 };
 use quorate_runtime::task;
 
-use crate::harness::{Client, Cluster, Member, QUORATE, put, run};
+use crate::harness::{Client, Cluster, Member, Process, QUORATE, put, run};
 
 pub(crate) use contents::Contents;
 
@@ -31,6 +33,9 @@ const FLAGS: [&str; 4] = [
     "--initial-cluster=",
     "--initial-advertise-peer-urls=",
 ];
+
+/// Time for a process to end after it has closed its output.
+const EXIT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Creates a directory for the members of a cluster.
 pub(crate) fn create(parent: &Path, name: &str) -> PathBuf {
@@ -91,12 +96,25 @@ pub(crate) fn creating(program: &[&str], member: &Member) -> Command {
     command
 }
 
-/// Runs a command while the tasks of the test continue. Returns what it has printed.
+/// Runs a command while the tasks of the test continue. Returns what it has printed: first its
+/// output, then its errors. The process is killed if the test reaches its time limit.
 pub(crate) async fn execute(mut command: Command) -> Result<String, String> {
-    let output = task::run_blocking(move || command.output()).await;
-    let output = output.expect("it runs");
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    match output.status.success() {
+    let (output, output_end) = io::pipe().expect("a pipe");
+    let (errors, errors_end) = io::pipe().expect("a pipe");
+    command.stdout(output_end).stderr(errors_end);
+    let process = Process::start(command.stdin(Stdio::null()));
+    // The command keeps the pipes open.
+    drop(command);
+    let read = |mut pipe: io::PipeReader| {
+        task::run_blocking(move || {
+            let mut bytes = Vec::new();
+            pipe.read_to_end(&mut bytes).expect("readable");
+            String::from_utf8_lossy(&bytes).into_owned()
+        })
+    };
+    let (output, errors) = tokio::join!(read(output), read(errors));
+    let text = output + &errors;
+    match process.end(EXIT_LIMIT).await.success() {
         true => Ok(text),
         false => Err(text),
     }

@@ -4,10 +4,10 @@ use std::fs;
 
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 
-use super::{Etcd, export, switch};
+use super::{Etcd, LIMIT, export, switch};
 use crate::{
     full_disk::Mounted,
-    harness::{Cluster, Member, QUORATE, run},
+    harness::{Cluster, Member, QUORATE, eventually, run},
     snapshots::{create, creating, execute, text},
 };
 
@@ -67,6 +67,12 @@ fn a_takeover_needs_space_beside_the_files_of_etcd() {
         };
         let mut cluster = etcd.start(&directory, 1, &[]).await;
         let member = &mut cluster.members[0];
+        // etcd allocates the second half in the background.
+        let spare = member.files().join("wal/0.tmp");
+        eventually("etcd has its spare segment", LIMIT, async || {
+            (fs::metadata(&spare).ok()?.len() > 0).then_some(())
+        })
+        .await;
         assert_refused(&etcd, member, &[], "MB beside its files, but only").await;
         mounted.resize(240);
         switch(member);
