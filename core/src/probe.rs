@@ -29,6 +29,7 @@ macro_rules! points {
     };
 }
 
+// Add new points at the end: the order of the variants is public.
 points! {
     // Keys and transactions.
     /// A deleted key is created again.
@@ -142,32 +143,6 @@ points! {
     /// A member is offered a snapshot that it already has.
     SnapshotKnown = "snapshot-known",
 
-    // Value files.
-    /// A value file is synced and still has its temporary name.
-    ValuesWritten = "values-written",
-    /// A value file is durable under its final name, and nothing depends on it yet.
-    ValuesPublished = "values-published",
-    /// The values that are still needed were copied from files, which still exist.
-    ValuesMoved = "values-moved",
-    /// A value file that is no longer needed was removed.
-    ValueFileRemoved = "value-file-removed",
-    /// The older checkpoint was removed, because only it still needs some values.
-    CheckpointRetired = "checkpoint-retired",
-    /// A value is applied or received that a file already has.
-    ValueKnown = "value-known",
-    /// An entry waits until earlier values are written.
-    ApplyWaitsForDisk = "apply-waits-for-disk",
-    /// An entry needs a value that is damaged.
-    ApplyWaitsForRepair = "apply-waits-for-repair",
-    /// A value cannot be read, or does not match its checksum.
-    ValueDamaged = "value-damaged",
-    /// A damaged value was replaced by that of another member.
-    ValueRepaired = "value-repaired",
-    /// A member that cannot apply an entry continues with a later state of another one.
-    EntriesSkipped = "entries-skipped",
-    /// The receiver of a snapshot asks for values that it lacks.
-    ValuesWanted = "values-wanted",
-
     // Raft.
     /// A member is about to save its vote.
     VoteCast = "vote-cast",
@@ -225,6 +200,32 @@ points! {
     EtcdFenced = "etcd-fenced",
     /// A member has stored whose log of etcd the cluster continues.
     EtcdLogChosen = "etcd-log-chosen",
+
+    // Value files.
+    /// A value file is synced and still has its temporary name.
+    ValuesWritten = "values-written",
+    /// A value file is durable under its final name, and nothing depends on it yet.
+    ValuesPublished = "values-published",
+    /// The values that are still needed were copied from files, which still exist.
+    ValuesMoved = "values-moved",
+    /// A value file that is no longer needed was removed.
+    ValueFileRemoved = "value-file-removed",
+    /// The older checkpoint was removed, because only it still needs some values.
+    CheckpointRetired = "checkpoint-retired",
+    /// A value is applied or received that a file already has.
+    ValueKnown = "value-known",
+    /// An entry waits until earlier values are written.
+    ApplyWaitsForDisk = "apply-waits-for-disk",
+    /// An entry needs a value that is damaged.
+    ApplyWaitsForRepair = "apply-waits-for-repair",
+    /// A value cannot be read, or does not match its checksum.
+    ValueDamaged = "value-damaged",
+    /// A damaged value was replaced by that of another member.
+    ValueRepaired = "value-repaired",
+    /// A member that cannot apply an entry continues with a later state of another one.
+    EntriesSkipped = "entries-skipped",
+    /// The receiver of a snapshot asks for values that it lacks.
+    ValuesWanted = "values-wanted",
 }
 
 impl Point {
