@@ -206,13 +206,13 @@ points! {
     ValuesWritten = "values-written",
     /// A value file is durable under its final name, and nothing depends on it yet.
     ValuesPublished = "values-published",
-    /// The values that are still needed were copied from files, which still exist.
+    /// Live values were copied to a new file, and the old files are not removed yet.
     ValuesMoved = "values-moved",
     /// A value file that is no longer needed was removed.
     ValueFileRemoved = "value-file-removed",
-    /// The older checkpoint was removed, because only it still needs some values.
+    /// The older checkpoint was removed, to free values that nothing else needs.
     CheckpointRetired = "checkpoint-retired",
-    /// A value is applied or received that a file already has.
+    /// An applied or received value is already in a file.
     ValueKnown = "value-known",
     /// An entry waits until earlier values are written.
     ApplyWaitsForDisk = "apply-waits-for-disk",
@@ -220,9 +220,9 @@ points! {
     ApplyWaitsForRepair = "apply-waits-for-repair",
     /// A value cannot be read, or does not match its checksum.
     ValueDamaged = "value-damaged",
-    /// A damaged value was replaced by that of another member.
+    /// A damaged value was replaced by a copy from another member.
     ValueRepaired = "value-repaired",
-    /// A member that cannot apply an entry continues with a later state of another one.
+    /// A member that cannot apply an entry skips it, using a newer snapshot from another member.
     EntriesSkipped = "entries-skipped",
     /// The receiver of a snapshot asks for values that it lacks.
     ValuesWanted = "values-wanted",

@@ -96,14 +96,14 @@ pub(crate) fn creating(program: &[&str], member: &Member) -> Command {
     command
 }
 
-/// Runs a command while the tasks of the test continue. Returns what it has printed: first its
-/// output, then its errors. The process is killed if the test reaches its time limit.
+/// Runs a command without blocking the other tasks of the test. Returns its stdout, followed by its
+/// stderr. The process is killed if the test reaches its time limit.
 pub(crate) async fn execute(mut command: Command) -> Result<String, String> {
     let (output, output_end) = io::pipe().expect("a pipe");
     let (errors, errors_end) = io::pipe().expect("a pipe");
     command.stdout(output_end).stderr(errors_end);
     let process = Process::start(command.stdin(Stdio::null()));
-    // The command keeps the pipes open.
+    // The command holds the write ends of the pipes. Reading would not end while they are open.
     drop(command);
     let read = |mut pipe: io::PipeReader| {
         task::run_blocking(move || {

@@ -67,7 +67,8 @@ fn a_takeover_needs_space_beside_the_files_of_etcd() {
         };
         let mut cluster = etcd.start(&directory, 1, &[]).await;
         let member = &mut cluster.members[0];
-        // etcd allocates the second half in the background.
+        // etcd creates its spare log segment (64 MB) in the background. Without it, the takeover
+        // would have enough space.
         let spare = member.files().join("wal/0.tmp");
         eventually("etcd has its spare segment", LIMIT, async || {
             (fs::metadata(&spare).ok()?.len() > 0).then_some(())
