@@ -226,6 +226,22 @@ points! {
     EntriesSkipped = "entries-skipped",
     /// The receiver of a snapshot asks for values that it lacks.
     ValuesWanted = "values-wanted",
+
+    // Failover.
+    /// A follower gives up its leader, whose connections have closed and whose host refuses new ones.
+    LeaderGone = "leader-gone",
+    /// A follower starts an election before the timeout, because a majority has given up the leader.
+    ElectionEarly = "election-early",
+    /// The disk of a member counts as slow.
+    DiskSlow = "disk-slow",
+
+    // The repair of a damaged log.
+    /// A vote is durable in the log, but not in its copy.
+    VoteLogged = "vote-logged",
+    /// A member with a damaged log has got the state from another one, and has not recorded that yet.
+    RepairFetched = "repair-fetched",
+    /// A damaged file has got another name, but the directory is not synced.
+    DamageSetAside = "damage-set-aside",
 }
 
 impl Point {

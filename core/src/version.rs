@@ -41,11 +41,14 @@ impl Version {
     /// Checkpoints refer to large values, which members store in files of their own.
     pub const VALUE_FILES: Self = Self::new(3, 5, 5);
 
+    /// Members store their vote twice, and the URLs of their peers, so that they can repair their logs.
+    pub const LOG_REPAIR: Self = Self::new(3, 5, 6);
+
     /// The newest version that this code supports.
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::VALUE_FILES;
+    pub const LATEST: Self = Self::LOG_REPAIR;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

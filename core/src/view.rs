@@ -174,8 +174,16 @@ impl View {
     /// seconds, and the cluster time in milliseconds of the grant or of the last replicated
     /// renewal.
     pub fn leases(&self) -> impl Iterator<Item = (LeaseId, i64, u64)> + '_ {
+        self.leases_from(Bound::Unbounded)
+    }
+
+    /// Like [`Self::leases`], but begins at `from`.
+    pub fn leases_from(
+        &self,
+        from: Bound<LeaseId>,
+    ) -> impl Iterator<Item = (LeaseId, i64, u64)> + '_ {
         self.leases
-            .from(Bound::Unbounded)
+            .from(from)
             .map(|(id, lease)| (id, lease.ttl_s, lease.renewed_at_ms))
     }
 

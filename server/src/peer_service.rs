@@ -202,6 +202,15 @@ impl peer_server::Peer for PeerService {
         Ok(Response::new(Box::pin(parts)))
     }
 
+    async fn prepare_repair(
+        &self,
+        request: Request<peer::RepairRequest>,
+    ) -> Result<Response<peer::RepairResponse>, Status> {
+        self.check(&request)?;
+        let answer = self.admission.prepare_repair(request.into_inner()).await;
+        answer.map(Response::new)
+    }
+
     async fn values(
         &self,
         request: Request<peer::ValuesRequest>,

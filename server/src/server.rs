@@ -150,6 +150,7 @@ async fn start_member(
     if let Some(election) = election {
         task::spawn(election.hold(node.clone()));
     }
+    admission.keep_repairable(&node, &storage.log);
     task::spawn(files::keep_in_order(layout, node.clone(), on_fatal.clone()));
 
     let end_streams = Signal::new();

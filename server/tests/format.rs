@@ -20,6 +20,7 @@ use quorate_core::{
     alarm::{Alarm, AlarmAction, AlarmKind},
     auth::{AuthRequest, Author, Credential},
     kv::{Event, KeyRange, LeaseId},
+    members::{MemberChange, Rules},
     request::{DeleteRangeRequest, PutRequest},
 };
 use quorate_runtime::{clock, disk::RealDisk};
@@ -31,9 +32,9 @@ use quorate_server::{
 use quorate_storage::{LogOptions, ValueOptions};
 
 /// The sample in the current formats.
-const NEWEST: &str = "v8";
+const NEWEST: &str = "v9";
 
-const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8"];
+const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9"];
 
 /// Small, so that a few entries fill several segments.
 const SEGMENT_BYTES: u64 = 4096;
@@ -278,6 +279,21 @@ fn write_sample() {
     assert!(!data_dir.exists(), "committed samples must not be changed");
     let described = with_member(&data_dir, async |server| {
         let node = server.node();
+        // With a learner, the identity file has a peer.
+        let learner = MemberChange::Add {
+            id: 2,
+            peer_urls: vec!["http://127.0.0.1:1".to_owned()],
+            is_learner: true,
+        };
+        while node.with_state(|state| state.cluster_version()) != Some(Version::LATEST) {
+            clock::sleep(Duration::from_millis(5)).await;
+        }
+        let rules = Rules {
+            is_strict: false,
+            learners_max: 1,
+        };
+        let added = node.change_members(&learner, rules).await;
+        added.expect("add a learner");
         for command in commands() {
             let author = Author::Anonymous;
             node.propose(&author, &command)

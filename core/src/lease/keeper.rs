@@ -146,7 +146,8 @@ impl LeaseKeeper {
         (self.leases.len(), self.queue.len())
     }
 
-    /// Adds the leases of earlier terms when this member becomes leader.
+    /// Adds the leases of earlier terms when this member becomes leader. They may come in parts, each
+    /// from the newest state.
     ///
     /// `leases`: id, TTL in seconds and cluster time of the last replicated renewal. `are_settled`:
     /// whether the previous leader has replicated all renewals that it acknowledged.

@@ -157,6 +157,12 @@ impl Channel {
         }))
     }
 
+    /// Whether a new connection is refused. Does not use or change the connection of this channel.
+    pub async fn is_refused(&self) -> bool {
+        let timeout = self.0.options.connect_timeout;
+        self.0.endpoint.is_closed(timeout).await
+    }
+
     async fn call(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
         *request.uri_mut() = self.0.absolute(request.uri())?;
         let mut resends = 0;

@@ -108,6 +108,16 @@ impl Endpoint {
         })))
     }
 
+    /// Whether the host answers in time that nothing listens at this address.
+    pub(super) async fn is_closed(&self, timeout: Duration) -> bool {
+        use io::ErrorKind::{ConnectionRefused, NotFound};
+        match (net::connect(&self.address, timeout).await, &self.address) {
+            (Ok(_), _) => false,
+            (Err(error), Address::Host(_)) => error.kind() == ConnectionRefused,
+            (Err(error), Address::Unix(_)) => matches!(error.kind(), ConnectionRefused | NotFound),
+        }
+    }
+
     /// Logs a TLS error. With TLS 1.3, a client learns only after the handshake that the server
     /// rejects its certificate.
     pub(super) fn refuses(&self, reason: &str) {

@@ -1,5 +1,5 @@
 //! Faults of simulated links, besides those of madsim: delays, links that hold data back, and
-//! connection resets.
+//! connections that are reset or refused.
 
 use std::{
     cell::RefCell,
@@ -21,6 +21,7 @@ pub(super) type Link = (IpAddr, IpAddr);
 struct Links {
     delays: BTreeMap<Link, Duration>,
     held: BTreeSet<Link>,
+    refused: BTreeSet<Link>,
     /// The ends of connections, in the order of their creation.
     ends: Vec<Weak<End>>,
 }
@@ -53,6 +54,14 @@ pub fn set_link_held(from: IpAddr, to: IpAddr, held: bool) {
     released.iter().for_each(|end| end.wake());
 }
 
+/// Sets whether new connections from `from` to `to` are refused.
+pub fn set_link_refused(from: IpAddr, to: IpAddr, refused: bool) {
+    LINKS.with_borrow_mut(|links| match refused {
+        true => links.refused.insert((from, to)),
+        false => links.refused.remove(&(from, to)),
+    });
+}
+
 /// Resets every connection between the two addresses, at both ends. New connections can be made at
 /// once.
 pub fn reset_connections(a: IpAddr, b: IpAddr) {
@@ -71,6 +80,11 @@ pub(super) fn delay((from, to): Link) -> Duration {
 /// Returns whether data in this direction is held back.
 pub(super) fn is_held(link: Link) -> bool {
     LINKS.with_borrow(|links| links.held.contains(&link))
+}
+
+/// Returns whether new connections in this direction are refused.
+pub(super) fn is_refused(link: Link) -> bool {
+    LINKS.with_borrow(|links| links.refused.contains(&link))
 }
 
 /// The reverse direction.

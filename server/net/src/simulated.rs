@@ -138,7 +138,10 @@ async fn dial(host_and_port: &str) -> io::Result<Stream> {
             continue;
         }
         let is_refused = match &connected {
-            Ok(stream) => !is_listened_to(stream.peer_addr()?),
+            Ok(stream) => {
+                let (from, to) = (stream.local_addr()?, stream.peer_addr()?);
+                !is_listened_to(to) || links::is_refused((from.ip(), to.ip()))
+            }
             Err(_) => false,
         };
         sleep(DIAL_TIME).await;

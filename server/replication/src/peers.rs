@@ -47,7 +47,8 @@ pub struct Peers {
 pub struct PeerClient {
     name: Arc<str>,
     peer_urls: Arc<[String]>,
-    service: InterceptedService<Channel, Caller>,
+    channel: Channel,
+    caller: Caller,
 }
 
 /// A client for the service of the peer port.
@@ -113,7 +114,7 @@ impl Peers {
             backoff_max: interval,
             ..channel_options()
         };
-        TakeoverRpc::new(self.dial_with("", peer_urls, options).service)
+        TakeoverRpc::new(self.dial_with("", peer_urls, options).service())
     }
 
     fn dial_with(&self, name: &str, peer_urls: &[String], options: ChannelOptions) -> PeerClient {
@@ -121,7 +122,8 @@ impl Peers {
         PeerClient {
             name: name.into(),
             peer_urls: peer_urls.into(),
-            service: InterceptedService::new(channel, self.caller.clone()),
+            channel,
+            caller: self.caller.clone(),
         }
     }
 
@@ -200,9 +202,18 @@ impl PeerClient {
         &self.name
     }
 
+    /// Whether the host of the peer refuses a new connection.
+    pub(crate) async fn is_refused(&self) -> bool {
+        self.channel.is_refused().await
+    }
+
+    fn service(&self) -> InterceptedService<Channel, Caller> {
+        InterceptedService::new(self.channel.clone(), self.caller.clone())
+    }
+
     /// Returns a client for the calls of the peer protocol.
     pub fn rpc(&self) -> PeerRpc {
-        peer_client::PeerClient::new(self.service.clone())
+        peer_client::PeerClient::new(self.service())
             .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(PEER_MESSAGE_BYTES_MAX)
     }

@@ -98,15 +98,19 @@ async fn note(node: &Arc<Node>, request: peer::IntroduceRequest) -> Result<u64, 
     if node.members().get(member_id).is_none() {
         return Err(Status::not_found("not a member of this cluster"));
     }
-    let attributes = MemberAttributes {
-        member_id,
-        name: request.name,
-        client_urls: request.client_urls,
-        instance: request.instance,
-    };
-    let noted = clock::timeout(NOTE_TIMEOUT, node.propose_attributes(attributes)).await;
+    let noted = node.propose_attributes(attributes(request));
+    let noted = clock::timeout(NOTE_TIMEOUT, noted).await;
     if let Ok(Err(error)) = noted {
         tracing::debug!(member_id, %error, "cannot record the instance of a member");
     }
     Ok(node.directory_id_of(member_id).unwrap_or(0))
+}
+
+pub(super) fn attributes(request: peer::IntroduceRequest) -> MemberAttributes {
+    MemberAttributes {
+        member_id: request.member_id,
+        name: request.name,
+        client_urls: request.client_urls,
+        instance: request.instance,
+    }
 }

@@ -5,7 +5,8 @@
 //! start, a member introduces itself to its peers before it votes, appends or serves. A member with
 //! data asks whether its data is complete: see [`restart_check`]. A member with an empty directory
 //! must be admitted ([`application`]), and so must a restored one. All of this happens within one
-//! history: [`origin`] keeps members of different ones apart.
+//! history: [`origin`] keeps members of different ones apart. A member whose log is damaged first gets
+//! back what it has acknowledged: see [`repair`].
 //!
 //! Each data directory has a random number, its *instance*. A member takes part only after its
 //! instance has been recorded where every later directory of the same member will be compared with
@@ -37,8 +38,8 @@ use quorate_proto::peer;
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{
-    Directory, InitialData, LogOptions, LogPosition, OnFatal, Origin, Progress, Provenance,
-    StateFiles, Storage, StorageError, ValueOptions, Values,
+    Directory, InitialData, LogPosition, Origin, Progress, Provenance, StateFiles, StorageError,
+    ValueOptions, Values,
 };
 use tokio::sync::Mutex;
 use tonic::Status;
@@ -54,12 +55,14 @@ mod displaced;
 mod error;
 mod forced;
 mod origin;
+mod repair;
 mod restart_check;
 
 pub(crate) use application::with_jitter;
 pub(crate) use contacts::{Contacts, OTHER_CLUSTER, OTHER_ORIGIN};
 pub(crate) use error::AdmissionError;
 pub(crate) use origin::{Relation, judge as judge_origin};
+pub(crate) use repair::{OpenError, Opening};
 pub(crate) use restart_check::PendingPeers;
 
 /// Message of the error for calls to a member that does not take part yet.
@@ -208,23 +211,6 @@ impl Admission {
         self.directory.lock().await.state_files(options).await
     }
 
-    /// Opens the data directory. Must be called after the member was admitted.
-    pub(crate) async fn open(
-        &self,
-        options: LogOptions,
-        value_options: ValueOptions,
-        on_fatal: OnFatal,
-    ) -> Result<Storage, StorageError> {
-        let storage = self
-            .directory
-            .lock()
-            .await
-            .open(options, value_options, on_fatal)
-            .await?;
-        self.values.get_or_init(|| storage.values.clone());
-        Ok(storage)
-    }
-
     /// Returns the values as soon as the directory is open. Members that replay their logs may need
     /// each other's values before any of them has started Raft.
     pub(crate) fn values(&self) -> Option<&Values> {
@@ -295,6 +281,16 @@ impl Answer {
     }
 }
 
+/// Returns the progress that the asking member has acknowledged to the answering one.
+fn acknowledged(answer: &peer::IntroduceResponse) -> Progress {
+    let last = answer.last_log_id.map(|last| LogPosition {
+        term: last.term,
+        index: last.index,
+    });
+    let term = answer.term;
+    Progress { term, last }
+}
+
 /// Returns the random part of a new origin.
 fn random_nonce() -> io::Result<u64> {
     Ok(getrandom::u64().map_err(io::Error::other)?.max(1))
@@ -315,19 +311,12 @@ async fn introduce(
         Ok(answer) => {
             contacts.established(peer_id);
             let answer = answer.into_inner();
-            let last = answer.last_log_id.map(|last| LogPosition {
-                term: last.term,
-                index: last.index,
-            });
             Some(Answer {
                 peer_id,
                 provenance: answer.origin.parse().ok()?,
                 is_founding: answer.is_founding,
                 known_instance: answer.known_instance,
-                acknowledged: Progress {
-                    term: answer.term,
-                    last,
-                },
+                acknowledged: acknowledged(&answer),
             })
         }
         Err(status) => {

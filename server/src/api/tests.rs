@@ -77,6 +77,7 @@ scenarios! {
     status::returns_hashes_of_the_state,
     status::unavailable_operations_return_errors,
     http::pages_support_only_get,
+    http::a_stalled_log_fails_the_checks_of_health_and_readiness,
     http::unknown_pages_are_not_found,
     http::requests_from_all_origins_are_allowed,
 }

@@ -8,6 +8,7 @@ use axum::{
 };
 use http::StatusCode;
 use quorate_core::alarm::AlarmKind;
+use quorate_replication::raft::DiskTrouble;
 
 use super::{get_only, parameters, text_error, text_headers};
 use crate::{api, node::Node};
@@ -23,6 +24,9 @@ enum Check {
     LinearizableRead,
     /// This member can vote.
     NonLearner,
+    /// The log is not stalled, and not much slower than those of a majority. etcd has no such check, so
+    /// it is listed only if it fails.
+    Disk,
 }
 
 /// A process that fails these checks should be restarted. A full disk or a lost leader is no reason
@@ -35,6 +39,7 @@ const READINESS: &[Check] = &[
     Check::SerializableRead,
     Check::LinearizableRead,
     Check::NonLearner,
+    Check::Disk,
 ];
 
 /// Adds both pages, and one below them for each of their checks.
@@ -69,6 +74,7 @@ async fn respond(
         let health = &node.metrics().health;
         health.checked(page, check.name(), result.is_ok());
         let line = match result {
+            Ok(()) if *check == Check::Disk => continue,
             Ok(()) => format!("[+]{} ok\n", check.name()),
             Err(reason) => {
                 has_failed = true;
@@ -94,6 +100,7 @@ impl Check {
             Self::SerializableRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
+            Self::Disk => "disk",
         }
     }
 
@@ -115,10 +122,18 @@ impl Check {
                 node.with_state(|state| state.revision());
                 Ok(())
             }
-            Self::LinearizableRead => node.read_barrier().await.map_err(message),
+            Self::LinearizableRead => match node.consensus().disk_trouble() {
+                // The read would wait for the disk, and the probe would time out without a reason.
+                Some(DiskTrouble::Stalled(_)) => Err("the log is stalled".to_owned()),
+                _ => node.read_barrier().await.map_err(message),
+            },
             Self::NonLearner => match node.is_learner() {
                 true => Err("not supported for learner".to_owned()),
                 false => Ok(()),
+            },
+            Self::Disk => match node.consensus().disk_trouble() {
+                Some(trouble) => Err(trouble.to_string()),
+                None => Ok(()),
             },
         }
     }

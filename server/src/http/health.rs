@@ -4,14 +4,15 @@ use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
+use quorate_replication::raft::DiskTrouble;
 use serde_json::Value;
 
 use super::{TEXT, parameters, text_error};
 use crate::{api, node::Node};
 
-/// A member is healthy if it has a leader and can read linearizably. With `?serializable=true`, it
-/// only has to respond. In both cases an alarm makes it unhealthy, unless `?exclude=` contains its
-/// name.
+/// A member is healthy if it has a leader, can read linearizably, and its log is not stalled. With
+/// `?serializable=true`, it only has to respond. In both cases an alarm makes it unhealthy, unless
+/// `?exclude=` contains its name.
 pub(super) async fn health(node: Arc<Node>, query: Option<String>) -> Response {
     let serializable = is_serializable(query.as_deref());
     let alarm = raised_alarm(&node, query.as_deref().unwrap_or_default());
@@ -54,6 +55,9 @@ fn raised_alarm(node: &Node, query: &str) -> Option<&'static str> {
 async fn unhealthy_because(node: &Node, serializable: bool) -> Option<String> {
     if serializable {
         return None;
+    }
+    if let Some(stall @ DiskTrouble::Stalled(_)) = node.consensus().disk_trouble() {
+        return Some(format!("DISK ERROR:{stall}"));
     }
     if node.leader().is_none() {
         return Some("RAFT NO LEADER".to_owned());

@@ -139,9 +139,7 @@ impl Node {
         let compaction = Arc::new(Compaction::new(&setup));
         let reconfiguration = Reconfiguration::start(&setup, log.clone(), lease_upkeep.clone());
         let version = ClusterVersion::new(&setup, log.clone());
-        if let Some(retention) = setup.options.retention {
-            task::spawn(AutoCompaction::new(&setup, log.clone()).run(retention));
-        }
+        AutoCompaction::start(&setup, &log);
         task::spawn(reads.clone().run());
         task::spawn(lease_upkeep.clone().run());
         task::spawn(Upkeep::new(&setup, version, checkpoints.clone()).run());
@@ -149,7 +147,7 @@ impl Node {
         task::spawn(compaction.clone().run());
         task::spawn(proposer.clone().run());
         task::spawn(space.clone().run());
-        Arc::new(Self {
+        let node = Arc::new(Self {
             catch_up: CatchUp::new(&setup, reads.clone(), users),
             peer_calls: PeerCalls {
                 consensus: setup.consensus.clone(),
@@ -177,7 +175,9 @@ impl Node {
             peers: setup.peers,
             metrics: setup.metrics,
             stopping: setup.stopping,
-        })
+        });
+        task::spawn(node.clone().avoid_leading_slowly());
+        node
     }
 
     /// The cluster's id.
@@ -405,6 +405,12 @@ impl Node {
     /// [`NodeError::Stopped`].
     pub async fn defragment(&self) -> Result<(), NodeError> {
         self.checkpoints.defragment().await
+    }
+
+    /// Starts a checkpoint that contains `index`, unless there is one. Has no effect while another one is
+    /// being written, or before the entry is applied.
+    pub(crate) async fn start_checkpoint_for(&self, index: u64) {
+        self.checkpoints.start_for(index).await;
     }
 
     /// Returns this member's status, without contacting other members.

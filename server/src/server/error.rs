@@ -8,7 +8,10 @@ use quorate_storage::{REPLACE_REMEDY, StorageError};
 use quorate_tls::TlsError;
 
 use super::{TakeoverError, discovery::DiscoveryError, joining::JoinError};
-use crate::{admission::AdmissionError, config::ClusterError};
+use crate::{
+    admission::{AdmissionError, OpenError},
+    config::ClusterError,
+};
 
 /// Why a member cannot start. The message is a single line and contains a remedy.
 #[derive(Debug, thiserror::Error)]
@@ -19,6 +22,17 @@ pub enum StartError {
     /// The data in the directory cannot be used.
     #[error(transparent)]
     Storage(#[from] StorageError),
+    /// The data is damaged, and the other members have not helped.
+    #[error(
+        "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
+         other members, and then this one again; if that is impossible: {damage}"
+    )]
+    NotRepaired {
+        /// The damage, with its remedy.
+        damage: StorageError,
+        /// The last error of a peer.
+        reason: String,
+    },
     /// The directory contains data of etcd that is not taken over.
     #[error(transparent)]
     Takeover(#[from] TakeoverError),
@@ -80,6 +94,16 @@ pub enum StartError {
     /// Threads cannot be started, or random numbers are not available.
     #[error("cannot start threads: {0}; raise the limits on processes and memory")]
     System(io::Error),
+}
+
+impl From<OpenError> for StartError {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Storage(error) => error.into(),
+            OpenError::Refused(error) => error.into(),
+            OpenError::NotRepaired(damage, reason) => Self::NotRepaired { damage, reason },
+        }
+    }
 }
 
 impl StartError {

@@ -15,7 +15,10 @@ use super::{
     serving::{Gates, Port, peer_services},
     takeover::{self, FirstElection, Standing},
 };
-use crate::{admission::Admission, config::Config};
+use crate::{
+    admission::{Admission, Opening},
+    config::Config,
+};
 
 /// A member that has joined its cluster, but has not started Raft.
 pub(super) struct Opened {
@@ -68,9 +71,14 @@ pub(super) async fn open(
     }
     let on_fatal = hooks.on_fatal.clone();
     let log_failed = Arc::new(move |error: &StorageError| on_fatal(error.to_string()));
-    let storage = admission
-        .open(tuning.log.clone(), tuning.values, log_failed)
-        .await?;
+    let opening = Opening {
+        log: tuning.log.clone(),
+        values: tuning.values,
+        on_fatal: log_failed,
+        election_timeout: config.election_timeout,
+        may_repair: !config.force_new_cluster,
+    };
+    let storage = admission.open(&opening).await?;
     let (state, election) = match founded {
         Some((state, election)) => {
             let missing = storage.values.claim(&state);

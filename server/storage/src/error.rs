@@ -28,6 +28,13 @@ pub enum StorageError {
         cause: String,
     },
 
+    /// The log is readable, but has lost entries or a vote that were durable.
+    #[error("data directory {directory}: the end of the log is lost; {REPLACE_REMEDY}")]
+    EndLost {
+        /// The directory.
+        directory: String,
+    },
+
     /// A log segment is missing.
     #[error(
         "{file}: missing, and its entries are still needed; if it was moved, move it back; otherwise {REPLACE_REMEDY}"
@@ -118,6 +125,17 @@ impl StorageError {
             offset,
             cause: cause.to_owned(),
         }
+    }
+
+    /// Whether data that was durable has changed or is missing.
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Corrupt { .. }
+                | Self::EndLost { .. }
+                | Self::SegmentMissing { .. }
+                | Self::Gap { .. }
+        )
     }
 
     /// Whether the cause is a lack of disk space, which may be temporary.

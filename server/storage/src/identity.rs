@@ -16,9 +16,10 @@ pub const IDENTITY_FILE: &str = "identity";
 
 const TITLE: &str = "quorate data directory";
 
-/// The newest format. It is written only if the file has a line about the origin, so that earlier
-/// releases can use the directory until its cluster has one.
-const FORMAT: u32 = 2;
+/// The newest format. A file has the oldest one that allows its lines, so that earlier releases can use
+/// the directory until its cluster is upgraded.
+const FORMAT: u32 = 3;
+const FORMAT_WITHOUT_PEERS: u32 = 2;
 const FORMAT_WITHOUT_ORIGIN: u32 = 1;
 
 /// Values of the `standing` line.
@@ -37,7 +38,15 @@ const FORCING: &str = "forcing";
 /// Line for a founder that has given way to the cluster that it was a member of.
 const DISPLACED: &str = "displaced";
 
-/// Maximum size of an identity file in bytes. Only the member's name has a variable length.
+/// Lines for the steps of a [`Repair`].
+const DAMAGED: &str = "damaged";
+const REPAIRING: &str = "repairing";
+
+/// Maximum number of `peer` lines, and maximum length of their URLs in bytes.
+const PEERS_MAX: usize = 32;
+const PEER_URL_BYTES_MAX: usize = 512;
+
+/// Maximum size of an identity file in bytes. Only the member's name has no limit of its own.
 const IDENTITY_BYTES_MAX: usize = 64 * 1024;
 
 /// The member that a directory belongs to.
@@ -79,9 +88,30 @@ pub struct Identity {
     pub pledge: Pledge,
     /// Whether the member has founded a second cluster, and has stopped for that reason.
     pub is_displaced: bool,
+    /// A URL of each other member, for a repair. Empty until the vote has a copy.
+    pub peers: BTreeMap<u64, String>,
+    /// The state of a repair that is not complete.
+    pub repair: Option<Repair>,
+}
+
+/// How far the repair of a log has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Repair {
+    /// The log looks intact, but has lost its end.
+    Needed,
+    /// The newest checkpoint is from another member, and the log is not replaced yet.
+    Fetched,
 }
 
 impl Identity {
+    /// Sets the peers, except those that do not fit in the file.
+    pub(super) fn with_peers(self, peers: BTreeMap<u64, String>) -> Self {
+        let fits = |url: &str| url.len() <= PEER_URL_BYTES_MAX && !url.contains(char::is_control);
+        let peers = peers.into_iter().filter(|(_, url)| fits(url));
+        let peers = peers.take(PEERS_MAX).collect();
+        Self { peers, ..self }
+    }
+
     /// What the directory says about the origin of its history.
     pub fn provenance(&self) -> Provenance {
         self.origin.unwrap_or(match self.is_member {
@@ -142,6 +172,8 @@ impl Identity {
             origin: None,
             pledge: Pledge::default(),
             is_displaced: false,
+            peers: BTreeMap::new(),
+            repair: None,
         }
     }
 
@@ -191,7 +223,7 @@ impl Identity {
         let missing = || corrupt("a line is missing");
         let format = lines.field("format").and_then(|value| value.parse().ok());
         let format = format.ok_or_else(missing)?;
-        if format != FORMAT_WITHOUT_ORIGIN {
+        if ![FORMAT_WITHOUT_ORIGIN, FORMAT_WITHOUT_PEERS].contains(&format) {
             check_format(path, format, FORMAT)?;
         }
         lines.identity().ok_or_else(missing)
@@ -237,6 +269,13 @@ impl<'a> Lines<'a> {
                 (FORCED, "") => identity.was_forced = true,
                 (FORCING, "") => identity.is_forcing = true,
                 (DISPLACED, "") => identity.is_displaced = true,
+                (DAMAGED, "") => identity.repair = Some(Repair::Needed),
+                (REPAIRING, "") => identity.repair = Some(Repair::Fetched),
+                ("peer", peer) => {
+                    let (id, url) = peer.split_once(' ')?;
+                    let id = u64::from_str_radix(id, 16).ok()?;
+                    identity.peers.insert(id, url.to_owned());
+                }
                 ("refused", reason) => identity.refused = Some(reason.to_owned()),
                 ("origin", origin) => identity.origin = Some(origin.parse().ok()?),
                 ("pledge", pledge) => identity.pledge = pledge.parse().ok()?,
@@ -256,10 +295,14 @@ impl fmt::Display for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{TITLE}")?;
         let has_pledge = self.pledge != Pledge::default();
-        match self.origin.is_some() || has_pledge {
-            true => writeln!(out, "format {FORMAT}")?,
-            false => writeln!(out, "format {FORMAT_WITHOUT_ORIGIN}")?,
-        }
+        let format = if !self.peers.is_empty() || self.repair.is_some() {
+            FORMAT
+        } else if self.origin.is_some() || has_pledge {
+            FORMAT_WITHOUT_PEERS
+        } else {
+            FORMAT_WITHOUT_ORIGIN
+        };
+        writeln!(out, "format {format}")?;
         writeln!(out, "member {:016x}", self.owner.member_id)?;
         writeln!(out, "cluster {:016x}", self.owner.cluster_id)?;
         // Escaping keeps the name on one line.
@@ -279,6 +322,14 @@ impl fmt::Display for Identity {
         }
         for (id, instance) in &self.founders {
             writeln!(out, "founder {id:016x} {instance:016x}")?;
+        }
+        for (id, url) in &self.peers {
+            writeln!(out, "peer {id:016x} {url}")?;
+        }
+        match self.repair {
+            Some(Repair::Needed) => writeln!(out, "{DAMAGED}")?,
+            Some(Repair::Fetched) => writeln!(out, "{REPAIRING}")?,
+            None => {}
         }
         if self.is_retired {
             writeln!(out, "{RETIRED}")?;

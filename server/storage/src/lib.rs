@@ -29,6 +29,7 @@ mod metrics;
 mod origin;
 mod progress;
 mod read_ahead;
+mod repair;
 mod space;
 #[cfg(test)]
 #[cfg(not(madsim))]
@@ -43,16 +44,17 @@ pub use checkpoint::{
 };
 pub use error::StorageError;
 pub use error::{REPLACE_REMEDY, is_out_of_space};
-pub use identity::{IDENTITY_FILE, Identity, Owner};
+pub use identity::{IDENTITY_FILE, Identity, Owner, Repair};
 pub use layout::{
     ETCD_WAL, EtcdFiles, FENCE_FILE, LOCK_FILE, Layout, MEMBER_DIRECTORY, REPLACES_FILE, lock_soon,
 };
 pub use log::{
-    Log, LogEntry, LogOptions, LogPosition, OnDurable, OnFatal, Recovered, TruncatedTail,
+    Log, LogEntry, LogOptions, LogPosition, OnDurable, OnFatal, Pace, Recovered, TruncatedTail,
 };
 pub use metrics::SyncMetrics;
 pub use origin::{Ballot, InitialData, NotAnOrigin, Origin, Pledge, Provenance};
 pub use progress::{Acknowledgements, Progress};
+pub use repair::DAMAGED_PREFIX;
 pub use space::Space;
 pub use space::{Need, SPACE_RETRY_INTERVAL};
 pub use values::{Usage, ValueMetrics, ValueOptions, Values, read_value};
@@ -249,7 +251,10 @@ impl Directory {
         on_fatal: OnFatal,
     ) -> BoxFuture<'_, Result<Storage, StorageError>> {
         Box::pin(async move {
-            if self.identity.is_member {
+            let is_repairing = self.identity.repair == Some(Repair::Fetched);
+            if is_repairing {
+                repair::set_aside(&offloaded(&self.disk)?).await?;
+            } else if self.identity.is_member {
                 log::check_not_lost(&offloaded(&self.disk)?).await?;
             }
             let space = Space::default();
@@ -258,15 +263,34 @@ impl Directory {
                 checkpoints,
                 values,
             } = files.await?;
+            if is_repairing && checkpoints.latest().is_none() {
+                let cause = "the checkpoint of a repair is lost";
+                return Err(StorageError::corrupt(
+                    &self.disk.path(IDENTITY_FILE),
+                    0,
+                    cause,
+                ));
+            }
             let (log, mut recovered) =
                 Log::open(self.disk.clone(), options, space.clone(), on_fatal).await?;
-            agreement::reconcile(&log, &mut recovered, checkpoints.latest()).await?;
-            if !self.identity.is_member {
+            let reconciled = agreement::reconcile(&log, &mut recovered, checkpoints.latest()).await;
+            if reconciled.as_ref().is_err_and(StorageError::is_damage) {
+                // A repair may follow, so the threads of the log must not use the disk any more.
+                let _ = log.close().await;
+            }
+            reconciled?;
+            if is_repairing && let Some(vote) = &recovered.vote_copy {
+                log.save_vote(vote.clone())
+                    .await
+                    .context("begin", THE_LOG)?;
+                recovered.vote = Some(vote.clone());
+            }
+            if !self.identity.is_member || is_repairing {
                 // Write this only after the log exists: a directory with this mark and without a log
                 // has lost its log.
                 log.flush().await.context("begin", THE_LOG)?;
                 let mut identity = self.identity.clone();
-                identity.is_member = true;
+                (identity.is_member, identity.repair) = (true, None);
                 self.write(identity).await?;
             }
             Ok(Storage {
@@ -350,6 +374,7 @@ fn is_own_file(name: &str) -> bool {
         IDENTITY_FILE,
         progress::ACKNOWLEDGED_FILE,
         ballast::BALLAST_FILE,
+        log::vote_copy::VOTE_FILE,
     ];
     is_data(name) || small.contains(&complete)
 }

@@ -29,6 +29,24 @@ fn acknowledged_writes_survive_ten_killed_leaders() {
 }
 
 #[test]
+fn a_killed_leader_is_replaced_before_the_election_timeout() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        // A put gives up long before such a timeout. The members hand over when they stop.
+        for member in &mut cluster.members {
+            assert!(member.stop().await.success());
+            member.add_flags(&["--election-timeout=30000"]);
+            member.start();
+            member.serves().await;
+        }
+        let old = cluster.leader().await;
+        cluster.members[old].kill();
+        let put = cluster.members[(old + 1) % 3].client().put("a", "b").await;
+        put.expect("there is a new leader");
+    });
+}
+
+#[test]
 fn acknowledged_writes_survive_a_kill_of_all_members() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;

@@ -24,10 +24,10 @@ const REMEDY: &str = "remove the member from the cluster, empty its data directo
                       again (if it is the only member, restore a backup instead: writes since the \
                       backup are lost)";
 
-const FIRST_SEGMENT: &str = "log-0000000000000001";
+pub(crate) const FIRST_SEGMENT: &str = "log-0000000000000001";
 
 /// Size of a segment header, and thus offset of the first batch.
-const HEADER_BYTES: u64 = 512;
+pub(crate) const HEADER_BYTES: u64 = 512;
 
 /// A stopped member with its acknowledged writes and an undamaged copy of its data directory.
 struct Stopped {
@@ -93,7 +93,7 @@ impl Stopped {
 }
 
 /// The files whose names start with `prefix`, sorted.
-fn files(data_dir: &Path, prefix: &str) -> Vec<PathBuf> {
+pub(crate) fn files(data_dir: &Path, prefix: &str) -> Vec<PathBuf> {
     let entries = fs::read_dir(data_dir).expect("readable").flatten();
     let mut files: Vec<_> = entries
         .map(|entry| entry.path())
@@ -112,7 +112,7 @@ fn open(path: &Path) -> File {
     file.expect("open the file")
 }
 
-fn flip(path: &Path, offset: u64) {
+pub(crate) fn flip(path: &Path, offset: u64) {
     let file = open(path);
     let mut byte = [0];
     file.read_exact_at(&mut byte, offset).expect("readable");

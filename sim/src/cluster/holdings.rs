@@ -85,5 +85,5 @@ fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
 /// Whether all queues are empty. Open watches do not count, because clients may still have some.
 pub(super) fn is_idle(node: &Node, plan: &Plan) -> bool {
     let mut load = final_load(node, plan);
-    load.all(|load| load.now == 0 || load.name.starts_with("watch"))
+    load.all(|load| load.now == 0 || matches!(load.name, "watchers" | "watch-streams"))
 }

@@ -151,13 +151,22 @@ impl Member {
 
     /// The term of which this member believes to be the leader.
     pub fn leading_term(&self) -> Option<u64> {
-        let server = self.server()?;
-        (server.leader() == Some(server.member_id())).then(|| server.term())
+        // `Node::leader` would compare a time of the member with the caller's clock.
+        self.server()?.consensus().leading_term()
     }
 
     /// Simulates a power failure: kills the process, and the disk keeps only synced data. Returns
     /// false if the member was already down.
     pub fn crash(&self) -> bool {
+        let was_up = self.kill();
+        if was_up {
+            self.life.disk.crash();
+        }
+        was_up
+    }
+
+    /// Like [`Self::crash`], but the disk keeps unsynced data.
+    pub fn kill(&self) -> bool {
         let mut state = self.life.state();
         if state.server.is_none() && !self.is_starting(&state) {
             return false;
@@ -167,7 +176,6 @@ impl Member {
         state.is_off = true;
         drop(state);
         Handle::current().kill(self.node);
-        self.life.disk.crash();
         true
     }
 
@@ -342,6 +350,10 @@ impl Life {
         if let Some(backup) = &config.backup {
             let scheduled = server.schedule_backups(backup, lineage.backups.clone());
             scheduled.expect("simulated threads always start");
+        }
+        // A repair has fetched a newer one.
+        if let Some(index) = self.disk.newest_checkpoint() {
+            recorder.starts_from(self.number, index);
         }
         let node = server.node().clone();
         let stop = Signal::new();

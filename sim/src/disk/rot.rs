@@ -1,5 +1,7 @@
 //! Bit rot: flips single bits in files.
 
+use quorate_storage::DAMAGED_PREFIX;
+
 use super::{CHECKPOINTS, SEGMENT_HEADER_BYTES, SEGMENTS, SimDisk};
 
 /// First bytes of a log batch.
@@ -80,10 +82,19 @@ impl SimDisk {
         checkpoints.last().and_then(|name| checkpoint_index(name))
     }
 
-    /// Repairs the damage of [`Self::rot`].
+    /// Repairs the damage of [`Self::rot`], unless the member has set the file aside.
     pub fn restore(&self, rot: &Rot) {
-        self.health().rotten.remove(&rot.name);
-        self.flip(rot);
+        let aside = rot.name.replacen('/', &format!("/{DAMAGED_PREFIX}"), 1);
+        if self.content.content(&aside).is_none() {
+            self.health().rotten.remove(&rot.name);
+            self.flip(rot);
+        }
+    }
+
+    /// Whether the member has stored what it needs for a repair.
+    pub fn is_repairable(&self) -> bool {
+        let identity = self.content.content("member/identity");
+        identity.is_some_and(|text| String::from_utf8_lossy(&text).contains("\npeer "))
     }
 
     fn flip(&self, rot: &Rot) {

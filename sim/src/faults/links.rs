@@ -9,7 +9,7 @@ use std::{
 };
 
 use madsim::{net::NetSim, task::NodeId};
-use quorate_net::{set_link_delay, set_link_held};
+use quorate_net::{set_link_delay, set_link_held, set_link_refused};
 
 /// Source and destination.
 type Link = (IpAddr, IpAddr);
@@ -24,6 +24,8 @@ struct Broken {
     cuts: BTreeMap<(NodeId, NodeId), u64>,
     /// Number of faults that hold back data on each link.
     holds: BTreeMap<Link, u64>,
+    /// Number of faults that refuse connections on each link.
+    refusals: BTreeMap<Link, u64>,
     /// Delays of each link, by fault number. The longest one applies.
     delays: BTreeMap<Link, BTreeMap<u64, Duration>>,
 }
@@ -74,6 +76,14 @@ impl Links {
         if *holds == 0 {
             set_link_held(from, to, false);
         }
+    }
+
+    /// Refuses new connections, or undoes one such call.
+    pub fn refuse(&self, (from, to): Link, begins: bool) {
+        let mut broken = self.broken();
+        let refusals = broken.refusals.entry((from, to)).or_default();
+        *refusals = if begins { *refusals + 1 } else { *refusals - 1 };
+        set_link_refused(from, to, *refusals > 0);
     }
 
     /// Delays links because of the fault with number `fault`.

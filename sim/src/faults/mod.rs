@@ -2,6 +2,7 @@
 
 mod directories;
 mod disks;
+mod leaders;
 mod lifecycle;
 mod links;
 mod losses;
@@ -10,9 +11,13 @@ mod membership;
 mod network;
 mod operations;
 mod points;
+mod repairs;
 mod values;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::AtomicU64},
+    time::Duration,
+};
 
 use madsim::{
     task::NodeId,
@@ -48,6 +53,8 @@ pub struct Injector {
     patience: Duration,
     /// Held while members change, and exclusively while one is replaced and during a procedure.
     member_changes: Arc<RwLock<()>>,
+    /// Number of members that have not repaired their logs yet.
+    damaged: Arc<AtomicU64>,
 }
 
 impl Injector {
@@ -66,6 +73,7 @@ impl Injector {
             election: Duration::from_millis(plan.cluster.election_ms),
             patience: Duration::from_millis(schedule.run_ms + schedule.quiet_ms),
             member_changes: Arc::default(),
+            damaged: Arc::default(),
         }
     }
 
@@ -158,7 +166,7 @@ impl Injector {
         }
     }
 
-    /// Injects faults of value files, and carries out the actions of the operator.
+    /// Injects faults of leaders, logs and value files, and carries out the actions of the operator.
     async fn inject_further(
         &self,
         number: u64,
@@ -167,6 +175,16 @@ impl Injector {
         operator: &Arc<Mutex<Session>>,
     ) {
         match fault {
+            Fault::Kill {
+                target, checked, ..
+            } => self.kill(target, time, checked).await,
+            Fault::ForgeReset { target, .. } => self.forge_reset(target, time).await,
+            Fault::SlowLeader {
+                fsync_us, checked, ..
+            } => self.slow_leader(number, fsync_us, time, checked).await,
+            Fault::SlowDisks { fsync_us, .. } => self.slow_disks(number, fsync_us, time).await,
+            Fault::DamageLog { target, .. } => self.damage_log(target, time).await,
+
             Fault::BadReads {
                 target,
                 delay_ms,

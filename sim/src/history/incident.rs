@@ -38,6 +38,25 @@ pub enum Incident {
         /// The member.
         member: u64,
     },
+    /// The syncs of all disks become equally slow.
+    AllSyncsSlow,
+    /// They have their usual speed again.
+    AllSyncsMended,
+    /// A proxy resets the connections between a follower and its leader.
+    Reset {
+        /// The follower.
+        member: u64,
+    },
+    /// It refuses new ones.
+    Refused {
+        /// The follower.
+        member: u64,
+    },
+    /// It accepts them again.
+    Accepted {
+        /// The follower.
+        member: u64,
+    },
     /// Links are cut.
     Cut(Partition),
     /// These links work again.
@@ -112,6 +131,8 @@ pub enum ProcessEvent {
     LosesPowerAt(String),
     /// It loses its power, and no fault starts it again.
     Fails,
+    /// It is killed, while its host keeps running.
+    IsKilled,
     /// It is asked to stop gracefully.
     IsToldToStop,
     /// It has done that.
@@ -197,6 +218,24 @@ pub enum SlowLinks {
 }
 
 impl Incident {
+    /// Whether this begins a fault that lasts until [its end](Self::ends), or for good.
+    pub fn lasts(&self) -> bool {
+        match self {
+            Self::Process { event, .. } => event.end().is_some(),
+            // The end of bit rot is not recorded, since the member can use an older file instead.
+            Self::DiskBreaks { fault, .. } => !matches!(fault, DiskFault::Rots { .. }),
+            Self::SyncsSlow { .. }
+            | Self::AllSyncsSlow
+            | Self::Refused { .. }
+            | Self::Cut(_)
+            | Self::CutForGood { .. }
+            | Self::Held { .. }
+            | Self::Delayed { .. }
+            | Self::AlarmRaised { .. } => true,
+            _ => false,
+        }
+    }
+
     /// Whether this incident ends the fault that began with `begin`.
     pub fn ends(&self, begin: &Self) -> bool {
         match (begin, self) {
@@ -211,6 +250,8 @@ impl Incident {
             | (Self::SyncsSlow { member, .. }, Self::SyncsMended { member: same }) => {
                 member == same
             }
+            (Self::AllSyncsSlow, Self::AllSyncsMended) => true,
+            (&Self::Refused { member }, end) => *end == Self::Accepted { member },
             (Self::Cut(partition), Self::Mended(same)) => partition == same,
             (&Self::Held { from, to }, end) => *end == Self::Released { from, to },
             (Self::Delayed { links, .. }, Self::DelayEnds(same)) => links == same,
@@ -229,6 +270,7 @@ impl ProcessEvent {
             Self::LosesPower
             | Self::LosesPowerAt(_)
             | Self::Fails
+            | Self::IsKilled
             | Self::HasStopped
             | Self::Halts(_) => Some(Self::StartsAgain),
             Self::IsPaused | Self::IsSuspended => Some(Self::Resumes),

@@ -13,6 +13,9 @@
 //! A leader cannot end leases while it is paused, or while its disk is stalled or full. Members
 //! also refuse to end leases while a CORRUPT alarm is raised; the leader repeats its proposal every
 //! few seconds.
+//!
+//! Slow disks can do the same. A leader does not know a lease before it has applied the grant, and it
+//! appends nothing while a majority takes longer than the election timeout to answer. Its reports show both.
 
 use std::collections::BTreeMap;
 
@@ -45,6 +48,8 @@ const FULL_DISK_SILENCE_NS: u64 = 1_000_000_000;
 pub(super) struct Life {
     pub(super) lease: i64,
     pub(super) ttl_ns: u64,
+    /// The record of its grant.
+    pub(super) grant: usize,
     /// Upper bound for the time of the last renewal.
     pub(super) renewed_ns: u64,
     /// Time of the end, and its record.
@@ -59,8 +64,8 @@ pub(super) struct Lateness<'a> {
     /// The leader of each term, and when it was first seen.
     leaders: BTreeMap<u64, (u64, u64)>,
     hindered: Vec<Hindered>,
-    /// See [`appended`].
-    appended: Vec<(u64, u64, u64)>,
+    /// See [`reports`].
+    reports: Vec<Report>,
 }
 
 impl<'a> Lateness<'a> {
@@ -70,12 +75,14 @@ impl<'a> Lateness<'a> {
             _ => None,
         };
         let records = history.records().iter();
+        let (reports, mut hindered) = (reports(history), hindered(history));
+        hindered.extend(without_appends(&reports, clocks));
         Self {
             ledger,
             clocks,
             leaders: records.rev().filter_map(leader).collect(),
-            hindered: hindered(history),
-            appended: appended(history),
+            hindered,
+            reports,
         }
     }
 
@@ -92,6 +99,9 @@ impl<'a> Lateness<'a> {
         let (mut lived_ns, mut allowed_ns) = (0, life.ttl_ns + LATE_NS);
         let mut slack_ns = 0;
         let mut settled = false;
+        let known_ns = life
+            .renewed_ns
+            .max(self.unknown_until_ns(life).unwrap_or(0));
         let ended_ns = self.appended_ns(life).unwrap_or(life.ended_ns);
         for pair in log[first.saturating_sub(1)..].windows(2) {
             let [before, entry] = pair else { break };
@@ -111,7 +121,7 @@ impl<'a> Lateness<'a> {
                 if !settled {
                     slack_ns = life.ttl_ns / 2;
                 }
-            } else if before.at_ns >= life.renewed_ns
+            } else if before.at_ns >= known_ns
                 && !self.is_hindered(before.at_ns, entry.at_ns)
                 && !self.is_replaced(entry.term, entry.at_ns)
                 // A leader that is not recorded was in office only briefly, so its time is ignored.
@@ -142,18 +152,26 @@ impl<'a> Lateness<'a> {
         Finding::err(text, [life.end])
     }
 
+    /// The term and index of the entry with this record.
+    fn position(&self, record: usize) -> Option<(u64, u64)> {
+        let entry = self.ledger.log.iter().find(|it| it.record == record)?;
+        Some((entry.term, entry.index))
+    }
+
+    /// When the leader that granted the lease last reported that it has not applied the grant.
+    fn unknown_until_ns(&self, life: &Life) -> Option<u64> {
+        let grant = self.position(life.grant)?;
+        let is_earlier = |report: &Report| (report.term, report.applied) < grant;
+        let last = self.reports[..self.reports.partition_point(is_earlier)].last()?;
+        (last.term == grant.0).then_some(last.at_ns)
+    }
+
     /// When a leader first reported that its log contains the entry that ends the lease.
     fn appended_ns(&self, life: &Life) -> Option<u64> {
-        let end = self
-            .ledger
-            .log
-            .iter()
-            .find(|entry| entry.record == life.end)?;
-        let is_earlier = |report: &(u64, u64, u64)| (report.0, report.1) < (end.term, end.index);
-        let (term, _, at_ns) = self
-            .appended
-            .get(self.appended.partition_point(is_earlier))?;
-        (*term == end.term).then_some(life.ended_ns.min(*at_ns))
+        let end = self.position(life.end)?;
+        let is_earlier = |report: &Report| (report.term, report.last) < end;
+        let first = self.reports.get(self.reports.partition_point(is_earlier))?;
+        (first.term == end.0).then_some(life.ended_ns.min(first.at_ns))
     }
 
     /// Whether the leader of `term` has a successor. If that one commits the last entries of the term,
@@ -218,17 +236,47 @@ fn hindered(history: &History) -> Vec<Hindered> {
     incidents.iter().enumerate().filter_map(period).collect()
 }
 
-/// The last index in the log of each term's leader over time: term, index, time. All three increase
-/// within a term.
-fn appended(history: &History) -> Vec<(u64, u64, u64)> {
+/// What a leader has reported about its log.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Report {
+    term: u64,
+    at_ns: u64,
+    last: u64,
+    applied: u64,
+    member: u64,
+}
+
+/// The reports of all leaders, by term and time. Their indexes increase within a term.
+fn reports(history: &History) -> Vec<Report> {
     let report = |record: &Record| match &record.what {
         What::Told {
+            member,
             told: Told::Raft(view),
-            ..
-        } if view.leads => Some((view.term, view.last(), record.at_ns)),
+        } if view.leads => Some(Report {
+            term: view.term,
+            at_ns: record.at_ns,
+            last: view.last(),
+            applied: view.applied,
+            member: *member,
+        }),
         _ => None,
     };
-    let mut appended: Vec<_> = history.records().iter().filter_map(report).collect();
-    appended.sort_unstable();
-    appended
+    let mut reports: Vec<_> = history.records().iter().filter_map(report).collect();
+    reports.sort_unstable();
+    reports
+}
+
+/// The periods in which a leader applied earlier entries, but could not even append a time stamp.
+fn without_appends(reports: &[Report], clocks: &Clocks) -> Vec<Hindered> {
+    let period = |same: &[Report]| {
+        let (first, last) = (same.first()?, same.last()?);
+        let counted_ns = clocks.counted_ns(first.member, first.at_ns, last.at_ns);
+        (counted_ns > SILENCE_MAX_NS).then_some(Hindered {
+            from_ns: first.at_ns,
+            to_ns: last.at_ns,
+            silence_ns: 0,
+        })
+    };
+    let runs = reports.chunk_by(|a, b| (a.term, a.last) == (b.term, b.last));
+    runs.filter_map(period).collect()
 }

@@ -193,7 +193,7 @@ impl<'a> Lease<'a> {
 
     /// The period from its last renewal to its end, if both are known.
     fn life(&self) -> Option<Life> {
-        let (granted_ns, ttl_s, _) = self.logged_grant?;
+        let (granted_ns, ttl_s, grant) = self.logged_grant?;
         let (ended_ns, end) = self.logged_end?;
         let renewed_ns = granted_ns
             .max(self.last_renewal_ns)
@@ -202,6 +202,7 @@ impl<'a> Lease<'a> {
         known.then_some(Life {
             lease: self.id,
             ttl_ns: ttl_ns(ttl_s),
+            grant,
             renewed_ns,
             ended_ns,
             end,

@@ -19,7 +19,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 32] = [
+const EXPECTED: [Expected; 34] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_server::peer_service",
@@ -82,6 +82,12 @@ const EXPECTED: [Expected; 32] = [
         "there is no leader",
         Reason::Trouble,
     ),
+    // The disk is slow, stalled or full.
+    warning(
+        "quorate_replication::raft::disks",
+        "the disk is much slower",
+        Reason::Trouble,
+    ),
     // A newly installed member waits for the others.
     warning(
         "quorate_server::admission::application",
@@ -128,6 +134,11 @@ const EXPECTED: [Expected; 32] = [
     error(
         "quorate_storage::checkpoint",
         "checkpoint-",
+        Reason::Own(&[Rot]),
+    ),
+    error(
+        "quorate_server::admission::repair",
+        "the data is damaged",
         Reason::Own(&[Rot]),
     ),
     error(

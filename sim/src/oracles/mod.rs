@@ -10,6 +10,7 @@ mod clocks;
 mod compaction;
 mod convergence;
 mod durability;
+mod elections;
 mod floors;
 mod lateness;
 mod leadership;
@@ -54,7 +55,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 20] = [
+pub const ORACLES: [Oracle; 21] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -80,6 +81,11 @@ pub const ORACLES: [Oracle; 20] = [
         name: "leadership",
         promise: "A term has at most one leader.",
         check: Check::Each(leadership::check),
+    },
+    Oracle {
+        name: "elections",
+        promise: "A leader is replaced only if a fault explains it.",
+        check: Check::Each(elections::check),
     },
     Oracle {
         name: "raft",

@@ -136,7 +136,9 @@ impl Plan {
             && *by <= self.cluster.members
         {
             Some("does not name a spare member")
-        } else if matches!(fault, Fault::RotValues { .. }) && !self.keeps_all_copies() {
+        } else if matches!(fault, Fault::RotValues { .. } | Fault::DamageLog { .. })
+            && !self.keeps_all_copies()
+        {
             Some("needs three members, none of which is replaced, lost or damaged otherwise")
         } else if !fault.suits_procedures() && self.has_procedures() {
             Some("cannot be combined with `operate`")

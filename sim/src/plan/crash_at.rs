@@ -23,6 +23,11 @@ pub struct CrashAt {
 }
 
 impl CrashAt {
+    /// The longest time until the member starts again, in milliseconds.
+    pub(super) fn lasts_ms(&self) -> u64 {
+        self.within_ms.saturating_add(self.down_ms)
+    }
+
     pub(super) fn generate(stream: &mut Stream, target: Target, down_ms: u64) -> Self {
         Self {
             target,

@@ -65,6 +65,18 @@ pub enum Fault {
         /// How long it stays down, in milliseconds.
         down_ms: u64,
     },
+    /// The process of a member is killed, but its host keeps running, and loses no data. It starts again
+    /// later.
+    Kill {
+        /// The member.
+        target: Target,
+        /// How long it stays down, in milliseconds.
+        down_ms: u64,
+        /// Whether a leader must be replaced within half an election timeout. No other fault may prevent
+        /// that.
+        #[serde(default)]
+        checked: bool,
+    },
     /// A member is stopped gracefully, as by SIGTERM, and starts again later.
     Restart {
         /// The member.
@@ -135,6 +147,14 @@ pub enum Fault {
         /// Whether connections with clients break, too.
         clients: bool,
     },
+    /// A proxy resets the connections between a follower and the leader. Unless a majority is refused, this
+    /// must not cause an election, so the election timeout must leave time to connect again.
+    ForgeReset {
+        /// The follower. The leader stands for all of them.
+        target: Target,
+        /// How long the proxy then refuses new connections, in milliseconds.
+        refused_ms: u64,
+    },
     /// All links of a member are slow in both directions, including those with clients.
     SlowLink {
         /// The member.
@@ -186,6 +206,25 @@ pub enum Fault {
         /// How long the disk stays slow, in milliseconds.
         for_ms: u64,
     },
+    /// Syncs of the leader's disk are slow, while clients write.
+    SlowLeader {
+        /// Duration of an fsync, in microseconds.
+        fsync_us: Span,
+        /// How long the disk stays slow, in milliseconds.
+        for_ms: u64,
+        /// Whether another member must take over within some seconds, for as long as the disk is slow.
+        /// No other fault may prevent that.
+        #[serde(default)]
+        checked: bool,
+    },
+    /// Syncs of all disks are equally slow. This must not cause an election, so they must take much less
+    /// than an election timeout.
+    SlowDisks {
+        /// Duration of an fsync, in microseconds.
+        fsync_us: Span,
+        /// How long the disks stay slow, in milliseconds.
+        for_ms: u64,
+    },
     /// A sync of a member's disk fails: the process must exit immediately. It starts again later.
     FailFsync {
         /// The member.
@@ -225,10 +264,18 @@ pub enum Fault {
         for_ms: u64,
     },
     /// A member loses its power, and a bit in one of its files has flipped when it starts again. It
-    /// starts without that file or refuses to start. In the latter case the operator restores the
-    /// file.
+    /// starts without that file, repairs itself, or refuses to start. In the last case the operator
+    /// restores the file.
     BitRot {
         /// The member, by number. All such faults together affect at most a minority.
+        target: Target,
+        /// How long it stays down, in milliseconds.
+        down_ms: u64,
+    },
+    /// Like `BitRot`, but nobody restores the file: the member must repair itself. Nothing happens if more
+    /// than a minority would be damaged at the same time.
+    DamageLog {
+        /// The member.
         target: Target,
         /// How long it stays down, in milliseconds.
         down_ms: u64,

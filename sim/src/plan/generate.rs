@@ -46,6 +46,10 @@ pub enum Focus {
     Lifecycle,
     /// Value files that are damaged, lost, slow and cleaned, during other faults.
     Values,
+    /// Faults that must not cause an election, and then leaders that must be replaced quickly.
+    Failover,
+    /// Logs and checkpoints that are damaged on several members, during other faults.
+    Repair,
 }
 
 impl Plan {
@@ -76,6 +80,8 @@ impl Plan {
             }
             Focus::Lifecycle => plan.add_lifecycle(),
             Focus::Values => plan.add_value_faults(),
+            Focus::Failover => plan.add_failovers(),
+            Focus::Repair => plan.add_log_damage(),
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -206,6 +212,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
         Focus::Everything | Focus::Backups | Focus::Values => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
+        Focus::Failover | Focus::Repair => members = stream.pick(&[3, 3, 5]),
         Focus::Lifecycle => {
             members = stream.pick(&[1, 1, 1, 3, 3, 3, 5]);
             spares = MACHINES - members;
@@ -254,6 +261,8 @@ mod tests {
             Focus::Backups,
             Focus::Lifecycle,
             Focus::Values,
+            Focus::Failover,
+            Focus::Repair,
         ] {
             for seed in 0..500 {
                 let plan = Plan::generate(seed, focus);

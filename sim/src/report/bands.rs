@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::history::{DiskFault, History, Incident, Text as _, What};
+use crate::history::{History, Incident, Text as _, What};
 
 /// A fault that lasts for some time, or an event at a single moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -20,19 +20,17 @@ pub(super) struct Band {
     pub(super) end: Option<usize>,
 }
 
-/// Returns the sort of a fault that begins with this incident, and whether it has an end.
-fn kind(incident: &Incident) -> (&'static str, bool) {
+/// Returns the sort of a fault that begins with this incident.
+fn sort(incident: &Incident) -> &'static str {
     match incident {
-        Incident::Process { event, .. } if event.end().is_some() => ("down", true),
-        // The end of bit rot is not recorded, since the member can use an older file instead.
-        Incident::DiskBreaks { fault, .. } => ("disk", !matches!(fault, DiskFault::Rots { .. })),
-        Incident::SyncsSlow { .. } => ("disk", true),
+        Incident::Process { event, .. } if event.end().is_some() => "down",
+        Incident::DiskBreaks { .. } | Incident::SyncsSlow { .. } | Incident::AllSyncsSlow => "disk",
         Incident::Cut(_)
         | Incident::CutForGood { .. }
+        | Incident::Refused { .. }
         | Incident::Held { .. }
-        | Incident::Delayed { .. } => ("link", true),
-        Incident::AlarmRaised { .. } => ("other", true),
-        _ => ("other", false),
+        | Incident::Delayed { .. } => "link",
+        _ => "other",
     }
 }
 
@@ -52,7 +50,7 @@ pub(super) fn bands(history: &History) -> Vec<Band> {
         if open.len() < before {
             continue;
         }
-        let (sort, lasts) = kind(incident);
+        let (sort, lasts) = (sort(incident), incident.lasts());
         open.extend(lasts.then_some((incident, bands.len())));
         let text = incident.text();
         bands.push(Band {

@@ -16,7 +16,10 @@ use super::{
     applier::{Applier, Raft},
     config::{ConsensusOptions, append_patience, config},
     contact::LeaderContact,
-    convert, founding, heartbeat,
+    convert,
+    disks::Disks,
+    failover::Failover,
+    founding, heartbeat,
     leadership::{LeaderWatch, Leadership},
     log_store::LogStore,
     network::Network,
@@ -42,6 +45,7 @@ pub struct Consensus {
     checkpoints: Checkpoints,
     pub(super) leaders: LeaderWatch,
     pub(super) log_store: LogStore,
+    pub(super) disks: Disks,
     /// The last term in which this member has started to transfer its leadership.
     pub(super) transferred_term: Arc<AtomicU64>,
 }
@@ -74,6 +78,7 @@ impl Consensus {
             let member_id = options.member_id;
             let config = Arc::new(config(&options)?);
             let mut log_store = LogStore::new(storage)?;
+            log_store.align_votes(storage).await?;
             let is_founder = founding::begin(&mut log_store, &options).await?;
             // The replay may need a repair already.
             task::spawn(repair::run(storage.values.clone(), peers.clone()));
@@ -88,13 +93,11 @@ impl Consensus {
             .await?;
             applier.replay(log_store.clone()).await?;
             let transfers = Transfers::new(storage.state_files());
-            let acknowledged = Acknowledged::default();
-            if let Some(vote) = log_store.saved_vote() {
-                acknowledged.note_term(vote.leader_id.voted_for, vote.leader_id.term);
-            }
-            let peers_metrics = peers.metrics().clone();
+            let acknowledged = Acknowledged::shown_by(log_store.saved_vote());
+            let (disks, metrics) = (Disks::default(), peers.metrics().clone());
             let network = Network {
-                peers,
+                peers: peers.clone(),
+                disks: disks.clone(),
                 acknowledged: acknowledged.clone(),
                 log_store: log_store.clone(),
                 transfers: transfers.clone(),
@@ -112,26 +115,40 @@ impl Consensus {
                 transfers,
                 contact,
                 acknowledged,
+                disks: disks.clone(),
             };
             let consensus = Self {
                 member_id,
                 election_timeout: options.election_timeout,
-                traced_service: TracedService::new(service.clone(), tap, peers_metrics),
+                traced_service: TracedService::new(service.clone(), tap.clone(), metrics),
                 service,
                 checkpoints: storage.checkpoints.clone(),
                 leaders,
                 log_store,
+                disks,
                 raft,
                 transferred_term: Arc::default(),
             };
-            task::spawn(consensus.leaders.clone().run());
-            let heartbeats = heartbeat::send(consensus.clone(), options.heartbeat_interval);
-            task::spawn(heartbeats);
+            consensus.spawn_tasks(options.heartbeat_interval, peers, tap);
             if is_founder {
                 let _ = consensus.raft.trigger().elect(false).await;
             }
             Ok(consensus)
         })
+    }
+
+    /// Starts the tasks that run until Raft stops.
+    fn spawn_tasks(&self, heartbeat_interval: Duration, peers: Arc<Peers>, tap: Tap) {
+        task::spawn(self.leaders.clone().run());
+        task::spawn(heartbeat::send(self.clone(), heartbeat_interval));
+        task::spawn(self.clone().compare_disks());
+        let failover = Failover {
+            consensus: self.clone(),
+            contact: self.service.contact.clone(),
+            peers,
+            tap,
+        };
+        task::spawn(failover.run());
     }
 
     /// Id of this member.
@@ -150,7 +167,8 @@ impl Consensus {
     }
 
     /// Returns the current term and its leader. A leader counts as lost if it had no contact with
-    /// this member, or with a majority if this member leads, for so long that an election is due.
+    /// this member, or with a majority if this member leads, for so long that an election is due, or if
+    /// its process is gone.
     pub fn leadership(&self) -> Leadership {
         self.leaders.leadership()
     }
@@ -340,6 +358,13 @@ impl Consensus {
     /// The saved vote cannot be read.
     pub fn stored_progress(storage: &Storage) -> std::io::Result<Progress> {
         LogStore::new(storage).map(|log_store| log_store.progress())
+    }
+
+    /// Whether the copy of the vote is newer than the one in the log. The log is written first, so it has
+    /// then lost its end.
+    pub fn has_lost_vote(storage: &Storage) -> bool {
+        let lost = LogStore::new(storage).and_then(|log_store| log_store.lost_vote(storage));
+        matches!(lost, Ok(Some(_)))
     }
 
     /// Returns the progress that another member has acknowledged to this one.

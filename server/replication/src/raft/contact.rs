@@ -1,6 +1,7 @@
-//! Time of the last contact with the leader.
+//! The contact with the leader: its last message, and its open streams.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -16,14 +17,38 @@ struct Inner {
     last: Mutex<Option<Contact>>,
     /// After this time without contact, a leader counts as lost.
     silence_max: Duration,
-    /// Wakes the task in [`LeaderContact::resumed`].
-    resumed: Notify,
+    /// Number of open streams of append requests, by term. Never 0.
+    streams: Mutex<BTreeMap<u64, usize>>,
+    /// Wakes the task in [`LeaderContact::changed`].
+    changed: Notify,
+    /// Wakes the task in [`LeaderContact::disconnected`].
+    disconnected: Notify,
 }
 
 #[derive(Clone, Copy)]
 struct Contact {
     term: u64,
     at: Instant,
+    /// Whether the leader was given up since then.
+    is_gone: bool,
+}
+
+/// A stream of append requests. It counts as open until this is dropped.
+pub(super) struct OpenStream {
+    contact: LeaderContact,
+    term: u64,
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        let mut streams = self.contact.streams();
+        if let Some(open) = streams.get_mut(&self.term).filter(|open| **open > 1) {
+            *open -= 1;
+        } else {
+            streams.remove(&self.term);
+            self.contact.0.disconnected.notify_one();
+        }
+    }
 }
 
 impl LeaderContact {
@@ -31,12 +56,52 @@ impl LeaderContact {
         Self(Arc::new(Inner {
             last: Mutex::default(),
             silence_max,
-            resumed: Notify::new(),
+            streams: Mutex::default(),
+            changed: Notify::new(),
+            disconnected: Notify::new(),
         }))
     }
 
     fn last(&self) -> MutexGuard<'_, Option<Contact>> {
         self.0.last.lock().expect("no holder of this lock panics")
+    }
+
+    fn streams(&self) -> MutexGuard<'_, BTreeMap<u64, usize>> {
+        let streams = self.0.streams.lock();
+        streams.expect("no holder of this lock panics")
+    }
+
+    /// Records that the leader of `term` has opened a stream.
+    pub(super) fn open(&self, term: u64) -> OpenStream {
+        *self.streams().entry(term).or_default() += 1;
+        let contact = self.clone();
+        OpenStream { contact, term }
+    }
+
+    /// Waits until the last stream of a leader has ended. Only one task may wait.
+    pub(super) async fn disconnected(&self) {
+        self.0.disconnected.notified().await;
+    }
+
+    /// Whether the leader of `term` has no open stream.
+    pub(super) fn is_disconnected(&self, term: u64) -> bool {
+        !self.streams().contains_key(&term)
+    }
+
+    /// Lets the leader of `term` count as lost until its next message, unless it has an open stream.
+    pub(super) fn give_up(&self, term: u64) {
+        if self.is_disconnected(term)
+            && let Some(last) = self.last().as_mut().filter(|last| last.term == term)
+        {
+            last.is_gone = true;
+            self.0.changed.notify_one();
+        }
+    }
+
+    /// Whether the leader of `term` was given up, and has sent nothing since then.
+    pub(super) fn is_gone(&self, term: u64) -> bool {
+        let last = *self.last();
+        last.is_some_and(|last| last.term == term && last.is_gone)
     }
 
     /// Records a message from the leader of `term`. Messages from replaced leaders are ignored.
@@ -46,18 +111,20 @@ impl LeaderContact {
             return;
         }
         let at = clock::now();
-        let before = last.replace(Contact { term, at });
+        let is_gone = false;
+        let before = last.replace(Contact { term, at, is_gone });
         drop(last);
+        let before = before.filter(|before| !before.is_gone);
         let silence_max = self.0.silence_max;
         if !before.is_some_and(|before| before.term == term && at - before.at < silence_max) {
-            self.0.resumed.notify_one();
+            self.0.changed.notify_one();
         }
     }
 
-    /// Waits for the first message from another leader, or from one that counted as lost. Only one
-    /// task may wait.
-    pub(super) async fn resumed(&self) {
-        self.0.resumed.notified().await;
+    /// Waits until the leader is given up, or for the first message from another leader or from one
+    /// that counted as lost. Only one task may wait.
+    pub(super) async fn changed(&self) {
+        self.0.changed.notified().await;
     }
 
     /// After this time without contact, a leader counts as lost.
@@ -65,9 +132,10 @@ impl LeaderContact {
         self.0.silence_max
     }
 
-    /// Returns the time since the last message from the leader of `term`; `None` if there was none.
+    /// Returns the time since the last message from the leader of `term`; `None` if there was none,
+    /// or if the leader was given up.
     pub(super) fn silence(&self, term: u64) -> Option<Duration> {
-        let last = (*self.last()).filter(|last| last.term == term)?;
+        let last = (*self.last()).filter(|last| last.term == term && !last.is_gone)?;
         Some(last.at.elapsed())
     }
 }
@@ -92,8 +160,26 @@ mod tests {
     }
 
     #[test]
+    fn only_a_leader_without_streams_is_given_up_until_its_next_message() {
+        let contact = LeaderContact::new(Duration::from_secs(3600));
+        let mut streams = vec![contact.open(2), contact.open(2)];
+        let _of_a_replaced_leader = contact.open(1);
+        contact.heard(2);
+        for is_last in [false, true] {
+            streams.pop();
+            contact.give_up(2);
+            assert_eq!(contact.disconnected().now_or_never().is_some(), is_last);
+            assert_eq!(contact.is_gone(2), is_last);
+            assert_eq!(contact.silence(2).is_none(), is_last);
+        }
+        assert!(!contact.is_gone(3));
+        contact.heard(2);
+        assert!(!contact.is_gone(2) && contact.silence(2).is_some());
+    }
+
+    #[test]
     fn announces_the_first_message_after_a_silence() {
-        let is_announced = |contact: &LeaderContact| contact.resumed().now_or_never().is_some();
+        let is_announced = |contact: &LeaderContact| contact.changed().now_or_never().is_some();
         let contact = LeaderContact::new(Duration::from_secs(3600));
         contact.heard(2);
         assert!(is_announced(&contact));

@@ -221,8 +221,8 @@ pub(super) fn append_to_wire(request: AppendEntriesRequest<TypeConfig>) -> peer:
         prev_log_id: request.prev_log_id.map(log_id_to_wire),
         entries: request.entries.into_iter().map(entry_to_wire).collect(),
         leader_commit: request.leader_commit.map(log_id_to_wire),
-        // Set by `network`, which has access to the log.
-        leader_durable: None,
+        // The rest is set by `network`, which has access to the log.
+        ..peer::AppendRequest::default()
     }
 }
 
@@ -265,6 +265,7 @@ pub(super) fn appended_to_wire(result: StreamAppendResult<TypeConfig>) -> peer::
     };
     peer::AppendResponse {
         result: Some(result),
+        ..peer::AppendResponse::default()
     }
 }
 
@@ -288,6 +289,7 @@ pub(super) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> peer::V
         vote: Some(vote_to_wire(&request.vote)),
         last_log_id: request.last_log_id.map(log_id_to_wire),
         leadership_transfer: request.leadership_transfer,
+        ..peer::VoteRequest::default()
     }
 }
 
@@ -305,6 +307,7 @@ pub(super) fn vote_response_to_wire(response: &VoteResponse<TypeConfig>) -> peer
         vote: Some(vote_to_wire(&response.vote)),
         granted: response.vote_granted,
         last_log_id: response.last_log_id.map(log_id_to_wire),
+        ..peer::VoteResponse::default()
     }
 }
 

@@ -56,8 +56,11 @@ pub(super) async fn begin(
         let log_id = convert::log_id(FOUNDING_TERM, 0);
         log_store.write(Entry { log_id, payload }).await?;
     }
-    // The checkpoint of `found_with` must not have a later term than the vote, either.
-    if let (None, Some(last)) = (log_store.saved_vote(), log_store.progress().last) {
+    // The checkpoint of `found_with` or of a repair must not have a later term than the vote, either.
+    let term = log_store.saved_vote().map(|vote| vote.leader_id.term);
+    if let Some(last) = log_store.progress().last
+        && term < Some(last.term)
+    {
         log_store
             .save_vote(&Vote::new(last.term, member_id))
             .await?;

@@ -2,7 +2,8 @@
 //!
 //! openraft reports the last known leader regardless of when it was last active, but clients need to
 //! know whether there is a leader now. So a leader also counts as lost if it had no contact with
-//! this member, or with a majority if this member leads, for an election timeout.
+//! this member, or with a majority if this member leads, for an election timeout, or if its process is
+//! [known to be gone](super::failover).
 
 use std::{sync::Arc, time::Duration};
 
@@ -99,7 +100,7 @@ impl LeaderWatch {
                         break;
                     }
                 }
-                () = self.contact.resumed() => {}
+                () = self.contact.changed() => {}
                 _ = self.data_metrics.changed(), if awaits_quorum => {}
                 () = lost => {}
             }

@@ -7,6 +7,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use bytes::Bytes;
 use futures_util::{Stream, stream};
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
@@ -15,7 +16,7 @@ use openraft::{
 use prost::Message as _;
 use quorate_core::probe;
 use quorate_proto::peer;
-use quorate_storage::{Checkpoints, Log, LogPosition, Progress, Storage};
+use quorate_storage::{Checkpoints, Log, LogPosition, Pace, Progress, Storage};
 use tokio::sync::oneshot;
 
 use super::{
@@ -55,13 +56,7 @@ impl LogStore {
     /// Creates the store for a log that was just opened.
     pub(super) fn new(storage: &Storage) -> io::Result<Self> {
         let recovered = &storage.recovered;
-        let vote = match &recovered.vote {
-            None => None,
-            Some(bytes) => {
-                let wire = peer::Vote::decode(bytes.as_ref()).map_err(io::Error::other)?;
-                Some(convert::vote_from_wire(Some(wire))?)
-            }
-        };
+        let vote = decode_vote(recovered.vote.as_ref())?;
         let position = |at: LogPosition| convert::log_id(at.term, at.index);
         let purged = recovered.purged.map(position);
         let last = recovered.last.map(position);
@@ -79,6 +74,21 @@ impl LogStore {
             checkpoints: storage.checkpoints.clone(),
             state: Arc::new(Mutex::new(state)),
         })
+    }
+
+    /// Returns the copy of the vote, if it is newer than the one in the log.
+    pub(super) fn lost_vote(&self, storage: &Storage) -> io::Result<Option<Vote>> {
+        let copy = decode_vote(storage.recovered.vote_copy.as_ref())?;
+        Ok(copy.filter(|_| copy > self.saved_vote()))
+    }
+
+    /// Saves the newer vote again if the log and the copy differ. Call this before the vote is used.
+    pub(super) async fn align_votes(&mut self, storage: &Storage) -> io::Result<()> {
+        let (logged, copy) = (&storage.recovered.vote, &storage.recovered.vote_copy);
+        match self.lost_vote(storage)?.or(self.saved_vote()) {
+            Some(vote) if copy.is_some() && copy != logged => self.save_vote(&vote).await,
+            _ => Ok(()),
+        }
     }
 
     fn with_state<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
@@ -101,6 +111,10 @@ impl LogStore {
     pub(super) fn durable_in(&self, term: u64) -> Option<LogId> {
         let durable = self.with_state(|state| state.durable);
         durable.filter(|durable| convert::term_of(durable) == term)
+    }
+
+    pub(super) fn pace(&self) -> &Pace {
+        self.log.pace()
     }
 
     /// Returns the durable vote.
@@ -153,6 +167,12 @@ impl LogStore {
             .map_or(0, |last| last.index + 1);
         (start, end.min(next))
     }
+}
+
+fn decode_vote(bytes: Option<&Bytes>) -> io::Result<Option<Vote>> {
+    let Some(bytes) = bytes else { return Ok(None) };
+    let wire = peer::Vote::decode(bytes.as_ref()).map_err(io::Error::other)?;
+    Ok(Some(convert::vote_from_wire(Some(wire))?))
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {

@@ -10,7 +10,8 @@
 //!   replica. `decoded`: prepares entries for the applier. `checkpoint_builder`: writes checkpoints.
 //! * `snapshot`: checkpoints as Raft snapshots, and their transfer.
 //! * `leadership`: the current leader. `contact`: the time of the last contact with it.
-//!   `transfer`: makes another member the leader.
+//!   `transfer`: makes another member the leader. `failover`: replaces one whose process is gone.
+//!   `disks`: finds out whether the disk of this member is too slow for a leader.
 //! * `read_index`: what must be applied before a linearizable read.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
@@ -26,6 +27,8 @@ mod consensus;
 mod contact;
 mod convert;
 mod decoded;
+mod disks;
+mod failover;
 mod founding;
 mod heartbeat;
 mod leadership;
@@ -45,10 +48,12 @@ mod unapplied;
 
 pub use config::ConsensusOptions;
 pub use consensus::{Consensus, NotAccepted};
+pub use disks::DiskTrouble;
 pub use founding::{FOUNDING_TERM, found_with, restore};
 pub use leadership::Leadership;
 pub use members::{LastChange, NotChanged};
 pub use read_index::{ReadIndex, ReadIndexError};
+pub use snapshot::Fetcher;
 pub use state::RaftState;
 pub use traffic::{Message, Tap, TracedService, Traffic};
 

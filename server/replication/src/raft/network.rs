@@ -17,6 +17,7 @@ use tonic::Status;
 
 use super::{
     convert,
+    disks::Disks,
     log_store::LogStore,
     progress::Acknowledged,
     snapshot::{
@@ -39,6 +40,7 @@ pub(super) struct Network {
     pub(super) transfers: Transfers,
     pub(super) tap: Tap,
     pub(super) acknowledged: Acknowledged,
+    pub(super) disks: Disks,
     pub(super) log_store: LogStore,
     /// An append request that is not answered within this time fails its stream.
     pub(super) append_patience: Duration,
@@ -52,6 +54,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             peer_id: target,
             metrics: self.peers.metrics().of(target),
             acknowledged: self.acknowledged.clone(),
+            disks: self.disks.clone(),
             log_store: self.log_store.clone(),
             peer: TracedPeer::new(self.peers.clone(), target, self.tap.clone()),
             transfers: self.transfers.clone(),
@@ -74,6 +77,7 @@ pub(super) struct Link {
     peer_id: u64,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
+    disks: Disks,
     log_store: LogStore,
     peer: TracedPeer,
     transfers: Transfers,

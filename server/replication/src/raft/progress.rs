@@ -26,11 +26,22 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use quorate_storage::{Acknowledgements, Progress};
 
+use super::types::Vote;
+
 /// Progress that other members have acknowledged to this one. Clones share it.
 #[derive(Clone, Default)]
 pub(super) struct Acknowledged(Arc<Mutex<Acknowledgements>>);
 
 impl Acknowledged {
+    /// Begins with what the vote of this member shows.
+    pub(super) fn shown_by(vote: Option<Vote>) -> Self {
+        let acknowledged = Self::default();
+        if let Some(vote) = vote {
+            acknowledged.note_term(vote.leader_id.voted_for, vote.leader_id.term);
+        }
+        acknowledged
+    }
+
     /// Records that a member has reached at least this progress.
     pub(super) fn note(&self, member_id: u64, progress: Progress) {
         let members = &mut *self.members();

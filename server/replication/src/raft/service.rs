@@ -4,7 +4,6 @@ use futures_util::{
     Stream, StreamExt as _,
     stream::{self, BoxStream},
 };
-use openraft::raft::VoteResponse;
 use quorate_proto::peer;
 use quorate_storage::Progress;
 use tonic::Status;
@@ -13,9 +12,10 @@ use super::{
     applier::Raft,
     contact::LeaderContact,
     convert,
+    disks::Disks,
+    failover,
     progress::Acknowledged,
     snapshot::{receive::Receiver, send::Transfers},
-    types::TypeConfig,
 };
 use crate::peers::PeersMetrics;
 
@@ -27,16 +27,11 @@ pub(super) struct RaftService {
     pub(super) transfers: Transfers,
     pub(super) contact: LeaderContact,
     pub(super) acknowledged: Acknowledged,
+    pub(super) disks: Disks,
 }
 
 fn stopped(error: impl std::fmt::Display) -> Status {
     Status::unavailable(error.to_string())
-}
-
-fn answered(
-    response: Result<VoteResponse<TypeConfig>, impl std::fmt::Display>,
-) -> Result<peer::VoteResponse, Status> {
-    Ok(convert::vote_response_to_wire(&response.map_err(stopped)?))
 }
 
 impl RaftService {
@@ -46,22 +41,30 @@ impl RaftService {
         &self,
         requests: impl Stream<Item = Result<peer::AppendRequest, Status>> + Unpin + Send + 'static,
     ) -> BoxStream<'static, Result<peer::AppendResponse, Status>> {
-        let parts = (requests, self.clone());
-        let requests = stream::unfold(parts, |(mut requests, service)| async move {
+        let parts = (requests, self.clone(), None);
+        let requests = stream::unfold(parts, |(mut requests, service, open)| async move {
             let request = requests.next().await?.ok()?;
             let durable = request.leader_durable.map(convert::log_id_from_wire);
+            service.disks.set_majority_us(request.majority_sync_us);
             let request = convert::append_from_wire(request).ok()?;
             let leader = request.vote.leader_id;
+            let open = open.unwrap_or_else(|| service.contact.open(leader.term));
             service.contact.heard(leader.term);
             let progress = Progress {
                 term: leader.term,
                 last: durable.as_ref().map(convert::log_position),
             };
             service.acknowledged.note(leader.voted_for, progress);
-            Some((request, (requests, service)))
+            Some((request, (requests, service, Some(open))))
         });
         let answers = self.raft.stream_append(Box::pin(requests));
-        let to_wire = |answer: Result<_, _>| answer.map(convert::appended_to_wire).map_err(stopped);
+        let disks = self.disks.clone();
+        let to_wire = move |answer: Result<_, _>| {
+            Ok(peer::AppendResponse {
+                sync_us: disks.own_us(),
+                ..convert::appended_to_wire(answer.map_err(stopped)?)
+            })
+        };
         Box::pin(answers.map(to_wire))
     }
 
@@ -74,7 +77,8 @@ impl RaftService {
         let candidate = request.vote.leader_id;
         self.acknowledged
             .note_term(candidate.voted_for, candidate.term);
-        answered(self.raft.vote(request).await)
+        let answer = self.raft.vote(request).await.map_err(stopped)?;
+        Ok(convert::vote_response_to_wire(&answer))
     }
 
     /// Handles a pre-vote request, which does not change this member's state.
@@ -82,8 +86,19 @@ impl RaftService {
         &self,
         request: peer::VoteRequest,
     ) -> Result<peer::VoteResponse, Status> {
+        let is_early = request.leader_is_gone;
         let request = convert::vote_request_from_wire(request)?;
-        answered(self.raft.pre_vote(request).await)
+        let answer = self.raft.pre_vote(request.clone()).await;
+        let mut answer = answer.map_err(stopped)?;
+        if is_early {
+            answer.vote_granted = failover::grants_early(&self.contact, &request, &answer);
+        } else if request.last_log_id < answer.last_log_id {
+            self.disks.note_shorter_candidate();
+        }
+        Ok(peer::VoteResponse {
+            has_slow_disk: self.disks.is_slow(),
+            ..convert::vote_response_to_wire(&answer)
+        })
     }
 
     /// Handles a transfer of leadership to this member, which then starts an election at once, or

@@ -16,14 +16,20 @@ const NOBODY: u64 = 0;
 
 impl Consensus {
     /// Returns the best target for a transfer of leadership, if this member leads: the voter with
-    /// the longest log and, among equals, the one with the latest contact.
+    /// the longest log and, among equals, the one with the latest contact. Voters with slow disks come
+    /// after the others, and silent ones last.
     pub fn best_transferee(&self) -> Option<u64> {
-        let voters = self.leaders.voters();
+        let (voters, silences) = (self.leaders.voters(), self.silences());
+        let silence_max = self.election_timeout() / 2;
         let metrics = self.leaders.data_metrics.borrow_watched();
         let (matched, heard) = (metrics.replication.as_ref()?, metrics.heartbeat.as_ref()?);
         let others = matched.iter();
         let others = others.filter(|(id, _)| **id != self.member_id() && voters.contains(id));
-        let likeliest = others.max_by_key(|(id, last)| (**last, heard.get(id).copied().flatten()));
+        let likeliest = others.max_by_key(|(id, last)| {
+            let heard = heard.get(id).copied().flatten();
+            let is_in_touch = silences.get(id).is_some_and(|it| *it < silence_max);
+            (is_in_touch, !self.disks.lags(**id), **last, heard)
+        });
         likeliest.map(|(id, _)| *id)
     }
 

@@ -1,12 +1,13 @@
 //! The deadlines of leases, which only the leader keeps.
 
 use std::{
+    ops::Bound,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use quorate_core::{
-    Applied, LeaseChange, Response,
+    Applied, LeaseChange, Response, View,
     command::Renewal,
     kv::LeaseId,
     lease::{KeepAlive, LeaseKeeper},
@@ -49,9 +50,9 @@ struct Inner {
 struct TermKeeper {
     term: u64,
     keeper: LeaseKeeper,
-    /// Whether this leader has taken over the leases of the state. Until then, the keeper contains
-    /// only leases granted in this term, and this member may be a follower.
-    has_taken_over: bool,
+    /// Where the leases begin that are not taken over from the state yet. While there are any, the
+    /// keeper is incomplete, and this member may be a follower.
+    missing: Option<Bound<LeaseId>>,
 }
 
 /// Remaining time of a lease.
@@ -113,7 +114,7 @@ impl LeaderLeases {
         }
         let mut inner = self.inner();
         let now_ms = self.clock.now_ms(term);
-        let keeper = inner.keeper_of(term);
+        let keeper = &mut inner.held_in(term).keeper;
         for change in &applied.lease_changes {
             keeper.apply(change, now_ms);
         }
@@ -156,20 +157,20 @@ impl LeaderLeases {
         self.clock.stop();
     }
 
-    /// Takes over the leases of the state for `term`, unless this has already happened. `leases`
-    /// returns them, and whether the previous leader has replicated all renewals.
-    pub fn take_over(&self, term: u64, leases: impl FnOnce() -> (Vec<(LeaseId, i64, u64)>, bool)) {
+    /// Takes over up to `most` more leases of the state for `term`. Returns whether all are taken over.
+    pub fn take_over(&self, term: u64, most: usize, newest: impl FnOnce() -> View) -> bool {
         let mut inner = self.inner();
-        if inner.keeper_in(term).is_some() {
-            return;
-        }
-        let now_ms = self.clock.now_ms(term);
-        let (leases, are_settled) = leases();
-        let keeper = inner.keeper_of(term);
-        keeper.take_over(leases.into_iter(), are_settled, now_ms);
-        if let Some(held) = &mut inner.keeper {
-            held.has_taken_over = true;
-        }
+        let held = inner.held_in(term);
+        let Some(from) = held.missing else {
+            return true;
+        };
+        // Under the lock, so that the keeper learns of the end of each lease in this view.
+        let (now_ms, view) = (self.clock.now_ms(term), newest());
+        let (mut leases, are_settled) = (view.leases_from(from), view.lease_renewals_flushed());
+        held.keeper
+            .take_over(leases.by_ref().take(most), are_settled, now_ms);
+        held.missing = leases.next().map(|(id, ..)| Bound::Included(id));
+        held.missing.is_none()
     }
 
     /// Renews a lease in the keeper. The client may be answered only after a majority has
@@ -268,17 +269,17 @@ impl Inner {
     /// Returns the keeper if this member has taken over the leases in `term`.
     fn keeper_in(&mut self, term: u64) -> Option<&mut LeaseKeeper> {
         let held = self.keeper.as_mut()?;
-        (held.term == term && held.has_taken_over).then_some(&mut held.keeper)
+        (held.term == term && held.missing.is_none()).then_some(&mut held.keeper)
     }
 
     /// Returns the keeper of `term`, and creates it if necessary.
-    fn keeper_of(&mut self, term: u64) -> &mut LeaseKeeper {
+    fn held_in(&mut self, term: u64) -> &mut TermKeeper {
         let held = self.keeper.take().filter(|held| held.term == term);
         let held = held.unwrap_or_else(|| TermKeeper {
             term,
             keeper: LeaseKeeper::default(),
-            has_taken_over: false,
+            missing: Some(Bound::Unbounded),
         });
-        &mut self.keeper.insert(held).keeper
+        self.keeper.insert(held)
     }
 }

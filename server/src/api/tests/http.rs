@@ -1,11 +1,14 @@
 //! Tests of the plain HTTP pages.
 
+use std::time::Duration;
+
 use http::{Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
+use quorate_runtime::{clock, task};
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
-use super::support::Member;
+use super::support::{Member, put};
 
 /// Requests a page and returns status, `Content-Type`, `Allow` and body.
 pub(super) async fn ask(
@@ -35,6 +38,31 @@ pub(super) async fn ask(
         allow,
         String::from_utf8(body.to_vec()).expect("text"),
     )
+}
+
+pub(super) async fn a_stalled_log_fails_the_checks_of_health_and_readiness(member: Member) {
+    let get = async |path| ask(&member, Method::GET, path).await;
+    let (end, mut kv) = (member.disk.stall(), member.kv());
+    let waiting = task::spawn(async move { kv.put(put("a", "b")).await });
+    while get("/readyz/disk").await.0 == StatusCode::OK {
+        clock::sleep(Duration::from_millis(50)).await;
+    }
+    let reason = "a write of the log has not completed for ";
+    for (path, start) in [("/readyz", "[-]disk failed: "), ("/health", "DISK ERROR:")] {
+        let (status, .., body) = get(path).await;
+        assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE, "{path}");
+        assert!(body.contains(&format!("{start}{reason}")), "{body}");
+    }
+    assert_eq!(get("/livez").await.0, StatusCode::OK);
+
+    end.raise();
+    // The put may have timed out.
+    let _ = waiting.await;
+    member.kv().put(put("a", "c")).await.expect("a put");
+    for path in ["/readyz?verbose", "/health"] {
+        let (status, .., body) = get(path).await;
+        assert!(status.is_success() && !body.contains("disk"), "{body}");
+    }
 }
 
 pub(super) async fn pages_support_only_get(member: Member) {

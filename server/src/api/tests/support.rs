@@ -31,6 +31,7 @@ const INSTANCE: u64 = 1;
 pub(super) struct Member {
     pub(super) server: Server,
     pub(super) addr: SocketAddr,
+    pub(super) disk: Arc<MemoryDisk>,
 }
 
 impl Member {
@@ -55,11 +56,11 @@ impl Member {
             on_fatal: Arc::new(|reason| panic!("the member has to stop: {reason}")),
         };
         let tuning = Tuning::production().expect("random numbers");
-        let server = server::start(&config, disk, tuning, hooks)
+        let server = server::start(&config, disk.clone(), tuning, hooks)
             .await
             .expect("the member starts");
         let addr = server.client_addrs()[0].tcp().expect("not a Unix socket");
-        Self { server, addr }
+        Self { server, addr, disk }
     }
 
     pub(super) fn channel(&self) -> Channel {

@@ -44,7 +44,7 @@ impl LeaseUpkeep {
         let leases = &self.replica.leases;
         loop {
             clock::sleep(LEASE_TICK).await;
-            let Some(term) = self.update_leadership() else {
+            let Some(term) = self.update_leadership().await else {
                 continue;
             };
             self.propose_expiries(term).await;
@@ -61,22 +61,24 @@ impl LeaseUpkeep {
 
     /// Takes over the leases after this member has become leader, and clears them when it no longer
     /// is. Returns the term in which this member maintains the leases.
-    fn update_leadership(&self) -> Option<u64> {
+    async fn update_leadership(&self) -> Option<u64> {
         let leases = &self.replica.leases;
-        let Some(term) = self.consensus.leading_term() else {
-            leases.forget();
-            return None;
-        };
-        // Before the first entry of this term is applied, the state may lack renewals that the
-        // previous leader has replicated.
-        if self.replica.with_state(|state| state.applied_term()) != term {
-            return None;
+        loop {
+            let Some(term) = self.consensus.leading_term() else {
+                leases.forget();
+                return None;
+            };
+            // Before the first entry of this term is applied, the state may lack renewals that the
+            // previous leader has replicated.
+            if self.replica.with_state(|state| state.applied_term()) != term {
+                return None;
+            }
+            if leases.take_over(term, self.batch_max, || self.replica.view()) {
+                return Some(term);
+            }
+            // A million leases at once would delay heartbeats by most of an election timeout.
+            tokio::task::yield_now().await;
         }
-        leases.take_over(term, || {
-            let view = self.replica.view();
-            (view.leases().collect(), view.lease_renewals_flushed())
-        });
-        Some(term)
     }
 
     /// Proposes the expiry of leases whose deadline has passed.

@@ -1,10 +1,31 @@
 //! Transfers of leadership.
 
+use std::{sync::Arc, time::Duration};
+
 use quorate_runtime::clock;
 
 use crate::node::{Node, NodeError};
 
+/// How often a leader checks whether its disk is slow.
+const DISK_TICK: Duration = Duration::from_millis(200);
+
 impl Node {
+    /// Transfers leadership whenever this member leads with a slow disk. Runs until the server stops.
+    pub(in crate::node) async fn avoid_leading_slowly(self: Arc<Self>) {
+        while !self.is_stopping() {
+            clock::sleep(DISK_TICK).await;
+            if let Some(to) = self.consensus.faster_transferee() {
+                let successor = format!("{to:x}");
+                match self.transfer_leader(to).await {
+                    Ok(()) => {
+                        tracing::info!(successor, "a member with a faster disk has taken over")
+                    }
+                    Err(error) => tracing::debug!(successor, %error, "cannot transfer leadership"),
+                }
+            }
+        }
+    }
+
     /// Transfers leadership to another member, and waits until that member is the leader.
     ///
     /// # Errors

@@ -5,7 +5,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use quorate_core::Command;
 use quorate_replication::{raft::Consensus, replica::Replica};
-use quorate_runtime::clock;
+use quorate_runtime::{clock, task};
 
 use crate::node::{Setup, proposals::LeaderLog};
 
@@ -38,7 +38,14 @@ pub(in crate::node) struct AutoCompaction {
 }
 
 impl AutoCompaction {
-    pub(in crate::node) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
+    /// Starts the task, if a retention is configured.
+    pub(in crate::node) fn start(setup: &Setup, log: &Arc<LeaderLog>) {
+        if let Some(retention) = setup.options.retention {
+            task::spawn(Self::new(setup, log.clone()).run(retention));
+        }
+    }
+
+    fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
@@ -47,7 +54,7 @@ impl AutoCompaction {
     }
 
     /// Runs as long as the server. All members record the revisions, so that a new leader can go on.
-    pub(in crate::node) async fn run(self, retention: Retention) {
+    async fn run(self, retention: Retention) {
         let revision = || self.replica.with_state(|state| state.revision());
         let mut schedule = Schedule::new(retention, revision());
         let started = clock::now();

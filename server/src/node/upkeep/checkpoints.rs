@@ -121,6 +121,15 @@ impl Checkpoints {
         held_bytes > (FREED_FACTOR_MIN * next_bytes).max(values.options().file_bytes)
     }
 
+    /// Starts a checkpoint if this member has applied `index`, and no checkpoint contains it yet.
+    pub(in crate::node) async fn start_for(&self, index: u64) {
+        let (growth, applied_index) = (self.replica.log_growth(), self.replica.applied_index.get());
+        if growth.written_index() < index && index <= applied_index {
+            growth.restart(applied_index);
+            self.consensus.checkpoint().await;
+        }
+    }
+
     /// See [`Node::defragment`](crate::node::Node::defragment).
     pub(in crate::node) async fn defragment(&self) -> Result<(), NodeError> {
         let growth = self.replica.log_growth();

@@ -140,3 +140,19 @@ fn can_be_claimed_after_a_crash_during_the_first_claim() {
         }
     });
 }
+
+#[test]
+fn a_file_with_peers_has_format_3() {
+    let text = "quorate data directory\nformat 3\nmember 0000000000008211\ncluster 0000000000000001\n\
+                name a\ninstance 0000000000000007\nstanding member\n\
+                peer 0000000000008212 https://b:2380\nrepairing\n";
+    let content = format!("{text}crc {:08x}\n", crc32c::crc32c(text.as_bytes()));
+    let identity = Identity::decode("identity", content.as_bytes()).unwrap();
+    assert_eq!(identity.repair, Some(Repair::Fetched));
+    assert_eq!(identity.encode(), content);
+
+    let mut peers = identity.peers.clone();
+    peers.insert(1, "http://a\nretired".to_owned());
+    peers.insert(2, "x".repeat(PEER_URL_BYTES_MAX + 1));
+    assert_eq!(identity.clone().with_peers(peers), identity);
+}

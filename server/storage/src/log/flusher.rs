@@ -61,10 +61,11 @@ impl Flusher {
 async fn flush(
     queue: &Queue,
     writer: &mut Writer,
-    batch: Batch,
+    mut batch: Batch,
 ) -> Result<Option<oneshot::Sender<()>>, StorageError> {
     let written = if batch.is_worth_writing() {
-        writer.write(&batch.records).await.map(Some)
+        let write = writer.write(&batch.records);
+        queue.pace.measure(write).await.map(Some)
     } else {
         Ok(None)
     };
@@ -78,5 +79,10 @@ async fn flush(
         }
     };
     writer.free(queue.complete(&batch, place));
-    Ok(batch.complete())
+    let copying = std::mem::take(&mut batch.copying);
+    let closes = batch.complete();
+    for done in copying {
+        done(queue.pace.measure(writer.copy_vote()).await);
+    }
+    Ok(closes)
 }

@@ -28,6 +28,7 @@ mod flusher;
 mod index;
 mod operation;
 mod options;
+mod pace;
 mod preparer;
 mod queue;
 mod reader;
@@ -38,10 +39,12 @@ mod state;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests;
+pub(super) mod vote_copy;
 mod writer;
 mod zeros;
 
 pub use options::LogOptions;
+pub use pace::Pace;
 
 use flusher::Flusher;
 use operation::Operation;
@@ -49,7 +52,6 @@ use preparer::{NEW_SUFFIX, Preparer, Request};
 use queue::Queue;
 use recovery::{Recovery, recover};
 use segment::{segment_name, segment_sequence};
-use state::LogState;
 
 /// An entry of the log. The log does not interpret the payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -95,6 +97,8 @@ impl LogPosition {
 pub struct Recovered {
     /// The last saved vote.
     pub vote: Option<Bytes>,
+    /// Its copy, if that is intact. It may be older after a crash, and newer only after damage.
+    pub vote_copy: Option<Bytes>,
     /// The last saved committed position, at most `last`. It may be older than the one last passed
     /// to [`Log::save_committed`].
     pub committed: Option<LogPosition>,
@@ -173,14 +177,11 @@ impl Log {
         });
         let Recovery {
             tail,
-            last,
             cache,
             index,
             free,
-            cut,
-            tag_ends,
+            recovered,
         } = recovery.await.context("read", THE_LOG)??;
-        let recovered = recovered(&tail.state, last, cut, tag_ends);
 
         let (requests, preparer_requests) = mpsc::unbounded_channel();
         let (ended, preparer_ended) = oneshot::channel();
@@ -228,6 +229,11 @@ impl Log {
         &self.syncs
     }
 
+    /// How long batches currently take.
+    pub fn pace(&self) -> &Pace {
+        &self.queue.pace
+    }
+
     /// Memory used by entries that are not durable yet, bytes.
     pub fn pending_bytes(&self) -> usize {
         self.queue.pending_bytes()
@@ -243,6 +249,12 @@ impl Log {
     /// Saves the vote. OnDurable on return.
     pub async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
         self.durably(|done| Operation::Vote { vote, done }).await
+    }
+
+    /// Stores a copy of the vote, now and with each later one. Durable on return. After an error, the
+    /// log continues.
+    pub async fn copy_vote(&self) -> io::Result<()> {
+        self.durably(|done| Operation::CopyVote { done }).await
     }
 
     /// Saves the committed position with the next batch that is written for other reasons. After a
@@ -347,39 +359,5 @@ pub(super) async fn check_not_lost(disk: &dyn Disk) -> Result<(), StorageError> 
     }
     Err(StorageError::SegmentMissing {
         file: disk.path(&segment_name(1)),
-    })
-}
-
-fn recovered(
-    state: &LogState,
-    last: Option<LogPosition>,
-    cut: Option<TruncatedTail>,
-    tag_ends: BTreeMap<u8, u64>,
-) -> Recovered {
-    Recovered {
-        vote: state.vote.clone(),
-        committed: clamp(state.committed, state.purged, last),
-        purged: state.purged,
-        last,
-        cut,
-        tag_ends,
-    }
-}
-
-/// Limits the committed position to `purged..=last`. It is saved with a delay, so it may be older
-/// than a purge. It must not be after the last durable entry.
-fn clamp(
-    committed: Option<LogPosition>,
-    purged: Option<LogPosition>,
-    last: Option<LogPosition>,
-) -> Option<LogPosition> {
-    let by_index = |position: &LogPosition| position.index;
-    let at_least = committed.into_iter().chain(purged).max_by_key(by_index)?;
-    last.map(|last| {
-        if last.index < at_least.index {
-            last
-        } else {
-            at_least
-        }
     })
 }

@@ -21,6 +21,10 @@ pub(super) enum Operation {
         vote: Bytes,
         done: OnDurable,
     },
+    /// Creates the copy of the vote, after the batch is written.
+    CopyVote {
+        done: OnDurable,
+    },
     Truncate {
         from: u64,
     },
@@ -48,7 +52,11 @@ impl Operation {
 
     /// Reports to the caller that the log ended before the operation was written.
     pub(super) fn fail(self, reason: &str) {
-        if let Self::Append { done, .. } | Self::Vote { done, .. } | Self::Flush { done } = self {
+        if let Self::Append { done, .. }
+        | Self::Vote { done, .. }
+        | Self::CopyVote { done }
+        | Self::Flush { done } = self
+        {
             done(Err(io::Error::other(reason.to_owned())));
         }
     }
@@ -69,6 +77,8 @@ pub(super) struct Batch {
     pub(super) bytes: usize,
     /// Ticket of the last operation.
     pub(super) ticket: u64,
+    /// The callers that wait for the copy of the vote.
+    pub(super) copying: Vec<OnDurable>,
     operations: usize,
     waiting: Vec<OnDurable>,
     closes: Option<oneshot::Sender<()>>,
@@ -95,6 +105,7 @@ impl Batch {
                 self.records.push(Record::Vote(vote));
                 self.waiting.push(done);
             }
+            Operation::CopyVote { done } => self.copying.push(done),
             Operation::Truncate { from } => self.records.push(Record::Truncate { from }),
             Operation::Purge(last) => self.records.push(Record::Purge(last)),
             Operation::Flush { done } => self.waiting.push(done),
@@ -118,7 +129,7 @@ impl Batch {
 
     /// Reports to the callers that the write failed. It is unknown which data is durable.
     pub(super) fn fail(self, reason: &str) {
-        for done in self.waiting {
+        for done in self.waiting.into_iter().chain(self.copying) {
             done(Err(io::Error::other(reason.to_owned())));
         }
     }

@@ -17,6 +17,7 @@ use super::{
     index::{BatchPlace, EntryRange, LogIndex},
     operation::{Batch, Operation, check_size},
     options::LogOptions,
+    pace::Pace,
     record::Record,
     state::LogState,
     writer::apply,
@@ -25,6 +26,7 @@ use super::{
 pub(super) struct Queue {
     shared: Mutex<Shared>,
     options: LogOptions,
+    pub(super) pace: Pace,
     /// Wakes the flusher when there are operations.
     work: Notify,
     /// Wakes appends when there is room in the queue.
@@ -85,6 +87,7 @@ impl Queue {
         Self {
             shared: Mutex::new(shared),
             options,
+            pace: Pace::default(),
             work,
             room,
             on_fatal,
@@ -276,7 +279,10 @@ impl Shared {
                 self.cache.purge(last.index);
             }
             Operation::Vote { vote, .. } => check_size(vote.len()).map_err(invalid)?,
-            Operation::Append { .. } | Operation::Flush { .. } | Operation::Close { .. } => {}
+            Operation::Append { .. }
+            | Operation::CopyVote { .. }
+            | Operation::Flush { .. }
+            | Operation::Close { .. } => {}
         }
         let ticket = self.enqueue();
         if matches!(operation, Operation::Truncate { .. } | Operation::Purge(_)) {

@@ -11,7 +11,7 @@ use super::{
         ballast::Ballast,
         error::{Context, StorageError},
     },
-    LogEntry, LogPosition, TruncatedTail,
+    LogEntry, LogPosition, Recovered, TruncatedTail,
     batch::{END_BYTES, Link, decode_records},
     cache::EntryCache,
     index::{BatchPlace, LogIndex},
@@ -23,22 +23,18 @@ use super::{
         segment_sequence,
     },
     state::LogState,
+    vote_copy,
     writer::{Tail, apply},
 };
 
 /// The recovered log.
 pub(super) struct Recovery {
     pub(super) tail: Tail,
-    /// Position of the last entry, or of the last purged one if the log has no entries.
-    pub(super) last: Option<LogPosition>,
     pub(super) cache: EntryCache,
     pub(super) index: LogIndex,
     /// Segments that the log no longer needs, oldest first.
     pub(super) free: Vec<u64>,
-    /// An incomplete batch that was removed from the end.
-    pub(super) cut: Option<TruncatedTail>,
-    /// See [`Recovered::tag_ends`](super::Recovered::tag_ends).
-    pub(super) tag_ends: BTreeMap<u8, u64>,
+    pub(super) recovered: Recovered,
 }
 
 /// Recovers the log. All returned state is durable.
@@ -62,16 +58,22 @@ pub(super) async fn recover(ballast: Ballast<'_>) -> Result<Recovery, StorageErr
             .unwrap_or_default(),
     );
     let last = replay.last_position(disk).await?;
-    let tag_ends = mem::take(&mut replay.tag_ends);
+    let recovered = Recovered {
+        vote: replay.state.vote.clone(),
+        vote_copy: vote_copy::recover(ballast).await?,
+        committed: clamp(replay.state.committed, purged, last),
+        purged,
+        last,
+        cut,
+        tag_ends: mem::take(&mut replay.tag_ends),
+    };
     let (tail, cache, index) = replay.into_parts();
     Ok(Recovery {
         tail,
-        last,
         cache,
         index,
         free,
-        cut,
-        tag_ends,
+        recovered,
     })
 }
 
@@ -385,4 +387,22 @@ impl Replay {
 
 fn corrupt(reader: &SegmentReader, found: &FoundBatch, cause: &str) -> StorageError {
     StorageError::corrupt(&reader.file.path, found.offset, cause)
+}
+
+/// Limits the committed position to `purged..=last`. It is saved with a delay, so it may be older
+/// than a purge. It must not be after the last durable entry.
+pub(super) fn clamp(
+    committed: Option<LogPosition>,
+    purged: Option<LogPosition>,
+    last: Option<LogPosition>,
+) -> Option<LogPosition> {
+    let by_index = |position: &LogPosition| position.index;
+    let at_least = committed.into_iter().chain(purged).max_by_key(by_index)?;
+    last.map(|last| {
+        if last.index < at_least.index {
+            last
+        } else {
+            at_least
+        }
+    })
 }

@@ -1,6 +1,6 @@
 //! Writes batches and switches to the next segment when one is full.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, io, sync::Arc};
 
 use bytes::BytesMut;
 use quorate_core::probe;
@@ -23,7 +23,7 @@ use super::{
     record::Record,
     segment::{SEGMENT_HEADER_BYTES, SegmentId},
     state::LogState,
-    zeros,
+    vote_copy, zeros,
 };
 
 /// The end of the log, where the next batch is written.
@@ -147,10 +147,21 @@ impl Writer {
         for record in records {
             apply(&mut self.state, record).expect("accepted operations are valid");
         }
+        if let Some(vote) = &self.state.vote
+            && records.iter().any(|it| matches!(it, Record::Vote(_)))
+        {
+            probe!(VoteLogged);
+            vote_copy::update(ballast, vote).await?;
+        }
         if had_ballast && self.space.is_lacking(Need::Ballast) {
             self.request_ballast();
         }
         Ok(place)
+    }
+
+    /// See [`Log::copy_vote`](super::Log::copy_vote).
+    pub(super) async fn copy_vote(&self) -> io::Result<()> {
+        vote_copy::create(&*self.disk, self.state.vote.as_ref()).await
     }
 
     /// Releases segments that the log no longer needs.
@@ -274,6 +285,6 @@ fn preparer_ended(_: oneshot::error::RecvError) -> StorageError {
     StorageError::Io {
         action: "prepare",
         file: "the next log segment".to_owned(),
-        source: std::io::Error::other("the thread that creates segments has ended"),
+        source: io::Error::other("the thread that creates segments has ended"),
     }
 }

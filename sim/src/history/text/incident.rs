@@ -29,6 +29,11 @@ text_form!(Incident(write, read) {
     DiskMended { member } = "disk of n{} is well",
     SyncsSlow { member, min_us, max_us } = "fsync of n{} takes {}..{} us",
     SyncsMended { member } = "fsync of n{} is mended",
+    AllSyncsSlow = "all fsyncs are slow",
+    AllSyncsMended = "all fsyncs are mended",
+    Reset { member } = "a proxy resets the leader's connections with n{}",
+    Refused { member } = "a proxy refuses the leader's connections with n{}",
+    Accepted { member } = "a proxy accepts the leader's connections with n{}",
     Held { from, to } = "what n{} sends to n{} hangs",
     Released { from, to } = "what n{} sends to n{} hangs no more",
     DelayEnds(links) = "no delay {}",
@@ -61,6 +66,7 @@ text_form!(ProcessEvent {
     LosesPower = "loses its power",
     LosesPowerAt(point) = "loses its power: at {}",
     Fails = "loses its power, for good",
+    IsKilled = "is killed",
     IsToldToStop = "is told to stop",
     HasStopped = "has stopped",
     Halts(reason) = "halts: {}",
@@ -131,6 +137,7 @@ mod tests {
 n1 loses its power
 n1 loses its power: at log-purged
 n1 loses its power, for good
+n1 is killed
 n1 is told to stop
 n1 has stopped
 n1 halts: failed to start: n2 cut off from the rest
@@ -152,6 +159,11 @@ disk of n2 breaks: the file values-01 is lost
 disk of n2 is well
 fsync of n3 takes 1000..4000 us
 fsync of n3 is mended
+all fsyncs are slow
+all fsyncs are mended
+a proxy resets the leader's connections with n2
+a proxy refuses the leader's connections with n2
+a proxy accepts the leader's connections with n2
 n1 cut off from members
 n1 cut off from members and clients: mended
 n1 cut off from members and clients, for good

@@ -10,18 +10,19 @@ impl Fault {
         let numbered = |members: &[u64]| members.iter().copied().map(Target::Member).collect();
         match *self {
             Self::Crash { target, down_ms } => ("crash", down_ms, vec![target]),
+            Self::Kill {
+                target, down_ms, ..
+            } => ("kill", down_ms, vec![target]),
             Self::Restart { target, down_ms } => ("restart", down_ms, vec![target]),
             Self::PowerFailure { down_ms } => ("power-failure", down_ms, Vec::new()),
-            Self::CrashAt(ref crash) => {
-                let lasts_ms = crash.within_ms.saturating_add(crash.down_ms);
-                ("crash-at", lasts_ms, vec![crash.target])
-            }
+            Self::CrashAt(ref crash) => ("crash-at", crash.lasts_ms(), vec![crash.target]),
             Self::Isolate { target, for_ms, .. } => ("isolate", for_ms, vec![target]),
             Self::Split { ref group, for_ms } => ("split", for_ms, numbered(group)),
             Self::OneWay { from, to, for_ms } => ("one-way", for_ms, vec![from, to]),
             Self::Ring { ref order, for_ms } => ("ring", for_ms, numbered(order)),
             Self::Hold { from, to, for_ms } => ("hold", for_ms, vec![from, to]),
             Self::Cut { target, .. } => ("cut", 0, vec![target]),
+            Self::ForgeReset { target, refused_ms } => ("forge-reset", refused_ms, vec![target]),
             Self::SlowLink { target, for_ms, .. } => ("slow-link", for_ms, vec![target]),
             Self::Delay {
                 from, to, for_ms, ..
@@ -30,11 +31,14 @@ impl Fault {
             Self::ClockJump { target, .. } => ("clock-jump", 0, vec![target]),
             Self::ClockSkip { target, .. } => ("clock-skip", 0, vec![target]),
             Self::SlowFsync { target, for_ms, .. } => ("slow-fsync", for_ms, vec![target]),
+            Self::SlowLeader { for_ms, .. } => ("slow-leader", for_ms, Vec::new()),
+            Self::SlowDisks { for_ms, .. } => ("slow-disks", for_ms, Vec::new()),
             Self::FailFsync { target, for_ms, .. } => ("fail-fsync", for_ms, vec![target]),
             Self::FailWrite { target, for_ms, .. } => ("fail-write", for_ms, vec![target]),
             Self::StallFsync { target, for_ms } => ("stall-fsync", for_ms, vec![target]),
             Self::FullDisk { target, for_ms, .. } => ("full-disk", for_ms, vec![target]),
             Self::BitRot { target, down_ms } => ("bit-rot", down_ms, vec![target]),
+            Self::DamageLog { target, down_ms } => ("damage-log", down_ms, vec![target]),
             Self::BadReads { target, for_ms, .. } => ("bad-reads", for_ms, vec![target]),
             Self::RotValues {
                 target, down_ms, ..
@@ -124,6 +128,7 @@ impl Fault {
                     | Self::FullDisk { .. }
                     | Self::BadReads { .. }
                     | Self::RotValues { .. }
+                    | Self::DamageLog { .. }
                     | Self::ChangeMember { .. }
                     | Self::ReplaceMember { .. }
                     | Self::Restore { .. }

@@ -1,8 +1,9 @@
 //! Measures how long three members accept no writes after the loss of their leader, and counts
-//! elections.
+//! elections. Also measures writes while the syncs of the leader are slow.
 
 use std::{
     future::pending,
+    process::{Command, Stdio},
     thread,
     time::{Duration, Instant},
 };
@@ -16,16 +17,27 @@ use tokio::{
 
 use super::{
     cluster::{Cluster, WAIT_LIMIT},
-    results::{ELECTIONS, NEXT_WRITE, Section},
+    process::Server,
+    results::{ELECTIONS, NEXT_WRITE, P50, P99, Section},
     trial::Trial,
 };
 use crate::{
-    Load, LoadError, Workload, call, channel::Channel, data, poll::poll, run, run::runtime,
+    Load, LoadError, Target, Workload, call, channel::Channel, data, poll::poll, run, run::runtime,
+    run_while,
 };
 
 pub(super) const KILLED: &str = "leader killed (SIGKILL)";
 pub(super) const SUSPENDED: &str = "leader suspended (SIGSTOP)";
+pub(super) const KILLED_BUSY: &str = "leader killed under load";
+const SLOW: &str = "syncs of the leader take 200 ms";
 const BUSY: &str = "64 clients put";
+
+/// Added to each sync of a slow leader.
+const SYNC_DELAY: Duration = Duration::from_millis(200);
+
+/// How long the syncs are slow before the measurement begins, in seconds, and the puts per second.
+const SLOW_WARMUP_S: f64 = 6.0;
+const SLOW_RATE: f64 = 100.0;
 
 const MEMBERS: usize = 3;
 const BUSY_CLIENTS: usize = 64;
@@ -59,6 +71,72 @@ pub(super) fn measure(trial: &mut Trial<'_>) -> Result<(), LoadError> {
         ];
         trial.add(Section::Failover, title, &sample);
     }
+    kill_under_load(trial, &mut cluster, &load)?;
+    slow_syncs(trial, &cluster)
+}
+
+/// Returns all members but the leader.
+pub(super) fn followers(cluster: &Cluster, leader: usize) -> Target {
+    let mut target = cluster.target();
+    target.endpoints.remove(leader);
+    target.pids.remove(leader);
+    target
+}
+
+fn kill_under_load(
+    trial: &mut Trial<'_>,
+    cluster: &mut Cluster,
+    load: &Load,
+) -> Result<(), LoadError> {
+    thread::sleep(CALM);
+    let (member, term) = leader(cluster)?;
+    let mut gap = Duration::ZERO;
+    let outcome = run_while(&followers(cluster, member), load, |timeline| {
+        let (killed, _) = timeline.disturb(|| interrupt(cluster, member, Signal::KILL));
+        thread::sleep(CALM);
+        killed.map(|measured| gap = measured)
+    })?;
+    trial.check(KILLED_BUSY, &outcome);
+    cluster.revive(member)?;
+    let sample = [
+        (NEXT_WRITE, gap.as_secs_f64()),
+        (ELECTIONS, elections_since(term, cluster)?),
+    ];
+    trial.add(Section::Failover, KILLED_BUSY, &sample);
+    Ok(())
+}
+
+/// Delays the syncs with `strace`, which works for both servers, and measures puts to the other members.
+fn slow_syncs(trial: &mut Trial<'_>, cluster: &Cluster) -> Result<(), LoadError> {
+    thread::sleep(CALM);
+    let (member, term) = leader(cluster)?;
+    let mut strace = Command::new("strace");
+    strace
+        .args(["--follow-forks", "--trace=fsync,fdatasync"])
+        .arg(format!(
+            "--inject=fsync,fdatasync:delay_exit={}",
+            SYNC_DELAY.as_micros()
+        ))
+        .arg(format!("--attach={}", cluster.target().pids[member]))
+        .stderr(Stdio::null());
+    let strace = Server::start(&mut strace)?;
+    let load = Load {
+        rate: Some(SLOW_RATE),
+        warmup: SLOW_WARMUP_S,
+        ..trial.timed(Load::new(Workload::Put, BUSY_CLIENTS))
+    };
+    let outcome = run(&followers(cluster, member), &load)?;
+    if let Some(status) = strace.ended() {
+        let hint = "it needs the permission to trace processes";
+        return Err(LoadError(format!("strace has ended ({status}); {hint}")));
+    }
+    trial.check(SLOW, &outcome);
+    let sample = [
+        (P50, outcome.quiet.quantile_us(0.50)),
+        (P99, outcome.quiet.quantile_us(0.99)),
+        (ELECTIONS, elections_since(term, cluster)?),
+    ];
+    trial.add(Section::Failover, SLOW, &sample);
     Ok(())
 }
 

@@ -11,6 +11,7 @@ mod crowd;
 mod failover;
 mod history;
 mod large;
+mod leases;
 mod meanwhile;
 mod members;
 mod million;
@@ -39,7 +40,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks` and those with large values]
+    /// Workloads [default: all but `attacks`, `leases` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -57,9 +58,12 @@ pub struct Options {
     /// Numbers of clients, instead of the defaults of each workload
     #[arg(long, value_delimiter = ',')]
     clients: Vec<usize>,
-    /// Number of keys for `million`, `crash`, `meanwhile`, `snapshot` and `wide-read`
+    /// Number of keys for `million`, `crash`, `meanwhile`, `snapshot`, `wide-read` and `leases`
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
+    /// Time to live in `leases`, in seconds; all must be granted and renewed within it
+    #[arg(long, default_value_t = 180, value_parser = value_parser!(u32).range(1..))]
+    ttl: u32,
     /// Number of puts in `sustained`
     #[arg(long, default_value_t = 300_000, value_parser = value_parser!(u64).range(1..))]
     puts: u64,

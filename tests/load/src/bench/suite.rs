@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::{
-    attacks, crowd, failover, history, large, meanwhile, members, million,
+    attacks, crowd, failover, history, large, leases, meanwhile, members, million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot,
     trial::{Trial, load_keys, megabytes},
@@ -15,6 +15,8 @@ use crate::{Load, LoadError, Workload, run};
 pub(super) enum Suite {
     /// Puts to random keys
     Put,
+    /// 2,000 puts per second to random keys: CPU time
+    PutPaced,
     /// Puts to new keys in ascending order
     PutSeq,
     /// Linearizable reads of single keys
@@ -54,8 +56,11 @@ pub(super) enum Suite {
     Idle,
     /// Memory while a million keys are read with one request
     WideRead,
-    /// Time without writes after the leader is killed or suspended, and number of elections
+    /// Time without writes after the leader is killed or suspended, number of elections, and latency
+    /// while its syncs are slow (needs strace)
     Failover,
+    /// A million leases on three members: keep-alives, a killed leader, and their expiry
+    Leases,
     /// Latency of puts while members are added, replaced and removed
     Members,
     /// Values of 8 KiB, then small puts: memory, disk, restart, paged lists
@@ -75,6 +80,9 @@ pub(super) const ON_THREE: &[Suite] = &[Suite::Put, Suite::Range];
 /// Default numbers of clients on one member and on three.
 const LADDER: &[usize] = &[1, 16, 64, 256, 1000];
 const LADDER_ON_THREE: &[usize] = &[1, 64, 1000];
+
+/// Puts per second in [`Suite::PutPaced`].
+const PACED_RATE: f64 = 2_000.0;
 
 type Measure = dyn Fn(&mut Trial<'_>) -> Result<(), LoadError>;
 
@@ -101,7 +109,7 @@ impl Suite {
         let is_long = |suite: &Self| {
             matches!(
                 suite,
-                Self::LargeValues | Self::Kubernetes | Self::CatchUp | Self::Attacks
+                Self::Leases | Self::LargeValues | Self::Kubernetes | Self::CatchUp | Self::Attacks
             )
         };
         all.filter(|suite| !is_long(suite)).collect()
@@ -125,12 +133,14 @@ impl Suite {
             Self::Idle => return single(crowd::IDLE, crowd::idle),
             Self::WideRead => return single("all keys in one response", million::read),
             Self::Failover => return single("failover", failover::measure),
+            Self::Leases => return single(leases::TITLE, leases::measure),
             Self::Members => return single("members", members::measure),
             Self::LargeValues => return single(large::SMALL_PUTS, large::small_puts),
             Self::Kubernetes => return single(large::KUBERNETES, large::kubernetes),
             Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
             Self::Attacks => return attacks::cells(&[]),
             Self::Put => (Workload::Put, ladder),
+            Self::PutPaced => (Workload::Put, &[16][..]),
             Self::PutSeq => (Workload::PutSeq, ladder),
             Self::Range => (Workload::Range, ladder),
             Self::RangeSer => (Workload::RangeSer, ladder),
@@ -147,8 +157,10 @@ impl Suite {
         };
         let cell = |clients: &usize| {
             let mut load = Load::new(workload, *clients);
-            if self == Self::Put64k {
-                load.value_bytes = 64 << 10;
+            match self {
+                Self::Put64k => load.value_bytes = 64 << 10,
+                Self::PutPaced => load.rate = Some(PACED_RATE),
+                _ => {}
             }
             Cell {
                 title: self.title(*clients, members),
@@ -182,7 +194,7 @@ fn single(title: &str, measure: fn(&mut Trial<'_>) -> Result<(), LoadError>) -> 
     }]
 }
 
-/// Measures a load at full speed.
+/// Measures a steady load.
 fn steady(trial: &mut Trial<'_>, members: usize, load: &Load) -> Result<(), LoadError> {
     let cluster = trial.start(members)?;
     let reads = [Workload::Range, Workload::RangeSer, Workload::Mixed];

@@ -1,11 +1,11 @@
 //! Performance targets of Quorate, and whether the results meet them.
 
 use super::{
-    crowd, failover, history, meanwhile, members, million,
+    crowd, failover, history, leases, meanwhile, members, million,
     results::{
         BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX, DISTURBED_OVER_QUIET, DISTURBED_P99,
-        DURATION, EVENT_AFTER_PUT, Metric, NEXT_WRITE, OPERATIONS, P99, PEAK, PEAK_GROWTH,
-        QUIET_P99, RESIDENT, RESTART, Results, SETTLED, Section, Side,
+        DURATION, EVENT_AFTER_PUT, LATE, Metric, NEXT_WRITE, OPERATIONS, P50, P99, PEAK,
+        PEAK_GROWTH, QUIET_P99, RESIDENT, RESTART, Results, SETTLED, Section, Side,
     },
     snapshot,
 };
@@ -25,6 +25,9 @@ use Limit::{AtLeast, AtMost, OwnAtMost};
 const TARGETS: &[(&str, Metric, Limit)] = &[
     ("put, 1 client", OPERATIONS, AtLeast(1.4)),
     ("put, 1 client", P99, AtMost(0.6)),
+    ("put, 1 client", P50, AtMost(0.65)),
+    ("put, 1 client, 3 members", P50, AtMost(0.6)),
+    ("put-paced, 16 clients", CPU, AtMost(0.45)),
     ("put, 64 clients", OPERATIONS, AtLeast(1.8)),
     ("put, 256 clients", OPERATIONS, AtLeast(2.2)),
     ("put, 1000 clients", OPERATIONS, AtLeast(2.2)),
@@ -65,7 +68,9 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
         DISTURBED_MAX,
         OwnAtMost(50_000.0, " µs"),
     ),
-    (failover::KILLED, NEXT_WRITE, AtMost(0.8)),
+    (leases::TITLE, LATE, OwnAtMost(5.0, " s")),
+    (failover::KILLED, NEXT_WRITE, AtMost(0.15)),
+    (failover::KILLED_BUSY, NEXT_WRITE, AtMost(0.15)),
     (failover::SUSPENDED, NEXT_WRITE, AtMost(0.8)),
 ];
 

@@ -26,7 +26,7 @@ use tonic::Status;
 use super::{Link, RETRY_INTERVAL, RpcError, malformed, timed_out, unreachable, within};
 use crate::{
     peers::PeerMetrics,
-    raft::{convert, progress::Acknowledged, types::TypeConfig},
+    raft::{convert, disks::Disks, progress::Acknowledged, types::TypeConfig},
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -164,11 +164,13 @@ impl Link {
             std::future::ready(!has_gap)
         });
         let (log_store, metrics) = (self.log_store.clone(), self.metrics.clone());
+        let disks = self.disks.clone();
         let requests = whole.map(move |request| {
             let term = request.vote.leader_id.term;
             sent.sent(&request);
             let mut request = convert::append_to_wire(request);
             request.leader_durable = log_store.durable_in(term).map(convert::log_id_to_wire);
+            request.majority_sync_us = disks.majority_us();
             metrics.sent(&request);
             request
         });
@@ -187,6 +189,7 @@ impl Link {
                 peer_id: self.peer_id,
                 metrics: self.metrics.clone(),
                 acknowledged: self.acknowledged.clone(),
+                disks: self.disks.clone(),
                 answers,
                 unanswered,
                 patience,
@@ -205,6 +208,7 @@ struct AppendAnswers<A> {
     peer_id: u64,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
+    disks: Disks,
     answers: A,
     unanswered: Unanswered,
     patience: Duration,
@@ -221,6 +225,7 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
             match clock::timeout(self.patience, self.answers.next()).await {
                 Ok(Some(Ok(answer))) => {
                     self.metrics.received(&answer);
+                    self.disks.report(self.peer_id, answer.sync_us);
                     let request = self.unanswered.answered();
                     if let Some(heartbeat) = request.filter(|request| request.is_heartbeat) {
                         let round_trip = heartbeat.sent_at.elapsed();

@@ -9,14 +9,18 @@ use openraft::alias::SnapshotOf;
 use prost::Message as _;
 use quorate_core::StateMachine;
 use quorate_proto::peer;
+use quorate_runtime::BoxFuture;
 use quorate_storage::{
-    Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues, Values,
+    Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues, StateFiles,
+    Values,
 };
+use tonic::Status;
 
 use super::{
     convert, founding,
     types::{LogId, SnapshotMeta, TypeConfig},
 };
+use crate::peers::PeerClient;
 
 mod missing;
 pub(super) mod receive;
@@ -116,5 +120,29 @@ fn extent_from_wire(wire: peer::SnapshotExtent) -> Extent {
         chunks: wire.chunks,
         bytes: wire.bytes,
         checksum: wire.checksum,
+    }
+}
+
+/// Gets checkpoints from other members while Raft does not run.
+pub struct Fetcher(receive::Receiver);
+
+impl Fetcher {
+    /// Creates a fetcher that stores checkpoints and their values in these files.
+    pub fn new(files: StateFiles) -> Self {
+        // If no transfer completes, the member's own checkpoint still needs its values.
+        files.values.note_checkpoint(i64::MAX);
+        Self(receive::Receiver::new(files))
+    }
+
+    /// Stores the newest checkpoint of a peer durably.
+    ///
+    /// # Errors
+    /// `FAILED_PRECONDITION` if the checkpoint ends before `index`; others if the transfer has failed.
+    pub fn fetch<'a>(
+        &'a self,
+        peer: &'a PeerClient,
+        index: u64,
+    ) -> BoxFuture<'a, Result<(), Status>> {
+        Box::pin(async move { self.0.fetch(peer, index).await.map(drop) })
     }
 }

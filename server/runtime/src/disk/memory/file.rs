@@ -132,6 +132,10 @@ impl DiskFile for MemoryFile {
             if sync {
                 let mark = self.begin_sync();
                 Turn::default().await;
+                let stalled_until = self.disk.lock().stalled_until.clone();
+                if let Some(end) = stalled_until {
+                    end.raised().await;
+                }
                 self.finish_sync(mark)?;
             }
             Ok(())

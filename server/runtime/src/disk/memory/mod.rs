@@ -18,6 +18,7 @@ use std::{
 };
 
 use super::{Disk, DiskFile, DiskFuture};
+use crate::Signal;
 
 mod file;
 mod inode;
@@ -53,6 +54,8 @@ struct State {
     copies_on_write: bool,
     fail_next_sync: bool,
     fail_next_write: bool,
+    /// Syncs of files wait until this is raised.
+    stalled_until: Option<Signal>,
 }
 
 /// The files of a disk.
@@ -76,6 +79,7 @@ impl MemoryDisk {
             copies_on_write: false,
             fail_next_sync: false,
             fail_next_write: false,
+            stalled_until: None,
         };
         Self {
             state: Arc::new(Mutex::new(state)),
@@ -143,6 +147,11 @@ impl MemoryDisk {
         let was_to_come = state.fail_next_sync || state.fail_next_write;
         (state.fail_next_sync, state.fail_next_write) = (false, false);
         was_to_come
+    }
+
+    /// Lets syncs of files wait until the returned signal is raised.
+    pub fn stall(&self) -> Signal {
+        self.lock().stalled_until.insert(Signal::new()).clone()
     }
 
     /// Total length of all files, which [`Self::set_capacity_bytes`] limits.

@@ -108,15 +108,15 @@ fn close_saves_the_committed_position() {
 #[test]
 fn committed_position_is_limited_to_the_log() {
     let at = |index| Some(LogPosition { term: 1, index });
-    assert_eq!(clamp(at(5), None, at(3)), at(3));
-    assert_eq!(clamp(at(2), None, at(3)), at(2));
+    assert_eq!(recovery::clamp(at(5), None, at(3)), at(3));
+    assert_eq!(recovery::clamp(at(2), None, at(3)), at(2));
     assert_eq!(
-        clamp(at(2), at(3), at(4)),
+        recovery::clamp(at(2), at(3), at(4)),
         at(3),
         "purged entries were committed"
     );
-    assert_eq!(clamp(at(2), None, None), None);
-    assert_eq!(clamp(None, None, at(2)), None);
+    assert_eq!(recovery::clamp(at(2), None, None), None);
+    assert_eq!(recovery::clamp(None, None, at(2)), None);
 }
 
 #[test]

@@ -1,0 +1,136 @@
+//! A member whose log or only checkpoint is damaged gets the data from the others.
+
+use std::{fs, path::Path, time::Duration};
+
+use crate::{
+    harness::{Acknowledged, Cluster, FAST, Member, Writers, assert_kept, eventually, run},
+    storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip},
+};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+const REPAIRED: &str = "the data is repaired";
+
+/// Starts three members, and writes until each has stored what it needs for a repair.
+async fn start(directory: &Path) -> (Cluster, Acknowledged) {
+    let cluster = Cluster::start(directory, 3, FAST).await;
+    for member in &cluster.members {
+        eventually("the identity has the peers", LIMIT, async || {
+            let identity = fs::read_to_string(member.files().join("identity")).ok()?;
+            (identity.matches("\npeer ").count() == 2).then_some(())
+        })
+        .await;
+    }
+    let writers = Writers::start(&cluster.clients(), 2, "w/");
+    writers.write(200).await;
+    let acknowledged = writers.stop().await;
+    cluster.wait_until_caught_up().await;
+    (cluster, acknowledged)
+}
+
+fn damage_first_batch(member: &Member) {
+    flip(&member.files().join(FIRST_SEGMENT), HEADER_BYTES + 30);
+}
+
+async fn assert_repairs(member: &mut Member, acknowledged: &Acknowledged) {
+    let repairs = member.log().matches(REPAIRED).count();
+    member.start();
+    member.serves().await;
+    assert_eq!(member.log().matches(REPAIRED).count(), repairs + 1);
+    assert_kept(acknowledged, member).await;
+}
+
+#[test]
+fn all_members_repair_their_logs_one_after_the_other() {
+    run(async |directory| {
+        let (mut cluster, acknowledged) = start(&directory).await;
+        for member in &mut cluster.members {
+            member.kill();
+            damage_first_batch(member);
+            let damaged = fs::read(member.files().join(FIRST_SEGMENT)).expect("readable");
+            assert_repairs(member, &acknowledged).await;
+            let aside = fs::read(member.files().join(format!("damaged-{FIRST_SEGMENT}")));
+            assert!(aside.expect("it was set aside") == damaged);
+        }
+        // Now the first member has one checkpoint, and no entries before it.
+        let member = &mut cluster.members[0];
+        member.kill();
+        for checkpoint in files(&member.files(), "checkpoint-") {
+            flip(&checkpoint, 300);
+        }
+        assert_repairs(member, &acknowledged).await;
+    });
+}
+
+#[test]
+fn an_acknowledged_last_batch_is_repaired_as_soon_as_there_is_a_majority() {
+    run(async |directory| {
+        let (mut cluster, acknowledged) = start(&directory).await;
+        let leader = cluster.leader().await;
+        let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        // The leader needs the acknowledgement of the follower for this put.
+        cluster.members[other].kill();
+        let put = cluster.members[leader].client().put("last", "batch").await;
+        put.expect("two members are a majority");
+        cluster.members[follower].kill();
+        let segment = cluster.members[follower].files().join(FIRST_SEGMENT);
+        let content = fs::read(&segment).expect("readable");
+        let value = content.windows(5).rposition(|it| it == b"batch");
+        flip(&segment, value.expect("the put is in the log") as u64);
+        let error = cluster.members[follower].fails_to_start().await;
+        assert!(error.contains("needs a majority"), "{error}");
+        cluster.members[other].start();
+        assert_repairs(&mut cluster.members[follower], &acknowledged).await;
+        let kvs = cluster.members[follower].client().local("last").await;
+        assert_eq!(kvs.expect("it answers").len(), 1);
+    });
+}
+
+#[test]
+fn a_log_that_is_older_than_the_copy_of_its_vote_is_repaired() {
+    run(async |directory| {
+        let (mut cluster, acknowledged) = start(&directory).await;
+        let leader = cluster.leader().await;
+        let follower = (leader + 1) % 3;
+        let segment = cluster.members[follower].files().join(FIRST_SEGMENT);
+        let before = fs::read(&segment).expect("readable");
+        cluster.members[leader].kill();
+        let put = cluster.members[follower].client().put("a", "b").await;
+        put.expect("there is a new leader");
+        cluster.members[leader].start();
+        cluster.members[follower].kill();
+        fs::write(&segment, before).expect("writable");
+        assert_repairs(&mut cluster.members[follower], &acknowledged).await;
+    });
+}
+
+#[test]
+fn without_the_vote_or_a_majority_the_files_stay_as_they_are() {
+    run(async |directory| {
+        let (mut cluster, acknowledged) = start(&directory).await;
+        let [damaged, other, _] = &mut cluster.members[..] else {
+            unreachable!("there are three members");
+        };
+        damaged.kill();
+        damage_first_batch(damaged);
+        let (vote, cause) = (damaged.files().join("vote"), "corrupt at offset 512");
+        flip(&vote, 20);
+        let error = damaged.fails_to_start().await;
+        assert!(
+            error.contains(cause) && !error.contains("majority"),
+            "{error}"
+        );
+        flip(&vote, 20);
+
+        other.kill();
+        let error = damaged.fails_to_start().await;
+        assert!(
+            error.contains(cause) && error.contains("needs a majority"),
+            "{error}"
+        );
+        assert!(files(&damaged.files(), "damaged-").is_empty());
+
+        other.start();
+        assert_repairs(damaged, &acknowledged).await;
+    });
+}

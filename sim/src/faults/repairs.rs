@@ -1,0 +1,58 @@
+//! Damage to logs and checkpoints that no operator repairs.
+
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+
+use madsim::time::{TimeHandle, sleep};
+
+use super::Injector;
+use crate::{
+    disk::Rot,
+    history::{DiskFault, ProcessEvent},
+    plan::Target,
+};
+
+/// How often to check whether a member has started or exited.
+const POLL: Duration = Duration::from_millis(10);
+
+impl Injector {
+    /// Damages a file, and starts the member until it runs, as a supervisor would.
+    pub(super) async fn damage_log(&self, target: Target, down: Duration) {
+        let number = self.resolve(target);
+        let member = self.cluster.member(number);
+        let is_minority = 2 * (self.damaged.load(Relaxed) + 1) < self.cluster.len();
+        let is_sound = member.server().is_some() && member.disk().is_repairable();
+        if !is_minority || !is_sound || !member.crash() {
+            return;
+        }
+        self.recorder.process(number, ProcessEvent::LosesPower);
+        // The power failure may have undone the last change of the identity file.
+        if member.disk().is_repairable()
+            && let Some(Rot { name, offset, .. }) = member.disk().rot()
+        {
+            let (file, offset) = (name, offset as u64);
+            self.disk_breaks(number, DiskFault::Rots { file, offset });
+        }
+        self.damaged.fetch_add(1, Relaxed);
+        member.excuse();
+        sleep(down).await;
+        self.recorder.process(number, ProcessEvent::StartsAgain);
+        member.restart();
+        while member.server().is_none() {
+            let reason = member.halt_reason();
+            assert!(
+                reason
+                    .as_ref()
+                    .is_none_or(|it| it.contains("needs a majority"))
+                    && TimeHandle::current().elapsed() < self.patience,
+                "n{number} does not repair itself: {reason:?}"
+            );
+            if reason.is_some() {
+                self.recorder.process(number, ProcessEvent::StartsAgain);
+                member.restart_halted();
+            }
+            sleep(POLL).await;
+        }
+        self.start_again(member, number, false);
+        self.damaged.fetch_sub(1, Relaxed);
+    }
+}
