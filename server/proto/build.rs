@@ -13,6 +13,7 @@ const CLIENT_PROTOS: &[&str] = &[
     "proto/lock.proto",
     "proto/election.proto",
     "proto/health.proto",
+    "proto/insight.proto",
 ];
 
 /// The services for other members, the one to which traces are exported, and etcd's log entries.

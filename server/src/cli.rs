@@ -7,12 +7,14 @@ use clap::{ArgAction, Parser, builder::BoolishValueParser};
 
 mod backup;
 mod config_file;
+mod connection;
 mod discovery;
 mod duration;
 mod error;
 mod export;
 mod feature_gates;
 mod gateway;
+mod inspect;
 mod installed;
 mod migrate;
 mod overrides;
@@ -27,12 +29,14 @@ mod values;
 mod yaml;
 
 pub use backup::{BackupCommand, BackupFlags, RestoreBackup};
+pub use connection::{ConnectionFlags, ConsoleCommand, DoctorCommand, Output};
 pub use discovery::DiscoveryFlags;
 pub use duration::GoDuration;
 pub use error::UsageError;
 pub use export::ExportCommand;
 pub(crate) use feature_gates::is_enabled as is_feature_enabled;
 pub use gateway::{GatewayAction, GatewayCommand};
+pub use inspect::{InspectCommand, Inspection};
 pub use installed::{completions, manual};
 pub use migrate::MigrateCommand;
 pub use parse::{Invocation, Sources, help, parse};
@@ -199,6 +203,11 @@ pub struct Options {
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub enable_grpc_gateway: bool,
+    /// Serve the web console at /console; it needs the JSON gateway
+    #[arg(long, value_name = "BOOL", help_heading = HTTP, default_value_t = true,
+          action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    pub enable_console: bool,
     /// Web pages whose scripts may read responses, as http://HOST:PORT; * means all
     #[arg(long, value_name = "ORIGINS", help_heading = HTTP, default_value = "*")]
     pub cors: String,

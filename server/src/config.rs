@@ -117,6 +117,8 @@ pub struct Config {
     pub backup: Option<BackupConfig>,
     /// Whether the JSON gateway is served.
     pub has_gateway: bool,
+    /// Whether the console is wanted. It is served only together with the gateway.
+    pub wants_console: bool,
     /// Warnings to be logged, about flags that have no effect or an unexpected one.
     pub warnings: Vec<String>,
 }
@@ -256,8 +258,7 @@ impl Config {
             max_txn_ops: options.max_txn_ops,
             max_txn_keys: options.max_txn_keys,
             memory_limit_bytes: memory_limit_bytes(options.memory_limit),
-            concurrent_streams_max: Some(options.max_concurrent_streams)
-                .filter(|count| !matches!(*count, 0 | u32::MAX)),
+            concurrent_streams_max: streams_max(options.max_concurrent_streams),
             keep_alive,
             progress: ProgressInterval::new(options.watch_progress_notify_interval.0),
             auth: AuthConfig::new(
@@ -282,6 +283,7 @@ impl Config {
             traces,
             backup: BackupConfig::new(options.backup)?,
             has_gateway: options.enable_grpc_gateway,
+            wants_console: options.enable_console,
             warnings: ports.warnings,
         })
     }
@@ -297,6 +299,10 @@ impl Config {
             Invocation::Print(text) => Err(format!("these flags only print information:\n{text}")),
         }
     }
+}
+
+fn streams_max(flag: u32) -> Option<u32> {
+    Some(flag).filter(|count| !matches!(*count, 0 | u32::MAX))
 }
 
 fn quota_bytes(flag: i64) -> Option<u64> {

@@ -3,6 +3,7 @@
 
 mod admission;
 mod api;
+pub mod browse;
 pub mod cli;
 pub mod config;
 mod http;
@@ -13,6 +14,7 @@ mod memory;
 mod metrics;
 pub mod node;
 mod peer_service;
+mod request_times;
 pub mod server;
 mod slow_requests;
 mod traces;

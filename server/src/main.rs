@@ -45,12 +45,18 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Cert(command) => finish(command.run().map(print)),
         Subcommand::Completions { shell, .. } => success(cli::completions(shell)),
         Subcommand::Config(command) => configuration(command),
+        Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
+        Subcommand::Doctor(command) => match tools::run(tools::doctor::run(*command)) {
+            Ok(code) => code,
+            Err(error) => refuse(&error, ExitCode::FAILURE),
+        },
         Subcommand::Export(command) => finish(tools::run(tools::export::run(command))),
         Subcommand::Gateway(command) => {
             logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
             finish(process::run_gateway(&command))
         }
         Subcommand::GrpcProxy(_) => refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
+        Subcommand::Inspect(command) => finish(tools::run(tools::inspect::run(command))),
         Subcommand::Man(_) => success(cli::manual()),
         Subcommand::Member(MemberCommand::Compare { directories }) => {
             finish(process::compare(&directories).map(print))

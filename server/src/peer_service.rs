@@ -9,7 +9,10 @@ use std::{
 
 use futures_util::Stream;
 use quorate_core::{Version, kv::LeaseId};
-use quorate_proto::peer::{self, peer_server};
+use quorate_proto::{
+    insight::{ReportRequest, ReportResponse},
+    peer::{self, peer_server},
+};
 use quorate_replication::{
     peers::{Claim, MEMBER_REMOVED, PEER_MESSAGE_BYTES_MAX},
     raft::TracedService,
@@ -265,6 +268,15 @@ impl peer_server::Peer for PeerService {
         node.hash_kv(request.into_inner().revision)
             .await
             .map(Response::new)
+    }
+
+    async fn report(
+        &self,
+        request: Request<ReportRequest>,
+    ) -> Result<Response<ReportResponse>, Status> {
+        self.check(&request)?;
+        let (node, revision) = (self.admission.node()?, request.into_inner().hash_revision);
+        Ok(Response::new(node.report(revision).await))
     }
 
     async fn change_members(

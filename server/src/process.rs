@@ -4,7 +4,9 @@ use std::{
     backtrace::{Backtrace, BacktraceStatus},
     env,
     future::pending,
-    io, panic,
+    io,
+    net::Ipv4Addr,
+    panic,
     path::{Path, PathBuf},
     process,
     sync::{
@@ -268,7 +270,7 @@ async fn run_member(
     tokio::select! {
         biased;
         reason = server.removed() => tracing::error!("{reason}"),
-        name = serve(&server, &mut stop_signals, &mut hangup) => {
+        name = serve(config, &server, &mut stop_signals, &mut hangup) => {
             tracing::info!(signal = name, "stopping");
         }
     }
@@ -283,6 +285,7 @@ async fn run_member(
 
 /// Waits for a signal that stops the member. SIGHUP reloads the certificates.
 async fn serve(
+    config: &Config,
     server: &Server,
     stop_signals: &mut StopSignals,
     hangup: &mut Signal,
@@ -293,6 +296,7 @@ async fn serve(
         () = server.ready() => {}
     }
     report_ready(server);
+    report_console(config, server);
     service_manager::notify_ready();
     let reload = async {
         while hangup.recv().await.is_some() {
@@ -315,6 +319,34 @@ fn report_ready(server: &Server) {
         cluster_id = format!("{:x}", node.cluster_id()),
         client_addrs = ?server.client_addrs(),
         "ready to serve client requests"
+    );
+}
+
+fn report_console(config: &Config, server: &Server) {
+    if !config.wants_console {
+        return;
+    }
+    if !config.has_gateway {
+        return tracing::info!(
+            "the console is off, because it needs --enable-grpc-gateway; use `quorate console`"
+        );
+    }
+    let mut ports = config.clients.listen.iter().zip(server.client_addrs());
+    let Some((listen, mut addr)) = ports.find_map(|(listen, addr)| Some((listen, addr.tcp()?)))
+    else {
+        return;
+    };
+    if addr.ip().is_unspecified() {
+        addr.set_ip(Ipv4Addr::LOCALHOST.into());
+    }
+    let scheme = if listen.accepts_plain {
+        "http"
+    } else {
+        "https"
+    };
+    tracing::info!(
+        "the console is at {scheme}://{addr}{}",
+        quorate_console::PATH
     );
 }
 

@@ -117,8 +117,7 @@ async fn start_member(
     let workers = start_workers(&tuning).map_err(StartError::System)?;
     let mut gates = Gates::new(config, &tuning, listeners, &workers);
     let auth = Auth::new(&config.auth)?;
-    let check_certificates = Arc::new(Notify::new());
-    task::spawn(certificates.clone().follow(check_certificates.clone()));
+    let check_certificates = certificates.start_following();
 
     let tls = certificates.peers.clone();
     let (opened, peer_port) = opening::open(config, disk, &tuning, &hooks, &mut gates, tls).await?;
@@ -144,6 +143,7 @@ async fn start_member(
     };
     let node = recovery::start_node(config, recovered, &tuning, &storage, &hooks).await;
     let (node, on_fatal) = (node.map_err(StartError::Restore)?, hooks.on_fatal);
+    serving::complete_reports(config, &node, &storage.log, &certificates);
     admission.record_forced(config.force_new_cluster).await?;
     let part = admission.take_part(node.clone(), unheard, on_fatal.clone());
     part.await;

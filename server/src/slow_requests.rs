@@ -3,7 +3,8 @@
 use std::{sync::Mutex, time::Duration};
 
 use quorate_net::{CallObserver, EndedCall};
-use quorate_runtime::clock::Instant;
+use quorate_proto::insight::SlowRequest;
+use quorate_runtime::clock::{self, Instant};
 
 /// Stage in which a write is applied to the state of this member.
 pub(crate) const APPLYING: &str = "applying";
@@ -13,6 +14,9 @@ pub(crate) const READING: &str = "reading";
 
 /// Calls that wait for other clients, and may therefore take any time.
 const WAITING: [&str; 2] = ["/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"];
+
+/// The calls of the console. Some wait for members that are down, and an open page would fill the log.
+const INSIGHT: &str = "/quoratepb.Insight/";
 
 /// Maximum number of requests that are logged per [`PERIOD`]. Without a leader, all requests of all
 /// clients would be logged.
@@ -35,6 +39,8 @@ pub struct SlowRequestLimits {
 pub(crate) struct SlowRequests {
     limits: SlowRequestLimits,
     budget: Mutex<Budget>,
+    /// Keeps the logged requests for the console.
+    keep: Box<dyn Fn(SlowRequest) + Send + Sync>,
 }
 
 /// How many requests may still be logged.
@@ -45,7 +51,10 @@ struct Budget {
 }
 
 impl SlowRequests {
-    pub(crate) fn new(limits: SlowRequestLimits) -> Self {
+    pub(crate) fn new(
+        limits: SlowRequestLimits,
+        keep: impl Fn(SlowRequest) + Send + Sync + 'static,
+    ) -> Self {
         let budget = Budget {
             period_begun: Instant::START,
             logged: 0,
@@ -54,13 +63,15 @@ impl SlowRequests {
         Self {
             limits,
             budget: Mutex::new(budget),
+            keep: Box::new(keep),
         }
     }
 
     /// Returns etcd's message about the limit that the call has exceeded.
     fn complaint(&self, call: &EndedCall<'_>) -> Option<&'static str> {
         let took = call.ended - call.begun;
-        if took < self.limits.total.min(self.limits.apply) || WAITING.contains(&call.path) {
+        let is_exempt = || WAITING.contains(&call.path) || call.path.starts_with(INSIGHT);
+        if took < self.limits.total.min(self.limits.apply) || is_exempt() {
             return None;
         }
         let totals = call.stages.totals(call.ended);
@@ -84,6 +95,7 @@ impl CallObserver for SlowRequests {
             return;
         };
         drop(budget);
+        (self.keep)(described(call));
         let remote = call.remote.map(tracing::field::display);
         let key = call.stages.key().map(shown_key);
         tracing::warn!(
@@ -113,6 +125,19 @@ impl Budget {
         }
         self.logged += 1;
         Some(std::mem::take(&mut self.omitted))
+    }
+}
+
+fn described(call: &EndedCall<'_>) -> SlowRequest {
+    let key = call.stages.key().unwrap_or_default();
+    SlowRequest {
+        ended_at_ms: clock::wall_ms(),
+        method: call.path.trim_start_matches('/').to_owned(),
+        key: key[..key.len().min(KEY_BYTES_MAX)].to_vec().into(),
+        took_s: (call.ended - call.begun).as_secs_f64(),
+        stages: shown_stages(&call.stages.totals(call.ended)),
+        code: format!("{:?}", call.code()),
+        remote: call.remote.map(|it| it.to_string()).unwrap_or_default(),
     }
 }
 

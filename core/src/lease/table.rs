@@ -39,6 +39,10 @@ impl LeaseTable {
         self.by_id.len() as u64 * LEASE_BYTES + self.keys_bytes
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.by_id.len()
+    }
+
     /// Adds a lease without keys and returns its time to live. The server enforces its own minimum
     /// before; here the minimum is one second.
     ///

@@ -66,7 +66,7 @@ impl EventLog {
     }
 
     /// Iterates over the changes at and after main revision `main`.
-    pub(crate) fn from(&self, main: i64) -> impl Iterator<Item = &Record> + use<'_> {
+    pub(crate) fn from(&self, main: i64) -> impl DoubleEndedIterator<Item = &Record> + use<'_> {
         // Finds the start in O(log n).
         let position = self.position(main);
         self.changes.focus().narrow(position..).into_iter()

@@ -149,7 +149,7 @@ impl Store {
     }
 
     /// Iterates over the histories of the keys of a range, in key order.
-    fn histories(&self, range: &KeyRange) -> Histories<'_> {
+    pub(crate) fn histories(&self, range: &KeyRange) -> Histories<'_> {
         match range {
             KeyRange::Key(key) => self.keys.only(key),
             KeyRange::From(start) => self.keys.range(start, None),
@@ -195,7 +195,7 @@ impl Store {
     }
 
     /// Iterates over the versions after a revision, which must not be below the compact revision.
-    pub(crate) fn changes_after(&self, revision: i64) -> impl Iterator<Item = &Record> {
+    pub(crate) fn changes_after(&self, revision: i64) -> impl DoubleEndedIterator<Item = &Record> {
         self.log.from(revision + 1)
     }
 

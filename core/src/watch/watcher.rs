@@ -109,6 +109,14 @@ impl Watcher {
         }
     }
 
+    /// The first missing revision, if the watcher waits for a catch-up or is in one.
+    pub(super) fn first_missing(&self) -> Option<i64> {
+        match self.state {
+            State::Behind { next } | State::CatchingUp { next } => Some(next),
+            State::Live { .. } | State::Compacted => None,
+        }
+    }
+
     /// Whether another `bytes` of events may be queued for this watcher. The first response always
     /// may.
     pub(super) fn has_room(&self, bytes: usize, limits: &WatchLimits) -> bool {

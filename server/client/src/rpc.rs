@@ -6,7 +6,7 @@ use futures_util::{Stream, stream};
 use http::uri::PathAndQuery;
 use prost::Message;
 use quorate_net::Channel;
-use quorate_proto::{MessageCodec, etcdserverpb::*, v3electionpb::*, v3lockpb::*};
+use quorate_proto::{MessageCodec, etcdserverpb::*, insight::*, v3electionpb::*, v3lockpb::*};
 use tonic::{Request, Response, Status, Streaming, client::Grpc, metadata::MetadataMap};
 
 use crate::{BidiStream, Repeat};
@@ -153,6 +153,17 @@ unary!("v3electionpb.Election" {
     IfNotSent "Proclaim" ProclaimRequest => ProclaimResponse,
     Always "Leader" LeaderRequest => LeaderResponse,
     IfNotSent "Resign" ResignRequest => ResignResponse,
+});
+unary!("quoratepb.Insight" {
+    Always "List" ListRequest => ListResponse,
+    Always "History" HistoryRequest => HistoryResponse,
+    Always "Changes" ChangesRequest => ChangesResponse,
+    Always "Queues" QueuesRequest => QueuesResponse,
+    Always "Leases" LeasesRequest => LeasesResponse,
+    Always "Sizes" SizesRequest => SizesResponse,
+    Always "Activity" ActivityRequest => ActivityResponse,
+    Always "Report" ReportRequest => ReportResponse,
+    Always "Overview" OverviewRequest => OverviewResponse,
 });
 
 /// Like a [`RangeRequest`], but the response is a stream. Only its last message has a header.

@@ -58,6 +58,15 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("maintenance/snapshot", "etcdserverpb.Maintenance", "Snapshot"),
     ("maintenance/status", "etcdserverpb.Maintenance", "Status"),
     ("maintenance/transfer-leadership", "etcdserverpb.Maintenance", "MoveLeader"),
+    ("quorate/activity", "quoratepb.Insight", "Activity"),
+    ("quorate/changes", "quoratepb.Insight", "Changes"),
+    ("quorate/history", "quoratepb.Insight", "History"),
+    ("quorate/leases", "quoratepb.Insight", "Leases"),
+    ("quorate/list", "quoratepb.Insight", "List"),
+    ("quorate/overview", "quoratepb.Insight", "Overview"),
+    ("quorate/queues", "quoratepb.Insight", "Queues"),
+    ("quorate/report", "quoratepb.Insight", "Report"),
+    ("quorate/sizes", "quoratepb.Insight", "Sizes"),
     ("watch", "etcdserverpb.Watch", "Watch"),
 ];
 

@@ -78,6 +78,17 @@ impl Histogram {
         self.sum.add(other.sum.get());
     }
 
+    /// The upper bounds of the buckets, as they are shown.
+    pub fn bounds(&self) -> Vec<f64> {
+        self.bounds.iter().map(|bound| self.shown(*bound)).collect()
+    }
+
+    /// The observations in each bucket, and those above the last bound.
+    pub fn counts(&self) -> Vec<u64> {
+        let counts = self.counts.iter();
+        counts.map(|count| count.load(Ordering::Relaxed)).collect()
+    }
+
     pub(super) fn snapshot(&self) -> Snapshot {
         let mut count = 0;
         let mut up_to = |bucket: usize| {

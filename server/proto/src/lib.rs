@@ -49,10 +49,24 @@ pub mod health {
     tonic::include_proto!("grpc.health.v1");
 }
 
-/// The protocol between members.
+/// The service for the console and for `quorate doctor`.
 #[allow(missing_docs, unused_qualifications, clippy::all)]
-pub mod peer {
-    tonic::include_proto!("quorate.peer");
+pub mod insight {
+    tonic::include_proto!("quoratepb");
+}
+// The name by which the generated code of other packages refers to it.
+use insight as quoratepb;
+
+/// The protocol between members.
+#[doc(inline)]
+pub use quorate::peer;
+
+/// Generated code finds other packages by relative paths, so the modules are nested like the packages.
+mod quorate {
+    #[allow(missing_docs, unused_qualifications, clippy::all)]
+    pub mod peer {
+        tonic::include_proto!("quorate.peer");
+    }
 }
 
 /// The protocol by which traces are exported.

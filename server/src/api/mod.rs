@@ -12,6 +12,7 @@ mod downgrade;
 mod election;
 mod errors;
 mod health;
+mod insight;
 mod kv;
 mod lease;
 mod lock;
@@ -55,6 +56,7 @@ use quorate_proto::{
         watch_server::WatchServer,
     },
     health::health_server::HealthServer,
+    insight::insight_server::InsightServer,
     v3electionpb::election_server::ElectionServer,
     v3lockpb::lock_server::LockServer,
 };
@@ -112,6 +114,7 @@ pub(crate) fn services(
         .with(limited!(AuthServer, auth::AuthService::new))
         .with(limited!(LockServer, lock::LockService::new))
         .with(limited!(ElectionServer, election::ElectionService::new))
+        .with(limited!(InsightServer, insight::InsightService::new))
         .with(limited!(HealthServer, health::HealthService::new))
         .with(limited!(
             ReflectionServer,

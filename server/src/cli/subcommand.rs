@@ -6,7 +6,10 @@ use clap::{Arg, Args, Command, CommandFactory as _, FromArgMatches as _, Parser}
 use clap_complete::Shell;
 use quorate_tls::cert::CertCommand;
 
-use super::{BackupCommand, ExportCommand, GatewayCommand, MigrateCommand, RestoreCommand, parse};
+use super::{
+    BackupCommand, ConsoleCommand, DoctorCommand, ExportCommand, GatewayCommand, InspectCommand,
+    MigrateCommand, RestoreCommand, parse,
+};
 
 /// Follows the flags in the help and in the manual page.
 pub(super) const NOTES: &str = "\
@@ -51,6 +54,10 @@ pub enum Subcommand {
     /// Show or check the flags without starting a member
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Serve the web console on this machine, for a cluster of Quorate or etcd
+    Console(Box<ConsoleCommand>),
+    /// Examine a running cluster, and say what is wrong
+    Doctor(Box<DoctorCommand>),
     /// Write a snapshot with all writes from the data directories of stopped members
     Export(ExportCommand),
     /// Run a TCP proxy that distributes connections over the members of a cluster
@@ -58,6 +65,8 @@ pub enum Subcommand {
     /// A subcommand of etcd, which is refused with advice
     #[command(hide = true, disable_help_flag = true)]
     GrpcProxy(Ignored),
+    /// Read a stopped member, a snapshot or a backup, without changing it
+    Inspect(InspectCommand),
     /// Print the manual page
     Man(Ignored),
     /// Replace a failed member, or compare stopped ones

@@ -46,6 +46,9 @@ pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
             };
             router = router.route(&format!("{prefix}{{*path}}"), any(call));
         }
+        if config.wants_console {
+            router = router.merge(quorate_console::pages());
+        }
     }
     let access = Arc::new(config.access.clone());
     router

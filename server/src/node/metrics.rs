@@ -1,16 +1,26 @@
 //! Counts requests that failed or took long.
 
 use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, atomic::AtomicU64},
+    collections::{BTreeMap, VecDeque},
+    sync::{Mutex, MutexGuard, OnceLock, atomic::AtomicU64},
     time::Duration,
 };
 
 use quorate_metrics::{Counter, Histogram, Operations};
+use quorate_proto::insight::SlowRequest;
+
+use super::Surroundings;
 
 /// Upper bound of the first bucket for the times of hashes, and number of buckets, as in etcd.
 const HASH_FIRST_BOUND: Duration = Duration::from_millis(10);
 const HASH_BUCKETS: u32 = 15;
+
+/// The same for the times of calls. The last bucket ends at 13 seconds.
+const REQUEST_FIRST_BOUND: Duration = Duration::from_micros(25);
+const REQUEST_BUCKETS: u32 = 20;
+
+/// Number of slow requests that the console can show.
+const SLOW_REQUESTS_KEPT: usize = 100;
 
 /// Requests since the start of the member.
 #[derive(Debug, Default)]
@@ -33,6 +43,48 @@ pub struct NodeMetrics {
     pub maintenance: MaintenanceMetrics,
     /// Results of requests to promote a learner.
     pub promotions: PromotionMetrics,
+    /// The calls of clients, for the console.
+    pub(crate) requests: RequestMetrics,
+    /// Set when the server has started.
+    pub(super) surroundings: OnceLock<Surroundings>,
+}
+
+/// How long calls took.
+#[derive(Debug)]
+pub(crate) struct RequestMetrics {
+    /// `KV/Range`.
+    pub(crate) reads: Histogram,
+    /// The other calls of the KV service.
+    pub(crate) writes: Histogram,
+    /// Newest first.
+    slow: Mutex<VecDeque<SlowRequest>>,
+}
+
+impl Default for RequestMetrics {
+    fn default() -> Self {
+        let times = || Histogram::doubling_times(REQUEST_FIRST_BOUND, REQUEST_BUCKETS);
+        Self {
+            reads: times(),
+            writes: times(),
+            slow: Mutex::default(),
+        }
+    }
+}
+
+impl RequestMetrics {
+    pub(crate) fn add_slow(&self, request: SlowRequest) {
+        let mut slow = self.lock();
+        slow.truncate(SLOW_REQUESTS_KEPT - 1);
+        slow.push_front(request);
+    }
+
+    pub(crate) fn slow(&self, limit: usize) -> Vec<SlowRequest> {
+        self.lock().iter().take(limit).cloned().collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, VecDeque<SlowRequest>> {
+        self.slow.lock().expect("no holder of this lock panics")
+    }
 }
 
 /// Long operations that operators request.

@@ -9,7 +9,7 @@
 //! * `space`: refuses writes while the disk is full or the state has reached its quota.
 //! * `upkeep`: regular tasks, such as checkpoints, compactions and the check for corruption.
 //! * `leader_streams`: requests to the leader. `peer_calls`: requests from other members.
-//! * `load`: the sizes of queues. `metrics`: counts failed requests.
+//! * `load`: the sizes of queues. `metrics`: counts failed requests. `report`: all of this, for operators.
 
 mod leader_streams;
 mod leases;
@@ -19,6 +19,7 @@ mod metrics;
 mod peer_calls;
 mod proposals;
 mod reads;
+mod report;
 mod space;
 mod types;
 mod upkeep;
@@ -65,6 +66,7 @@ pub(crate) use self::{
     },
     peer_calls::PeerCalls,
     proposals::within_value_limit,
+    report::Surroundings,
     space::{lease_cost, put_cost},
 };
 use crate::memory::{Memory, Reservation};
@@ -216,7 +218,7 @@ impl Node {
     }
 
     /// Counts of requests that failed or took long.
-    pub(crate) fn metrics(&self) -> &NodeMetrics {
+    pub(crate) fn metrics(&self) -> &Arc<NodeMetrics> {
         &self.metrics
     }
 

@@ -82,8 +82,15 @@ impl Certificates {
         })
     }
 
+    /// Starts [`Self::follow`]. Returns what makes it check the files at once.
+    pub(super) fn start_following(&self) -> Arc<Notify> {
+        let check = Arc::new(Notify::new());
+        task::spawn(self.clone().follow(check.clone()));
+        check
+    }
+
     /// Reloads the files when they change. `check_now` triggers a check immediately.
-    pub(super) async fn follow(self, check_now: Arc<Notify>) {
+    async fn follow(self, check_now: Arc<Notify>) {
         let mut ports: Vec<WatchedPort> = self.ports().into_iter().map(WatchedPort::new).collect();
         if ports.is_empty() {
             return;

@@ -9,11 +9,24 @@ use quorate_runtime::{
     Signal, clock,
     task::{self, JoinHandle, Workers},
 };
+use quorate_storage::Log;
 
-use super::{certificates::Bound, options::Tuning, takeover::Standing};
+use super::{
+    certificates::{Bound, Certificates},
+    options::Tuning,
+    takeover::Standing,
+};
 use crate::{
-    admission::Admission, api, config::Config, http, metrics::Metrics, node::Node, peer_service,
-    slow_requests::SlowRequests, traces::Traces,
+    admission::Admission,
+    api,
+    config::Config,
+    http,
+    metrics::Metrics,
+    node::{Node, Surroundings},
+    peer_service,
+    request_times::RequestTimes,
+    slow_requests::SlowRequests,
+    traces::Traces,
 };
 
 /// How long client calls may continue after their port is closed.
@@ -165,6 +178,21 @@ fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOptions {
 /// Maximum number of connections to `--listen-metrics-urls`. They use the files that clients cannot.
 const MONITORING_CONNECTIONS_MAX: usize = 50;
 
+/// Tells the node what its reports say about the disk and the ports.
+pub(super) fn complete_reports(
+    config: &Config,
+    node: &Node,
+    log: &Log,
+    certificates: &Certificates,
+) {
+    node.set_surroundings(Surroundings {
+        started: clock::now(),
+        log: log.clone(),
+        certificates: certificates.ports(),
+        is_peer_port_open: config.peers.is_open_to_other_hosts(),
+    });
+}
+
 /// The gRPC services for clients.
 pub(super) fn client_calls(
     config: &Config,
@@ -177,7 +205,10 @@ pub(super) fn client_calls(
         config.metrics_level,
         config.member_rules,
     );
-    let calls = calls.with_observer(Arc::new(SlowRequests::new(config.slow_requests)));
+    let metrics = node.metrics().clone();
+    let calls = calls.with_observer(Arc::new(RequestTimes(metrics.clone())));
+    let keep = move |request| metrics.requests.add_slow(request);
+    let calls = calls.with_observer(Arc::new(SlowRequests::new(config.slow_requests, keep)));
     match &config.traces {
         Some(traces) => calls.with_observer(Arc::new(Traces::start(traces))),
         None => calls,

@@ -18,6 +18,7 @@ use quorate_server::{
 
 use super::{
     Result, at, data_dir,
+    progress::{Counted, Step},
     restore::{self, Input},
     say, snapshot_file,
 };
@@ -31,7 +32,7 @@ pub(crate) async fn run(command: BackupCommand) -> Result {
     }
 }
 
-async fn open(location: &str) -> Result<(Arc<dyn Store>, Catalog)> {
+pub(super) async fn open(location: &str) -> Result<(Arc<dyn Store>, Catalog)> {
     let store = backup_store::open(location)?;
     let catalog = Catalog::read(&*store).await?;
     match catalog.backups() {
@@ -41,7 +42,7 @@ async fn open(location: &str) -> Result<(Arc<dyn Store>, Catalog)> {
 }
 
 /// The last backup of a series, or of its beginning.
-fn last(backups: &[Backup]) -> &Backup {
+pub(super) fn last(backups: &[Backup]) -> &Backup {
     backups.last().expect("no series is empty")
 }
 
@@ -77,7 +78,7 @@ fn row(backups: &[Backup]) -> [String; 5] {
     ]
 }
 
-async fn verify(location: &str, id: Option<BackupId>) -> Result {
+pub(super) async fn verify(location: &str, id: Option<BackupId>) -> Result {
     let (store, catalog) = open(location).await?;
     let selected = match id {
         Some(_) => vec![catalog.select(&Selection {
@@ -88,9 +89,7 @@ async fn verify(location: &str, id: Option<BackupId>) -> Result {
     };
     let mut failed = 0;
     for backups in &selected {
-        let file = spool_in(&env::temp_dir())
-            .map_err(|error| format!("{error}; set TMPDIR to a directory that can be written"))?;
-        let verdict = describe(&*store, backups, file)
+        let verdict = describe(&*store, backups, spool()?)
             .await
             .unwrap_or_else(|error| {
                 failed += 1;
@@ -108,19 +107,28 @@ async fn verify(location: &str, id: Option<BackupId>) -> Result {
     }
 }
 
+pub(super) fn spool() -> Result<File> {
+    let advice = |error| format!("{error}; set TMPDIR to a directory that can be written");
+    Ok(spool_in(&env::temp_dir()).map_err(advice)?)
+}
+
 fn spool_in(directory: &Path) -> Result<File> {
     snapshot_file::temporary(&directory.join(format!(".quorate-backup-{}", process::id())))
 }
 
 /// Reads backups through a temporary file, which keeps their large values.
-async fn load(
+pub(super) async fn load(
     store: &dyn Store,
     backups: &[Backup],
     revision: Option<i64>,
     file: File,
 ) -> Result<Imported> {
-    let mut snapshot =
-        load_through(store, backups, revision, snapshot_file::begin(), &file).await?;
+    let step = Step::of_bytes(
+        "reading the backup",
+        backups.iter().map(|it| it.bytes).sum(),
+    );
+    let copy = Counted(&file, &step);
+    let mut snapshot = load_through(store, backups, revision, snapshot_file::begin(), copy).await?;
     Ok(Imported::take(&mut snapshot, disk::opened(file)))
 }
 

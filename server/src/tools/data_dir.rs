@@ -19,7 +19,7 @@ use quorate_storage::{
     ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY, REPLACES_FILE,
 };
 
-use super::{Result, at, say};
+use super::{Result, at, progress::Step, say};
 
 /// Directory in the data directory for files while they are written.
 const PARTIAL: &str = ".restoring";
@@ -67,7 +67,9 @@ pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result 
     };
     clean()?;
     let created = async {
+        let step = Step::begin("writing the data directory");
         member.write(Arc::new(RealDisk::open(&partial)?)).await?;
+        drop(step);
         let files = partial.join(MEMBER_DIRECTORY);
         if ![FENCE_FILE, ETCD_WAL]
             .iter()

@@ -7,7 +7,7 @@ use quorate_runtime::disk::RealDisk;
 use quorate_server::import::{EtcdDirectory, EtcdPaths, Imported};
 use quorate_storage::{EtcdFiles, ValueOptions};
 
-use super::{Result, at, say};
+use super::{Result, at, progress::Step, say};
 
 /// The default of etcd's `--max-learners`. Learners do not matter for the subcommands.
 const LEARNERS_MAX: usize = 1;
@@ -25,6 +25,7 @@ pub(super) async fn find(directory: &Path) -> Result<Option<EtcdDirectory>> {
     };
     let (disk, paths) = (RealDisk::read_only(directory), EtcdPaths::new(files, None));
     let threshold = ValueOptions::default().threshold;
+    let _step = Step::begin("reading the files of etcd");
     Ok(EtcdDirectory::read(&disk, &paths, LEARNERS_MAX, threshold).await?)
 }
 

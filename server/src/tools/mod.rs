@@ -1,14 +1,20 @@
-//! Subcommands that move data into a new cluster, or out of a stopped one.
+//! Subcommands that examine a cluster, or move data into a new one or out of a stopped one.
 
 pub(crate) mod backup;
+mod connection;
+pub(crate) mod console;
 mod data_dir;
+pub(crate) mod doctor;
 mod etcd_dir;
+mod examination;
 pub(crate) mod export;
+pub(crate) mod inspect;
 pub(crate) mod migrate;
 mod progress;
 pub(crate) mod restore;
 mod snapshot_file;
 mod source;
+mod text;
 
 use std::{
     fmt::Display,
@@ -24,7 +30,7 @@ pub(crate) use data_dir::has_data;
 pub(crate) type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
 /// Runs a subcommand.
-pub(crate) fn run(command: impl Future<Output = Result>) -> Result {
+pub(crate) fn run<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = task::main_thread()?;
     let ended = runtime.block_on(command);
     runtime.shutdown_background();

@@ -9,7 +9,7 @@ use quorate_server::{
     server::RestoredMember,
 };
 
-use super::{Result, at, data_dir, etcd_dir, say, snapshot_file};
+use super::{Result, at, data_dir, etcd_dir, progress::Step, say, snapshot_file};
 
 /// How the members of the new cluster get their data.
 pub(super) enum Input {
@@ -60,7 +60,9 @@ pub(super) async fn restore(
 ) -> Result {
     let revision = imported.data.revision;
     imported.data.bump_revision(bump.bump_revision);
+    let step = Step::begin("checking the data");
     let mut member = RestoredMember::new(config, imported)?;
+    drop(step);
     if bump.bump_revision > 0 || matches!(input, Input::Varying(_)) {
         member.bind_cluster_to_data();
     }

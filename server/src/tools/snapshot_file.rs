@@ -14,7 +14,10 @@ use quorate_server::import::Imported;
 use quorate_snapshot::{DigestCheck, Export, ReadValue, Snapshot};
 use quorate_storage::ValueOptions;
 
-use super::{Result, at};
+use super::{
+    Result, at,
+    progress::{Counted, Step},
+};
 
 /// How much is read or written at once.
 const BUFFER_BYTES: usize = 256 << 10;
@@ -29,8 +32,9 @@ pub(super) fn begin() -> Snapshot {
 
 /// Reads a snapshot, and checks its digest at the same time.
 pub(super) fn read(file: File) -> Result<Imported> {
+    let step = Step::of_bytes("reading the snapshot", file.metadata()?.len());
     let mut snapshot = thread::scope(|scope| -> Result<Snapshot> {
-        let checked = scope.spawn(|| check_digest(&file));
+        let checked = scope.spawn(|| check_digest(&file, &step));
         let snapshot = begin().append(&file);
         checked.join().expect("the check does not panic")?;
         Ok(snapshot?)
@@ -40,19 +44,21 @@ pub(super) fn read(file: File) -> Result<Imported> {
 
 /// Reads a snapshot or a database that may have no digest.
 pub(super) fn read_unchecked(file: File) -> Result<Imported> {
+    let _step = Step::begin("reading the snapshot");
     Ok(Imported::take(
         &mut begin().append(&file)?,
         disk::opened(file),
     ))
 }
 
-fn check_digest(file: &File) -> Result {
+fn check_digest(file: &File, step: &Step) -> Result {
     let bytes = file.metadata()?.len();
     let (mut check, mut buffer) = (DigestCheck::new(bytes)?, vec![0; BUFFER_BYTES]);
     for offset in (0..bytes).step_by(BUFFER_BYTES) {
         let part = &mut buffer[..(bytes - offset).min(BUFFER_BYTES as u64) as usize];
         file.read_exact_at(part, offset)?;
         check.update(part);
+        step.add(part.len());
     }
     Ok(check.finish()?)
 }
@@ -61,10 +67,14 @@ fn check_digest(file: &File) -> Result {
 pub(super) fn write(path: &Path, view: &View, values: ReadValue) -> Result {
     let mut export = Export::new(view)?.with_values(values);
     let (file, partial) = create_partial(path)?;
+    let step = Step::of_bytes("writing the snapshot", export.bytes());
     let write = || {
-        let mut file = BufWriter::with_capacity(BUFFER_BYTES, file);
+        let mut file = BufWriter::with_capacity(BUFFER_BYTES, Counted(file, &step));
         export.try_for_each(|part| file.write_all(&part?))?;
-        file.into_inner()?.sync_all()?;
+        file.into_inner()
+            .map_err(|error| error.into_error())?
+            .0
+            .sync_all()?;
         fs::rename(&partial, path)
     };
     let written = write().inspect_err(|_| drop(fs::remove_file(&partial)));

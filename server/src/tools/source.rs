@@ -92,6 +92,7 @@ impl Source {
                 format_args!("{:.1} MB left", left as f64 / 1e6),
             );
         }
+        drop(progress);
         task::run_blocking(move || snapshot_file::read(file)).await
     }
 

@@ -38,6 +38,7 @@ mod testing;
 #[cfg(not(madsim))]
 mod tests;
 mod values;
+mod verify;
 
 pub use checkpoint::{
     Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues,
@@ -58,6 +59,7 @@ pub use repair::DAMAGED_PREFIX;
 pub use space::Space;
 pub use space::{Need, SPACE_RETRY_INTERVAL};
 pub use values::{Usage, ValueMetrics, ValueOptions, Values, read_value};
+pub use verify::find_damage;
 
 /// The data directory of a member: its identity, and the saved progress of other members.
 pub struct Directory {

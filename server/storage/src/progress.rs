@@ -43,6 +43,11 @@ pub(super) async fn load(disk: &dyn Disk) -> Result<Acknowledgements, StorageErr
     }))
 }
 
+pub(super) async fn is_intact(disk: &dyn Disk) -> Result<bool, StorageError> {
+    let content = file::read(disk, ACKNOWLEDGED_FILE, FILE_BYTES_MAX).await?;
+    Ok(content.is_none_or(|content| decode(&content).is_some()))
+}
+
 /// Saves the progress. OnDurable on return.
 pub(super) async fn save(
     disk: &dyn Disk,

@@ -10,7 +10,10 @@ use quorate_proto::etcdserverpb::AlarmType;
 use quorate_replication::replica::{Observer, Replica};
 use tonic::Code;
 
-use crate::harness::{Cluster, InProcess, Member, eventually, run};
+use crate::{
+    doctor,
+    harness::{Cluster, InProcess, Member, eventually, run},
+};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -80,6 +83,8 @@ fn a_member_with_other_keys_is_found() {
             .collect();
         let expected = wrong_id.expect("a header").member_id;
         assert_eq!(found, [(AlarmType::Corrupt, expected)]);
+
+        doctor::finds(&cluster.members[1], "failure different-hashes").await;
 
         // A member that differs from any other one does not start.
         cluster.members[2].stop().await;

@@ -10,6 +10,7 @@ use quorate_proto::etcdserverpb::MemberAddRequest;
 use tonic::{Code, Status};
 
 use crate::{
+    doctor,
     harness::{Cluster, FAST, Member, QUORATE, Writers, assert_kept, eventually, run},
     second_founding::assert_second_founding_is_refused,
     snapshots::mistakes::assert_restored_founder_stays_alone,
@@ -87,6 +88,7 @@ fn members_of_the_previous_release_are_upgraded_one_by_one() {
         let mut cluster = Cluster::grow(&previous, &directory, 3, FAST).await;
         upgrade(&mut cluster, &previous, async |cluster| {
             assert_eq!(cluster.members.iter().find_map(origin), None);
+            doctor::finds(&cluster.members[2], "warning different-versions").await;
         })
         .await;
         assert_second_founding_is_refused(&mut cluster).await;

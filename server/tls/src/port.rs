@@ -64,6 +64,12 @@ impl Tls {
         self.read(|current| current.client.clone())
     }
 
+    /// The common name in this side's certificate, if it has one.
+    pub fn common_name(&self) -> Option<String> {
+        let name = self.read(|current| current.cert.as_ref().map(crate::common_name_of));
+        name.filter(|name| !name.is_empty())
+    }
+
     /// The certificates in use, including those of trusted CAs.
     pub fn certificates(&self) -> Vec<Certificate> {
         self.read(|current| current.certificates.clone())

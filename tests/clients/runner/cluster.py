@@ -19,8 +19,9 @@ DOWN_SECONDS = 1.5
 class Cluster:
     """One or three members on loopback, each with a data directory and a log below `directory`."""
 
-    def __init__(self, server: Path, members: int, directory: Path):
+    def __init__(self, server: Path, members: int, directory: Path, flags: tuple[str, ...] = ()):
         self.directory = directory
+        self.flags = flags
         ports = free_ports(3 * members)
         self.client_urls = [f"http://127.0.0.1:{port}" for port in ports[:members]]
         self.peer_urls = [f"http://127.0.0.1:{port}" for port in ports[members : 2 * members]]
@@ -70,6 +71,7 @@ class Cluster:
             f"--listen-peer-urls={self.peer_urls[member]}",
             f"--initial-advertise-peer-urls={self.peer_urls[member]}",
             f"--initial-cluster={','.join(members)}",
+            *self.flags,
         ]
         with open(self.directory / f"m{member + 1}.log", "ab") as log:
             self.processes[member] = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)

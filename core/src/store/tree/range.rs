@@ -6,7 +6,7 @@ use super::{History, Node, Tree};
 
 /// Histories in key order.
 #[derive(Debug, Default)]
-pub(in crate::store) struct Histories<'a> {
+pub(crate) struct Histories<'a> {
     first: slice::Iter<'a, History>,
     /// The others. There are a few parts for each level of the tree.
     rest: VecDeque<Part<'a>>,
@@ -76,7 +76,7 @@ impl Tree {
 impl Histories<'_> {
     /// Number of the remaining keys that exist at a main revision. Visits only subtrees that have
     /// changed since then.
-    pub(in crate::store) fn count_live(self, main: i64) -> usize {
+    pub(crate) fn count_live(self, main: i64) -> usize {
         let parts = self.rest.into_iter().chain([Part::Histories(self.first)]);
         parts.map(|part| part.count_live(main)).sum()
     }

@@ -179,6 +179,11 @@ impl Consensus {
         self.leaders.seen.get()
     }
 
+    /// How long ago the latest of these changes were, newest first. The first leader does not count.
+    pub fn election_ages(&self) -> Vec<Duration> {
+        self.leaders.election_ages()
+    }
+
     /// Waits until there is a leader.
     pub async fn wait_for_leader(&self) {
         self.leaders.until(|now| now.leader.is_some()).await;

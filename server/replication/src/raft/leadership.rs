@@ -5,7 +5,11 @@
 //! this member, or with a majority if this member leads, for an election timeout, or if its process is
 //! [known to be gone](super::failover).
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
 
 use openraft::{
     alias::WatchReceiverOf,
@@ -20,6 +24,9 @@ use super::{applier::Raft, contact::LeaderContact, convert, runtime::Instant, ty
 type Metrics = WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
 type ServerMetrics = WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>;
 type DataMetrics = WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>;
+
+/// Number of elections whose times are kept.
+const ELECTIONS_KEPT: usize = 100;
 
 /// The current term and its leader, as seen by this member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -44,6 +51,8 @@ pub(super) struct LeaderWatch {
     ///
     /// [`Consensus::leader_changes`]: super::Consensus::leader_changes
     pub(super) seen: Arc<Counter>,
+    /// When the latest ones were seen, except the first one.
+    elections: Arc<Mutex<VecDeque<clock::Instant>>>,
 }
 
 impl LeaderWatch {
@@ -56,6 +65,7 @@ impl LeaderWatch {
             data_metrics: raft.data_metrics(),
             changes: Arc::default(),
             seen: Arc::default(),
+            elections: Arc::default(),
         }
     }
 
@@ -74,13 +84,32 @@ impl LeaderWatch {
         self.changes.until(wanted).await
     }
 
+    fn elections(&self) -> MutexGuard<'_, VecDeque<clock::Instant>> {
+        self.elections
+            .lock()
+            .expect("no holder of this lock panics")
+    }
+
+    fn note_new_leader(&self) {
+        if self.seen.get() > 0 {
+            let mut elections = self.elections();
+            elections.truncate(ELECTIONS_KEPT - 1);
+            elections.push_front(clock::now());
+        }
+        self.seen.increment();
+    }
+
+    pub(super) fn election_ages(&self) -> Vec<Duration> {
+        self.elections().iter().map(|at| at.elapsed()).collect()
+    }
+
     /// Announces changes until Raft stops.
     pub(super) async fn run(mut self) {
         let mut last = None;
         loop {
             let leader = self.leadership().leader;
             if leader.is_some() && leader != last {
-                self.seen.increment();
+                self.note_new_leader();
             }
             last = leader;
             let (term, known) = self.last_known();

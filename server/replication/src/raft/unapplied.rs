@@ -1,10 +1,13 @@
 //! Reads the entries of the log that are not applied yet. Some of them may not be committed.
 
-use std::{io, ops::Range};
+use std::{
+    io,
+    ops::{ControlFlow, Range},
+};
 
 use quorate_core::{Command, Entry as CoreEntry, StateMachine, members::Members};
 use quorate_runtime::BoxFuture;
-use quorate_storage::Storage;
+use quorate_storage::{LogPosition, Storage};
 
 use super::{
     consensus::Consensus,
@@ -57,6 +60,29 @@ impl Consensus {
             };
             find(&log, next..u64::MAX, apply).await?;
             Ok(state)
+        })
+    }
+
+    /// Calls `visit` with the position and the command of each entry from this index on, until it breaks.
+    /// Raft's own entries have no command.
+    ///
+    /// # Errors
+    /// The log cannot be read, or contains an entry that this version cannot decode.
+    pub fn visit_stored<'a>(
+        storage: &'a Storage,
+        from_index: u64,
+        visit: &'a mut (dyn FnMut(LogPosition, Option<CoreEntry>) -> ControlFlow<()> + Send),
+    ) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let first = storage.recovered.purged.map_or(0, LogPosition::entry_index);
+            let look = |entry: Entry| {
+                let (term, index) = (convert::term_of(&entry.log_id), entry.log_id.index);
+                Ok(visit(LogPosition { term, index }, decode(entry)?).break_value())
+            };
+            let indexes = first.max(from_index.saturating_sub(1))..u64::MAX;
+            find(&LogStore::new(storage)?, indexes, look)
+                .await
+                .map(drop)
         })
     }
 

@@ -91,6 +91,11 @@ impl Watches {
         self.inner().hub.counts()
     }
 
+    /// See [`Hub::lagging`].
+    pub fn lagging(&self, limit: usize) -> (usize, Vec<watch::Lag>) {
+        self.inner().hub.lagging(limit)
+    }
+
     /// Counts events of a response that is about to be sent while the store is at `revision`.
     fn count_sent(&self, events: &[Event], revision: i64) {
         if let Some(newest) = events.last() {

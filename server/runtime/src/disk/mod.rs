@@ -7,6 +7,7 @@
 //! * [`RealDisk`] is a directory of the host. Its operations block the thread that polls them.
 //! * [`Offloaded`] runs the operations of a disk on a separate thread, for callers that must not
 //!   block.
+//! * [`Overlay`] reads another disk, and keeps all changes in memory.
 //! * [`memory::MemoryDisk`] loses unsynced data in a simulated crash. Tests and the simulator use
 //!   it.
 
@@ -17,9 +18,11 @@ use bytes::Bytes;
 mod in_place;
 pub mod memory;
 mod offload;
+mod overlay;
 mod real;
 
 pub use offload::Offloaded;
+pub use overlay::Overlay;
 pub use real::{DirectoryError, RealDisk, opened};
 
 /// The future returned by disk operations.

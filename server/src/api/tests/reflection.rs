@@ -11,7 +11,7 @@ use tonic_reflection::pb::{
 
 use super::support::{Member, requests};
 
-const SERVICES: [&str; 11] = [
+const SERVICES: [&str; 12] = [
     "etcdserverpb.Auth",
     "etcdserverpb.Cluster",
     "etcdserverpb.KV",
@@ -21,6 +21,7 @@ const SERVICES: [&str; 11] = [
     "grpc.health.v1.Health",
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
+    "quoratepb.Insight",
     "v3electionpb.Election",
     "v3lockpb.Lock",
 ];

@@ -244,6 +244,14 @@ async fn find(disk: &dyn Disk) -> Result<Vec<Checkpoint>, StorageError> {
     Ok(kept)
 }
 
+/// Reads a file completely if it is a checkpoint.
+pub(super) async fn verify(disk: &dyn Disk, name: &str) -> Result<(), StorageError> {
+    match checkpoint_position(name) {
+        Some(position) => check(disk, position).await.map(drop),
+        None => Ok(()),
+    }
+}
+
 async fn check(disk: &dyn Disk, position: LogPosition) -> Result<Checkpoint, StorageError> {
     CheckpointReader::open(disk, position).await?.check().await
 }

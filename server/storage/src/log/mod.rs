@@ -314,6 +314,11 @@ impl Log {
         Ok(entries)
     }
 
+    /// Free space on the disk of the log, in bytes.
+    pub async fn free_bytes(&self) -> io::Result<u64> {
+        self.disk.free_bytes().await
+    }
+
     /// Size of the segments in use, in bytes. Determines when a checkpoint is due.
     pub fn size_bytes(&self) -> u64 {
         self.queue.size_bytes()

@@ -55,6 +55,11 @@ impl Pace {
             .unwrap_or_default()
     }
 
+    /// The median time of the latest batches, however old they are. Zero before the first one.
+    pub fn last_known(&self) -> Duration {
+        median(self.batches().ended.iter().map(|(_, took)| *took)).unwrap_or_default()
+    }
+
     /// The usual time of the latest batches, or that of the current one if it is longer. `None` if the
     /// log has been idle for this time.
     pub fn sync_time(&self, idle: Duration) -> Option<Duration> {
@@ -82,11 +87,14 @@ impl Batches {
         if !has_ended_one && self.begun.is_none() {
             return None;
         }
-        let mut times: Vec<Duration> = self.recent(now).collect();
-        times.sort_unstable();
-        let median = times.get(times.len().saturating_sub(1) / 2).copied();
-        median.max(self.begun.map(|begun| now - begun))
+        median(self.recent(now)).max(self.begun.map(|begun| now - begun))
     }
+}
+
+fn median(times: impl Iterator<Item = Duration>) -> Option<Duration> {
+    let mut times: Vec<Duration> = times.collect();
+    times.sort_unstable();
+    times.get(times.len().saturating_sub(1) / 2).copied()
 }
 
 #[cfg(test)]

@@ -34,6 +34,13 @@ impl Values {
         }
     }
 
+    /// The paths of the files in which damage was found so far.
+    pub fn damaged_files(&self) -> Vec<String> {
+        let catalog = self.catalog();
+        let damaged = catalog.files().filter(|it| it.file.is_damaged());
+        damaged.map(|it| it.file.path.clone()).collect()
+    }
+
     /// An open file keeps its space, so only one is held at a time.
     fn file(&self, number: u32) -> Option<FileUse> {
         let catalog = self.catalog();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_core::{Applied, Entry, StateMachine};
 use quorate_replication::replica::{Observer, Replica};
 use quorate_runtime::{
-    disk::RealDisk,
+    disk::{Disk, RealDisk},
     task::{self, ThreadHandle},
 };
 use quorate_server::{
@@ -49,23 +49,32 @@ impl InProcess {
 
     /// Starts `member`, which must not be running, with an observer.
     pub(crate) fn start_observed(member: &Member, observer: Arc<dyn Observer>) -> Self {
+        let disk = RealDisk::open(&member.data_dir()).expect("open the data directory");
+        Self::start_on(member, Arc::new(disk), Some(observer))
+    }
+
+    /// Starts `member`, which must not be running, on this disk.
+    pub(crate) fn start_on(
+        member: &Member,
+        disk: Arc<dyn Disk>,
+        observer: Option<Arc<dyn Observer>>,
+    ) -> Self {
         let command = member.command();
         let flags = command.get_args().map(|flag| flag.to_string_lossy().into());
         let flags: Vec<String> = flags.collect();
         let (stop, stopped) = oneshot::channel();
         let run = async move || {
             let config = Config::from_flags(flags.iter().map(String::as_str)).expect("valid flags");
-            let disk = RealDisk::open(&config.data_dir).expect("open the data directory");
             let tuning = Tuning {
                 inline_command_keys: 1,
                 ..Tuning::production().expect("random numbers are available")
             };
             let hooks = Hooks {
-                observer: Some(observer),
+                observer,
                 traffic: None,
                 on_fatal: Arc::new(|reason| panic!("{reason}")),
             };
-            let server = server::start(&config, Arc::new(disk), tuning, hooks).await;
+            let server = server::start(&config, disk, tuning, hooks).await;
             let server = server.expect("start the server");
             let _ = stopped.await;
             server.stop().await;

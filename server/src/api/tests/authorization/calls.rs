@@ -53,23 +53,25 @@ pub(super) const SILENTLY_READ_A: Needs = Needs::Silently(&[(Type::Read, b'a', b
 pub(super) const WRITE_A: Needs = Needs::Keys(&[(Type::Write, b'a', b'b')]);
 pub(super) const BOTH_A: Needs =
     Needs::Keys(&[(Type::Read, b'a', b'b'), (Type::Write, b'a', b'b')]);
-const READ_B: Needs = Needs::Keys(&[(Type::Read, b'b', b'c')]);
+pub(super) const READ_B: Needs = Needs::Keys(&[(Type::Read, b'b', b'c')]);
 const WRITE_B: Needs = Needs::Keys(&[(Type::Write, b'b', b'c')]);
 const WRITE_A_B: Needs = Needs::Keys(&[(Type::Write, b'a', b'c')]);
-const READ_RANGE: Needs = Needs::Keys(&[(Type::Read, b'a', b'd')]);
+pub(super) const READ_RANGE: Needs = Needs::Keys(&[(Type::Read, b'a', b'd')]);
 const WRITE_RANGE: Needs = Needs::Keys(&[(Type::Write, b'a', b'd')]);
 const BOTH_RANGE: Needs = Needs::Keys(&[(Type::Read, b'a', b'd'), (Type::Write, b'a', b'd')]);
 const READ_FROM: Needs = Needs::Keys(&[(Type::Read, b'a', b'z' + 1)]);
 const WRITE_FROM: Needs = Needs::Keys(&[(Type::Write, b'a', b'z' + 1)]);
 const READ_ALL: Needs = Needs::Root;
-const READ_C_Q: Needs = Needs::Keys(&[(Type::Read, b'c', b'd'), (Type::Read, b'q', b'r')]);
+pub(super) const READ_C_Q: Needs =
+    Needs::Keys(&[(Type::Read, b'c', b'd'), (Type::Read, b'q', b'r')]);
 const WRITE_C_Q: Needs = Needs::Keys(&[(Type::Write, b'c', b'd'), (Type::Write, b'q', b'r')]);
 const WRITE_A_C_Q: Needs = Needs::Keys(&[
     (Type::Write, b'a', b'b'),
     (Type::Write, b'c', b'd'),
     (Type::Write, b'q', b'r'),
 ]);
-const READ_B_C_Q: Needs = Needs::Keys(&[(Type::Read, b'b', b'd'), (Type::Read, b'q', b'r')]);
+pub(super) const READ_B_C_Q: Needs =
+    Needs::Keys(&[(Type::Read, b'b', b'd'), (Type::Read, b'q', b'r')]);
 
 fn get() -> RangeRequest {
     get_range("")

@@ -9,6 +9,7 @@
 mod administration;
 mod asker;
 mod calls;
+mod insight;
 mod needs;
 mod queues;
 pub(super) mod quota;
@@ -38,6 +39,7 @@ pub(super) async fn permissions_match_the_table(member: Member) {
         calls::of_watches(),
         calls::of_leases(),
         queues::of_queues(),
+        insight::of_insight(),
         administration::of_the_cluster(),
         administration::of_users_and_roles(),
     ];

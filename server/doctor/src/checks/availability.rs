@@ -1,0 +1,144 @@
+//! Whether the cluster answers, and would go on after a failure.
+
+use quorate_proto::insight::{Finding, Member, finding::Severity};
+
+use super::{Check, Cluster, list, name};
+use crate::units::{counted, time};
+
+/// A member lags if it has not applied this many committed entries.
+const LAG_ENTRIES_MIN: u64 = 1000;
+
+/// Elections are frequent if a member has seen this many in the period, as in etcd's alert.
+const ELECTIONS_MIN: usize = 4;
+const ELECTIONS_PERIOD_S: u64 = 15 * 60;
+
+pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let members = || cluster.members.iter();
+    let mut found: Vec<Finding> = members().filter_map(unreachable).collect();
+    found.extend(leader(cluster));
+    found.extend(members().filter_map(lag));
+    found.extend(tolerance(cluster));
+    found.extend(elections(cluster));
+    found.extend(versions(cluster));
+    found
+}
+
+fn unreachable(member: &Member) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "unreachable-member",
+        cause: "It is stopped, was never started, or the network or TLS does not let the call through.",
+        next_step: "Start it, and read its log. If its data is lost, run `quorate member replace` on a new machine.",
+    };
+    let summary = format!("Member {} does not answer", name(member));
+    let finding = || CHECK.found(Severity::Failure, summary, member.error.clone());
+    (member.report.is_none() && !member.is_earlier_release).then(finding)
+}
+
+fn leader(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "no-leader",
+        cause: "An election is in progress, or these members do not reach a majority. They serve no writes.",
+        next_step: "If it lasts, start the missing members, and check their peer ports. If a majority is gone \
+                    for good, see `quorate member compare`.",
+    };
+    let without = cluster.reports().filter(|(_, report)| report.leader == 0);
+    let evidence = list(without.map(|(name, _)| format!("{name} has no leader")))?;
+    let summary = match cluster.reports().all(|(_, report)| report.leader == 0) {
+        true => "The cluster has no leader",
+        false => "Some members are cut off from the leader",
+    };
+    Some(CHECK.found(Severity::Failure, summary, evidence))
+}
+
+fn lag(member: &Member) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "lagging-member",
+        cause: "It has just started, or its disk, processor or network cannot keep up.",
+        next_step: "Look again in a minute. If the lag has not shrunk, check its log, its disk and its peer port.",
+    };
+    let summary = format!("Member {} lags", name(member));
+    let evidence = format!("{} committed entries are not applied", member.lag);
+    (member.lag >= LAG_ENTRIES_MIN).then(|| CHECK.found(Severity::Warning, summary, evidence))
+}
+
+fn tolerance(cluster: &Cluster<'_>) -> Option<Finding> {
+    const SMALL: Check = Check {
+        name: "no-fault-tolerance",
+        cause: "With fewer than three voters, a majority needs all of them.",
+        next_step: "Add members with `quorate --join PEER_URL` until there are three, on separate machines.",
+    };
+    const DEGRADED: Check = Check {
+        cause: "Only a bare majority of the voters works.",
+        next_step: "Bring the other members back before you restart or change one of these.",
+        ..SMALL
+    };
+    let voters = || cluster.members.iter().filter(|member| !member.is_learner);
+    let works = |member: &&Member| {
+        member
+            .report
+            .as_ref()
+            .map_or(member.is_earlier_release, |it| it.leader != 0)
+    };
+    let (all, working) = (voters().count(), voters().filter(works).count());
+    let check = if all < 3 { SMALL } else { DEGRADED };
+    let evidence = format!("{working} of {} working", counted(all as u64, "voter"));
+    let summary = "The failure of one member would stop the cluster";
+    (working == all / 2 + 1).then(|| check.found(Severity::Warning, summary, evidence))
+}
+
+fn elections(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "frequent-elections",
+        cause: "Members were restarted, or heartbeats are late because of the network or a lack of processor time.",
+        next_step: "If nobody restarted members, check the load and the network, or raise --election-timeout.",
+    };
+    let frequent = cluster.details().filter_map(|(name, details)| {
+        let ages = details.election_ages_s.iter();
+        let count = ages.filter(|age| **age < ELECTIONS_PERIOD_S).count();
+        let period = time(ELECTIONS_PERIOD_S);
+        (count >= ELECTIONS_MIN).then(|| format!("{name} has seen {count} new leaders in {period}"))
+    });
+    Some(CHECK.found(
+        Severity::Warning,
+        "The leader changes often",
+        list(frequent)?,
+    ))
+}
+
+fn versions(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "different-versions",
+        cause: "An upgrade is not finished. Until it is, the cluster uses only what all members support.",
+        next_step: "Upgrade the remaining members, one after the other.",
+    };
+    let versions = cluster
+        .reports()
+        .map(|(name, report)| match &report.details {
+            Some(it) => (
+                name,
+                format!(
+                    "Quorate {} with cluster version {}",
+                    it.version, it.cluster_version
+                ),
+            ),
+            None => (name, format!("a release with the API {}", report.version)),
+        });
+    let earlier = cluster.members.iter().filter(|it| it.is_earlier_release);
+    let earlier = earlier.map(|member| (name(member), "an earlier release".to_owned()));
+    let versions: Vec<(String, String)> = versions.chain(earlier).collect();
+    let differ = versions
+        .iter()
+        .any(|(_, version)| *version != versions[0].1);
+    let evidence = list(
+        versions
+            .iter()
+            .map(|(name, version)| format!("{name} runs {version}")),
+    )?;
+    differ.then(|| {
+        CHECK.found(
+            Severity::Warning,
+            "The members run different versions",
+            evidence,
+        )
+    })
+}

@@ -1,0 +1,161 @@
+//! Whether the data is intact, and can be restored.
+
+use std::collections::BTreeSet;
+
+use quorate_proto::insight::{Finding, Hash, finding::Severity};
+
+use super::{Check, Cluster, failure_if, list};
+use crate::units::{counted, time};
+
+/// A backup is due after this many intervals. Unless one has failed, it may take this much longer, because
+/// full backups of large stores are slow.
+const BACKUP_INTERVALS_MAX: f64 = 3.0;
+const BACKUP_TIME_MAX_S: f64 = 600.0;
+
+pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
+    let mut found = alarms(cluster);
+    found.extend(hashes(cluster));
+    found.extend(damaged_values(cluster));
+    found.extend(missing_backups(cluster));
+    found.extend(old_backup(cluster));
+    found
+}
+
+fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
+    const NO_SPACE: Check = Check {
+        name: "alarm",
+        cause: "The data has reached the quota, or a member lacks disk space or memory.",
+        next_step: "Delete keys and compact, or give the member more room. `etcdctl alarm list` names it.",
+    };
+    const CORRUPT: Check = Check {
+        cause: "The members have found that their keys differ.",
+        next_step: "Replace the member that `etcdctl alarm list` names, then run `etcdctl alarm disarm`.",
+        ..NO_SPACE
+    };
+    let raised: BTreeSet<&String> = cluster.reports().flat_map(|(_, it)| &it.alarms).collect();
+    let finding = |alarm: &String| {
+        let check = if alarm == "NOSPACE" {
+            NO_SPACE
+        } else {
+            CORRUPT
+        };
+        let evidence = format!("the alarm {alarm} is raised");
+        check.found(Severity::Failure, "Writes are refused", evidence)
+    };
+    raised.into_iter().map(finding).collect()
+}
+
+/// Only hashes with the same compact revision can be compared.
+fn hashes(cluster: &Cluster<'_>) -> Option<Finding> {
+    const DIFFERENT: Check = Check {
+        name: "different-hashes",
+        cause: "Faulty memory, a faulty disk, or a bug.",
+        next_step: "Stop the member that differs from the majority, keep its directory for a bug report, and replace it.",
+    };
+    const UNCOMPARED: Check = Check {
+        name: "hashes-not-compared",
+        cause: "A member lags, a compaction came in between, or this user does not have the role root.",
+        next_step: "Try again, as root.",
+    };
+    let hashes = cluster
+        .reports()
+        .filter_map(|(name, report)| Some((name, report.hash?)));
+    let hashes: Vec<(String, Hash)> = hashes.collect();
+    let rivals = |one: Hash| {
+        let all = hashes.iter().map(|(_, other)| other);
+        all.filter(move |other| other.compact_revision == one.compact_revision)
+    };
+    if hashes
+        .iter()
+        .any(|(_, one)| rivals(*one).any(|other| other.hash != one.hash))
+    {
+        let each = hashes
+            .iter()
+            .map(|(name, it)| format!("{name} has {} at revision {}", it.hash, it.revision));
+        return Some(DIFFERENT.found(
+            Severity::Failure,
+            "The keys of the members differ",
+            list(each)?,
+        ));
+    }
+    let compared = hashes
+        .iter()
+        .map(|(_, one)| rivals(*one).count())
+        .max()
+        .unwrap_or(0);
+    let all = cluster.reports().count();
+    let evidence = format!("{compared} of {all} hashes are comparable");
+    let summary = "The keys of some members were not compared";
+    let is_incomplete = cluster.compares_hashes && all > 1 && compared < all;
+    is_incomplete.then(|| UNCOMPARED.found(Severity::Note, summary, evidence))
+}
+
+fn damaged_values(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "damaged-values",
+        cause: "A disk has changed or lost data, and no other member has sent these values yet.",
+        next_step: "Check the disk, and start the other members. If none has the values, restore a backup.",
+    };
+    let damaged = cluster.details().filter(|(_, it)| it.damaged_values > 0);
+    let each =
+        damaged.map(|(name, it)| format!("{name} lacks {}", counted(it.damaged_values, "value")));
+    Some(CHECK.found(Severity::Failure, "Some values cannot be read", list(each)?))
+}
+
+fn missing_backups(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "no-backups",
+        cause: "Only the leader writes backups, so each member needs the flag. Replication does not undo mistakes.",
+        next_step: "Start all members with --backup-to, unless you save snapshots in another way.",
+    };
+    let without = cluster.details().filter(|(_, it)| it.backups.is_none());
+    let evidence = list(without.map(|(name, _)| format!("{name} has no --backup-to")))?;
+    let summary = match cluster.details().all(|(_, it)| it.backups.is_none()) {
+        true => "No backups are scheduled",
+        false => "Backups stop while some members lead",
+    };
+    Some(CHECK.found(Severity::Warning, summary, evidence))
+}
+
+fn old_backup(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "old-backup",
+        cause: "The location is unreachable, full or forbidden, or writing to it takes long.",
+        next_step: "Search the leader's log for \"backup failed\". `quorate backup list` shows what can be restored.",
+    };
+    let mut reports = cluster.reports();
+    let (name, leader) =
+        reports.find(|(_, it)| it.header.is_some_and(|own| own.member_id == it.leader))?;
+    let details = leader.details.as_ref()?;
+    let own = details.backups?;
+    let newest = cluster
+        .details()
+        .filter_map(|(_, it)| it.backups?.age_s)
+        .min();
+    let leading_s = details
+        .election_ages_s
+        .first()
+        .copied()
+        .unwrap_or(details.uptime_s);
+    let has_failed = own.failures > 0;
+    let slack_s = if has_failed { 0.0 } else { BACKUP_TIME_MAX_S };
+    // A backup of an earlier leader is unknown if that member has restarted.
+    let age_s = newest.unwrap_or(leading_s);
+    let last = match newest {
+        Some(_) => format!("the last backup was {} ago", time(age_s)),
+        None => format!("no backup in {}", time(age_s)),
+    };
+    let failures = counted(own.failures, "failure");
+    let evidence = format!(
+        "{last}; the interval is {} s; {name} has had {failures}",
+        own.interval_s
+    );
+    let is_due = age_s as f64 > own.interval_s * BACKUP_INTERVALS_MAX + slack_s;
+    is_due.then(|| {
+        CHECK.found(
+            failure_if(has_failed),
+            "The backup is out of date",
+            evidence,
+        )
+    })
+}

@@ -1,0 +1,98 @@
+//! The checks: pure functions from the reports of the members to findings.
+
+mod availability;
+mod data;
+mod resources;
+mod security;
+
+use std::cmp::Reverse;
+
+use quorate_proto::insight::{Details, Finding, Member, ReportResponse, finding::Severity};
+
+/// What is known about a cluster.
+struct Cluster<'a> {
+    members: &'a [Member],
+    compares_hashes: bool,
+}
+
+/// The part of a finding that is always the same.
+struct Check {
+    name: &'static str,
+    cause: &'static str,
+    next_step: &'static str,
+}
+
+/// Returns all findings, the most severe first.
+pub(crate) fn findings(members: &[Member], compares_hashes: bool) -> Vec<Finding> {
+    let cluster = Cluster {
+        members,
+        compares_hashes,
+    };
+    let mut found = availability::check(&cluster);
+    found.extend(data::check(&cluster));
+    found.extend(resources::check(&cluster));
+    found.extend(security::check(&cluster));
+    found.extend(not_examined(&cluster));
+    found.sort_by_key(|finding| Reverse(finding.severity));
+    found
+}
+
+fn not_examined(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "not-examined",
+        cause: "They run etcd or an earlier release, or this user does not have the role root.",
+        next_step: "On Quorate, use a user with the role root. For etcd, see its metrics.",
+    };
+    let plain = cluster.reports().filter(|(_, it)| it.details.is_none());
+    let evidence = list(plain.map(|(name, _)| format!("{name} tells only its status")))?;
+    let summary = "Disks, elections, compactions, certificates, backups and peer ports of some members were not examined";
+    Some(CHECK.found(Severity::Note, summary, evidence))
+}
+
+impl Cluster<'_> {
+    /// The members that have answered, with their names.
+    fn reports(&self) -> impl Iterator<Item = (String, &ReportResponse)> {
+        let members = self.members.iter();
+        members.filter_map(|member| Some((name(member), member.report.as_ref()?)))
+    }
+
+    fn details(&self) -> impl Iterator<Item = (String, &Details)> {
+        self.reports()
+            .filter_map(|(name, report)| Some((name, report.details.as_ref()?)))
+    }
+}
+
+impl Check {
+    fn found(&self, severity: Severity, summary: impl Into<String>, evidence: String) -> Finding {
+        Finding {
+            check: self.name.to_owned(),
+            severity: severity.into(),
+            summary: summary.into(),
+            cause: self.cause.to_owned(),
+            evidence,
+            next_step: self.next_step.to_owned(),
+        }
+    }
+}
+
+/// A member has no name before its first start.
+fn name(member: &Member) -> String {
+    match member.name.is_empty() {
+        true => format!("{:x}", member.id),
+        false => member.name.clone(),
+    }
+}
+
+/// Joins the parts of an evidence. Returns `None` if there are none.
+fn list(parts: impl Iterator<Item = String>) -> Option<String> {
+    let parts: Vec<String> = parts.collect();
+    (!parts.is_empty()).then(|| parts.join("; "))
+}
+
+fn failure_if(is_failure: bool) -> Severity {
+    if is_failure {
+        Severity::Failure
+    } else {
+        Severity::Warning
+    }
+}

@@ -1,0 +1,62 @@
+//! Examines the members of a cluster, and says what is wrong.
+
+mod checks;
+#[cfg(test)]
+mod tests;
+pub mod units;
+
+use futures_util::future::join_all;
+use quorate_proto::insight::{Member, OverviewResponse, ReportResponse};
+
+/// The report of a member, or why there is none.
+pub type Answer = Result<ReportResponse, NoReport>;
+
+/// Why a member has sent no report.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NoReport {
+    /// The call has failed with this error.
+    Failed(String),
+    /// The member runs, but does not know the call.
+    EarlierRelease,
+}
+
+/// Asks each member for its report, and returns the members with the findings. The arguments of `ask` are
+/// the ID of a member, and the revision whose hash is wanted or 0.
+///
+/// Members are asked twice. The first answers say what was committed, so that a member does not seem to
+/// lag only because it has answered before the others.
+pub async fn examine<F: Future<Output = Answer>>(
+    mut members: Vec<Member>,
+    compares_hashes: bool,
+    ask: impl Fn(u64, i64) -> F,
+) -> OverviewResponse {
+    let first = join_all(members.iter().map(|member| ask(member.id, 0))).await;
+    let reports = || first.iter().flatten();
+    let committed = reports().map(|it| it.committed_index).max().unwrap_or(0);
+    // A member without a leader may be so far behind that the others have compacted its revision.
+    let has_leader = reports().any(|it| it.leader != 0);
+    let current = reports().filter(|it| it.leader != 0 || !has_leader);
+    let common = current.map(revision).min().filter(|_| compares_hashes);
+    let again = members.iter().zip(first).map(|(member, answer)| {
+        let asked = answer.map(|_| ask(member.id, common.unwrap_or(0)));
+        async { asked?.await }
+    });
+    let second = join_all(again).await;
+    for (member, answer) in members.iter_mut().zip(second) {
+        match answer {
+            Ok(report) => {
+                member.lag = committed.saturating_sub(report.applied_index);
+                member.report = Some(report);
+            }
+            Err(NoReport::Failed(error)) => member.error = error,
+            Err(NoReport::EarlierRelease) => member.is_earlier_release = true,
+        }
+    }
+    members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
+    let findings = checks::findings(&members, compares_hashes);
+    OverviewResponse { members, findings }
+}
+
+fn revision(report: &ReportResponse) -> i64 {
+    report.header.map_or(0, |header| header.revision)
+}

@@ -1,0 +1,207 @@
+//! Examines a cluster through the client ports of its members.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures_util::future::join_all;
+use quorate_client::{Client, Credentials};
+use quorate_doctor::{Answer, NoReport};
+use quorate_proto::{
+    etcdserverpb::{HashKvRequest, MemberListRequest, StatusRequest, StatusResponse},
+    insight::{Hash, Member, OverviewResponse, ReportRequest, ReportResponse},
+};
+use tonic::{Code, Status};
+
+use super::connection::Connection;
+
+/// A hash may take at least this long.
+const HASH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The alarms that the errors in a status can name.
+const ALARMS: [&str; 2] = ["NOSPACE", "CORRUPT"];
+
+/// Examines the members of the cluster. `credentials` replace those of the connection.
+///
+/// # Errors
+/// No endpoint answers, or they belong to different clusters.
+pub(super) async fn examine(
+    connection: &Connection,
+    credentials: Option<Credentials>,
+    compares_hashes: bool,
+) -> Result<OverviewResponse, Status> {
+    let examination = Examination {
+        connection,
+        credentials,
+    };
+    let given = examination.identify().await?;
+    let mut refusal = Status::unavailable("no member has answered");
+    for url in given.values() {
+        // A learner refuses this call.
+        let listed = match examination
+            .client(url)?
+            .call(MemberListRequest::default())
+            .await
+        {
+            Ok(listed) => listed.members.into_iter(),
+            Err(status) => {
+                refusal = at(url, &status);
+                continue;
+            }
+        };
+        let members: Vec<Member> = listed
+            .map(|it| Member {
+                id: it.id,
+                name: it.name,
+                client_urls: it.client_ur_ls,
+                is_learner: it.is_learner,
+                ..Member::default()
+            })
+            .collect();
+        // A given URL is known to work from here, also through a tunnel.
+        let urls = |member: &Member| {
+            given
+                .get(&member.id)
+                .map_or(member.client_urls.clone(), |it| vec![it.clone()])
+        };
+        let urls: BTreeMap<u64, Vec<String>> = members.iter().map(|it| (it.id, urls(it))).collect();
+        let ask = |id, hash_revision| examination.ask(id, &urls[&id], hash_revision);
+        return Ok(quorate_doctor::examine(members, compares_hashes, ask).await);
+    }
+    Err(refusal)
+}
+
+struct Examination<'a> {
+    connection: &'a Connection,
+    credentials: Option<Credentials>,
+}
+
+impl Examination<'_> {
+    fn client(&self, url: &str) -> Result<Client, Status> {
+        let client = self
+            .connection
+            .member(url)
+            .map_err(|error| Status::unavailable(error.to_string()))?;
+        Ok(client.with(|options| {
+            options.retries = false;
+            if let Some(credentials) = &self.credentials {
+                options.credentials = credentials.clone();
+            }
+        }))
+    }
+
+    /// Returns the given URLs that answer, by the ID of their member.
+    async fn identify(&self) -> Result<BTreeMap<u64, String>, Status> {
+        let urls = self.connection.endpoints.iter().map(ToString::to_string);
+        let answers = join_all(urls.map(|url| async move {
+            let status = self.status(&url).await;
+            (url, status)
+        }));
+        let (mut members, mut clusters, mut failures) =
+            (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        for (url, answer) in answers.await {
+            match answer.map(|status| status.header.unwrap_or_default()) {
+                Ok(header) => {
+                    clusters.insert(header.cluster_id, url.clone());
+                    members.insert(header.member_id, url);
+                }
+                // The texts of refusals must stay as they are, so that the console recognizes them.
+                Err(status) if !is_silence(&status) => return Err(status),
+                Err(status) => failures.push(at(&url, &status).message().to_owned()),
+            }
+        }
+        if clusters.len() > 1 {
+            let urls = clusters.into_values().collect::<Vec<_>>().join(" and ");
+            return Err(Status::failed_precondition(format!(
+                "{urls} belong to different clusters"
+            )));
+        }
+        match members.is_empty() {
+            true => Err(Status::unavailable(failures.join("; "))),
+            false => Ok(members),
+        }
+    }
+
+    /// Calls are not repeated, so that silent members take no time. But a token may have expired.
+    async fn status(&self, url: &str) -> Result<StatusResponse, Status> {
+        let client = self.client(url)?;
+        match client.call(StatusRequest {}).await {
+            Err(status) if !is_silence(&status) => client.call(StatusRequest {}).await,
+            answer => answer,
+        }
+    }
+
+    async fn ask(&self, id: u64, urls: &[String], hash_revision: i64) -> Answer {
+        let mut failures = Vec::new();
+        for url in urls {
+            match self.report(url, hash_revision).await {
+                Ok(report) if report.header.is_some_and(|it| it.member_id == id) => {
+                    return Ok(report);
+                }
+                Ok(_) => failures.push(format!("{url}: another member answers there")),
+                Err(status) => failures.push(at(url, &status).message().to_owned()),
+            }
+        }
+        Err(NoReport::Failed(match failures.is_empty() {
+            true => "it has no client URL, because it was never started".to_owned(),
+            false => failures.join("; "),
+        }))
+    }
+
+    async fn report(&self, url: &str, hash_revision: i64) -> Result<ReportResponse, Status> {
+        let client = self.client(url)?.with(|options| {
+            if hash_revision > 0 {
+                options.timeout = options.timeout.max(HASH_TIMEOUT);
+            }
+        });
+        match client.call(ReportRequest { hash_revision }).await {
+            Err(status) if !is_silence(&status) => {}
+            answer => return answer,
+        }
+        // The member does not know the call, or the user may not make it.
+        let mut report = from_status(self.status(url).await?);
+        if hash_revision > 0 {
+            let hashed = client
+                .call(HashKvRequest {
+                    revision: hash_revision,
+                })
+                .await;
+            report.hash = hashed.ok().map(|it| Hash {
+                revision: hash_revision,
+                compact_revision: it.compact_revision,
+                hash: it.hash,
+            });
+        }
+        Ok(report)
+    }
+}
+
+/// Whether a call has got no answer, in contrast to a refusal.
+pub(super) fn is_silence(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled
+    )
+}
+
+fn at(url: &str, status: &Status) -> Status {
+    Status::new(status.code(), format!("{url}: {}", status.message()))
+}
+
+fn from_status(status: StatusResponse) -> ReportResponse {
+    let is_raised = |alarm: &&str| status.errors.iter().any(|error| error.contains(alarm));
+    ReportResponse {
+        header: status.header,
+        leader: status.leader,
+        committed_index: status.raft_index,
+        applied_index: status.raft_applied_index,
+        size_bytes: status.db_size.try_into().unwrap_or(0),
+        quota_bytes: status.db_size_quota.try_into().unwrap_or(0),
+        alarms: ALARMS
+            .into_iter()
+            .filter(is_raised)
+            .map(String::from)
+            .collect(),
+        version: status.version,
+        hash: None,
+        details: None,
+    }
+}

@@ -1,0 +1,398 @@
+//! Causes each finding of `quorate doctor`. Different hashes are in `corruption`, and different versions in
+//! `upgrade`.
+
+use std::{fs, process::Command, sync::Arc, time::Duration};
+
+use quorate_proto::etcdserverpb::CompactionRequest;
+use quorate_runtime::disk::memory::MemoryDisk;
+use serde_json::Value;
+
+use crate::{
+    full_disk::Mounted,
+    harness::{
+        Cluster, FAST, FAST_ALONE, InProcess, Member, Port, QUORATE, Writers, eventually, peers,
+        run, skip,
+    },
+    inspect::value_file,
+    snapshots::{create, execute, text},
+    storage_faults::flip,
+    tokens,
+};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+fn doctor(endpoints: &str, flags: &[&str]) -> Command {
+    let mut command = Command::new(QUORATE);
+    command
+        .env_clear()
+        .env("ETCDCTL_ENDPOINTS", endpoints)
+        .arg("doctor")
+        .args(flags);
+    command
+}
+
+/// Returns each finding as its severity and its name. The exit code must agree with them.
+async fn findings(mut command: Command) -> Vec<String> {
+    command.arg("--output=json");
+    let printed = execute(command).await;
+    let (Ok(text) | Err(text)) = &printed;
+    let json: Value = serde_json::from_str(text).unwrap_or_else(|_| panic!("not JSON: {text}"));
+    let finding = |it: &Value| {
+        let field = |name: &str| {
+            it[name]
+                .as_str()
+                .filter(|text| !text.is_empty())
+                .expect(name)
+        };
+        for name in ["summary", "cause", "evidence", "next_step"] {
+            field(name);
+        }
+        format!("{} {}", field("severity"), field("check"))
+    };
+    let found: Vec<String> = json["findings"]
+        .as_array()
+        .expect("a list")
+        .iter()
+        .map(finding)
+        .collect();
+    let is_ok = !found.iter().any(|it| it.starts_with("failure"));
+    assert_eq!(
+        (printed.is_ok(), &json["ok"]),
+        (is_ok, &is_ok.into()),
+        "{text}"
+    );
+    found
+}
+
+async fn finds_with(command: impl Fn() -> Command, expected: &str) {
+    let look = async || {
+        findings(command())
+            .await
+            .iter()
+            .any(|it| it == expected)
+            .then_some(())
+    };
+    eventually(expected, LIMIT, look).await;
+}
+
+pub(crate) async fn finds(member: &Member, expected: &str) {
+    finds_with(|| doctor(&member.client_url(), &[]), expected).await;
+}
+
+#[test]
+fn a_healthy_cluster_has_no_finding_until_members_fail() {
+    run(async |directory| {
+        let backups = format!("--backup-to={}", directory.join("backups").display());
+        let mut cluster = Cluster::start(&directory, 3, &[FAST, &[&backups]].concat()).await;
+        let endpoint = cluster.members[0].client_url();
+        let writers = Writers::start(&cluster.clients(), 2, "w/");
+        writers.write(100).await;
+        // On a busy machine, syncs may be slow, and an election may come in between.
+        eventually("no finding", LIMIT, async || {
+            let found = findings(doctor(&endpoint, &[])).await;
+            found
+                .iter()
+                .all(|it| it == "warning slow-disk")
+                .then_some(())
+        })
+        .await;
+        writers.stop().await;
+
+        cluster.members[2].kill();
+        finds(&cluster.members[0], "warning no-fault-tolerance").await;
+        let said = execute(doctor(&endpoint, &[]))
+            .await
+            .expect_err("a failure");
+        let name = cluster.members[2].name();
+        assert!(
+            said.contains(&format!(
+                "FAILURE: Member {name} does not answer [unreachable-member]"
+            )),
+            "{said}"
+        );
+        cluster.members[1].kill();
+        finds(&cluster.members[0], "failure no-leader").await;
+        cluster.members[0].kill();
+        assert_eq!(
+            findings(doctor(&endpoint, &[])).await,
+            ["failure no-access"]
+        );
+    });
+}
+
+#[test]
+fn a_member_that_is_cut_off_lags() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let elsewhere = Port::free();
+        cluster.members[2].stop().await;
+        cluster.members[2].add_flags(&[&format!("--listen-peer-urls={}", elsewhere.url())]);
+        cluster.members[2].start();
+        let writers = Writers::start(&cluster.clients()[..2], 8, "w/");
+        writers.write(1100).await;
+        writers.stop().await;
+        finds(&cluster.members[0], "warning lagging-member").await;
+    });
+}
+
+#[test]
+fn frequent_elections_are_found() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 3, FAST).await;
+        eventually("frequent elections", LIMIT, async || {
+            let leader = cluster.leader().await;
+            let next = cluster.members[(leader + 1) % 3].id().await;
+            cluster.members[leader]
+                .client()
+                .move_leader(next)
+                .await
+                .ok()?;
+            let found = findings(doctor(&cluster.members[0].client_url(), &[])).await;
+            found
+                .iter()
+                .any(|it| it == "warning frequent-elections")
+                .then_some(())
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_stalled_disk_is_found() {
+    run(async |directory| {
+        let cluster = Cluster::stopped(&directory, 1, FAST_ALONE);
+        let (member, disk) = (&cluster.members[0], Arc::new(MemoryDisk::new(|_| 0)));
+        let running = InProcess::start_on(member, disk.clone(), None);
+        member.serves().await;
+        let resume = disk.stall();
+        let found = async {
+            finds(member, "failure slow-disk").await;
+            resume.raise();
+        };
+        let _ = tokio::join!(member.client().put("a", "1"), found);
+        running.stop().await;
+    });
+}
+
+#[test]
+fn a_single_member_without_upkeep_has_warnings() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let (member, endpoint) = (&cluster.members[0], cluster.members[0].client_url());
+        finds(member, "warning no-backups").await;
+        finds(member, "warning no-fault-tolerance").await;
+        execute(doctor(&endpoint, &[]))
+            .await
+            .expect("warnings are no failures");
+        execute(doctor(&endpoint, &["--strict"]))
+            .await
+            .expect_err("now they are");
+        let write = async |_| {
+            for _ in 0..101 {
+                member.client().put("a", "").await.expect("put");
+            }
+        };
+        futures_util::future::join_all((0..100).map(write)).await;
+        finds(member, "warning uncompacted-history").await;
+        let compaction = CompactionRequest {
+            revision: 10_000,
+            physical: false,
+        };
+        member.client().call(compaction).await.expect("compaction");
+        assert!(
+            !findings(doctor(&endpoint, &[]))
+                .await
+                .concat()
+                .contains("uncompacted-history")
+        );
+    });
+}
+
+#[test]
+fn a_lack_of_quota_or_memory_is_found() {
+    run(async |directory| {
+        for (limit, value_bytes, finding) in [
+            (
+                "--quota-backend-bytes=1000000",
+                50_000,
+                "warning little-space",
+            ),
+            (
+                "--memory-limit=67108864",
+                1_000_000,
+                "warning little-memory",
+            ),
+        ] {
+            let mut cluster = Cluster::stopped(
+                &create(&directory, &limit[2..7]),
+                1,
+                &[FAST_ALONE, &[limit]].concat(),
+            );
+            let member = &mut cluster.members[0];
+            member.keep_values_in_memory();
+            member.start();
+            member.serves().await;
+            let put = async || member.client().put("a", vec![0; value_bytes]).await;
+            eventually(finding, LIMIT, async || {
+                put().await.expect("the warning comes before the limit");
+                let found = findings(doctor(&member.client_url(), &[])).await;
+                found.iter().any(|it| it == finding).then_some(())
+            })
+            .await;
+            eventually("writes are refused", LIMIT, async || put().await.err()).await;
+            finds(member, "failure alarm").await;
+        }
+    });
+}
+
+#[test]
+fn a_small_disk_is_found() {
+    run(async |directory| {
+        let place = directory.join("disk");
+        let Some(_mounted) = Mounted::new(&place, 250) else {
+            return;
+        };
+        let cluster = Cluster::start(&place, 1, FAST_ALONE).await;
+        finds(&cluster.members[0], "warning little-disk-space").await;
+    });
+}
+
+#[test]
+fn failing_backups_and_damaged_values_are_found() {
+    run(async |directory| {
+        let backups = directory.join("backups");
+        let flags = [
+            &format!("--backup-to={}", backups.display()),
+            "--backup-interval=1s",
+        ];
+        let mut cluster = Cluster::start(&directory, 1, &[FAST_ALONE, &flags].concat()).await;
+        let member = &mut cluster.members[0];
+        member.wait_for_log("full backup written").await;
+        fs::rename(&backups, directory.join("moved")).expect("writable");
+        fs::write(&backups, "no directory").expect("writable");
+        member
+            .client()
+            .put("a", vec![0; 100_000])
+            .await
+            .expect("put");
+        finds(member, "failure old-backup").await;
+
+        flip(&value_file(member).await, 50_000);
+        member
+            .client()
+            .get("a")
+            .await
+            .expect_err("the value is damaged");
+        finds(member, "failure damaged-values").await;
+    });
+}
+
+#[test]
+fn certificates_and_passwords_are_used_and_examined() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let member = &mut cluster.members[0];
+        tokens::enable(member.client()).await;
+        let endpoint = member.client_url();
+        assert_eq!(
+            findings(doctor(&endpoint, &[])).await,
+            ["failure no-access"]
+        );
+        assert_eq!(
+            findings(doctor(&endpoint, &["--user=root:wrong"])).await,
+            ["failure no-access"]
+        );
+        member.stop().await;
+
+        let certificates = directory.join("certificates");
+        let place = format!("--dir={}", certificates.display());
+        for arguments in [&["init"][..], &["member", "m=127.0.0.1", "--days=3"]] {
+            let mut command = Command::new(QUORATE);
+            command.arg("cert").args(arguments).arg(&place);
+            execute(command).await.expect("a certificate");
+        }
+        let file = |flag: &str, name: &str| format!("--{flag}={}", text(&certificates.join(name)));
+        let url = endpoint.replace("http", "https");
+        member.add_flags(&[
+            &file("cert-file", "member-m.crt"),
+            &file("key-file", "member-m.key"),
+            &format!("--listen-client-urls={url}"),
+        ]);
+        member.start();
+        let flags = [
+            &file("cacert", "ca.crt"),
+            "--user=root",
+            &format!("--password={}", tokens::PASSWORD),
+        ];
+        finds_with(
+            || doctor(url.trim_start_matches("https://"), &flags),
+            "warning certificate-expiry",
+        )
+        .await;
+    });
+}
+
+#[test]
+fn an_open_peer_port_is_found() {
+    run(async |directory| {
+        let inside = |script: &str| {
+            let mut command = Command::new("unshare");
+            // When the shell ends, the namespace of processes takes the member with it.
+            command.args([
+                "--map-root-user",
+                "--net",
+                "--pid",
+                "--kill-child",
+                "sh",
+                "-c",
+            ]);
+            command
+                .arg(format!("ip link set lo up && {script}"))
+                .arg(QUORATE)
+                .current_dir(&directory);
+            command
+        };
+        if !inside("true").output().is_ok_and(|it| it.status.success()) {
+            return skip(
+                "test of an open peer port",
+                "network namespaces cannot be created",
+            );
+        }
+        let script = r#"{ "$0" --listen-peer-urls=http://0.0.0.0:2380 2>member.log &
+            for attempt in $(seq 300); do "$0" doctor >found && break; sleep 0.1; done; cat found; }"#;
+        let said = execute(inside(script)).await.expect("the script ends");
+        assert!(
+            said.contains("WARNING: Other hosts may reach a peer port"),
+            "{said}"
+        );
+    });
+}
+
+#[test]
+fn etcd_is_examined_as_far_as_it_tells() {
+    run(async |directory| {
+        let Some(peers) = peers() else {
+            return;
+        };
+        let mut etcd =
+            Cluster::start_program(&peers.etcd, &create(&directory, "etcd"), 3, FAST).await;
+        let endpoint = etcd.members[0].client_url();
+        let has_only_a_note = async || {
+            (findings(doctor(&endpoint, &[])).await == ["note not-examined"]).then_some(())
+        };
+        eventually("only a note", LIMIT, has_only_a_note).await;
+        etcd.members[1].kill();
+        finds(&etcd.members[0], "failure unreachable-member").await;
+
+        let other = Cluster::start(&create(&directory, "other"), 1, FAST_ALONE).await;
+        let said = execute(doctor(
+            &format!("{endpoint},{}", other.members[0].client_url()),
+            &[],
+        ))
+        .await;
+        assert!(
+            said.expect_err("a failure")
+                .contains("belong to different clusters")
+        );
+    });
+}
