@@ -176,7 +176,11 @@ fn a_directory_of_etcd_shows_the_same_data() {
         let mut cluster = Cluster::start_program(&peers.etcd, &directory, 1, FAST_ALONE).await;
         fill(cluster.members[0].client()).await;
         cluster.members[0].stop().await;
-        assert_shows_the_data(&cluster.members[0].data_dir()).await;
+        let data_dir = cluster.members[0].data_dir();
+        assert_shows_the_data(&data_dir).await;
+        fs::write(data_dir.join("identity"), "").expect("writable");
+        let said = inspect(&data_dir, "").await.expect_err("two kinds of data");
+        assert!(said.contains("data of both Quorate and etcd"), "{said}");
     });
 }
 

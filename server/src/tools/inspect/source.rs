@@ -45,6 +45,12 @@ impl Source {
         let source = if !is_directory {
             Self::Snapshot(path.clone())
         } else if has_identity(&directory) || has_identity(&directory.join(MEMBER_DIRECTORY)) {
+            // The log of Quorate may still be empty, and would be shown as a store without keys.
+            if etcd_dir::locate(&directory).is_some() {
+                let advice = "has data of both Quorate and etcd, as in an unfinished takeover; let the \
+                              member finish it, or inspect a snapshot from `quorate export`";
+                return Err(at(path)(advice).into());
+            }
             Self::Member(directory)
         } else if etcd_dir::locate(&directory).is_some() {
             Self::Etcd(directory)
