@@ -21,7 +21,7 @@ pub enum NoReport {
 }
 
 /// Asks each member for its report, and returns the members with the findings. The arguments of `ask` are
-/// the ID of a member, and the revision whose hash is wanted or 0.
+/// a member ID and the revision to hash. A revision of 0 asks for no hash.
 ///
 /// Members are asked twice. The first answers say what was committed, so that a member does not seem to
 /// lag only because it has answered before the others.

@@ -178,7 +178,7 @@ fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOptions {
 /// Maximum number of connections to `--listen-metrics-urls`. They use the files that clients cannot.
 const MONITORING_CONNECTIONS_MAX: usize = 50;
 
-/// Tells the node what its reports say about the disk and the ports.
+/// Gives the node the information about its disk and ports that it needs for its reports.
 pub(super) fn complete_reports(
     config: &Config,
     node: &Node,

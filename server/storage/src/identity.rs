@@ -88,7 +88,8 @@ pub struct Identity {
     pub pledge: Pledge,
     /// Whether the member has founded a second cluster, and has stopped for that reason.
     pub is_displaced: bool,
-    /// A URL of each other member, for a repair. Empty until the vote has a copy.
+    /// One peer URL for each other member, so that a repair can reach them. Empty until the member
+    /// keeps a second copy of its Raft vote.
     pub peers: BTreeMap<u64, String>,
     /// The state of a repair that is not complete.
     pub repair: Option<Repair>,

@@ -151,7 +151,7 @@ impl Member {
 
     /// The term of which this member believes to be the leader.
     pub fn leading_term(&self) -> Option<u64> {
-        // `Node::leader` would compare a time of the member with the caller's clock.
+        // `Node::leader` is not used here: it reads the clock, and the caller's clock is not the member's.
         self.server()?.consensus().leading_term()
     }
 

@@ -1,4 +1,4 @@
-//! Whether the data is intact, and can be restored.
+//! Checks that the data is intact and can be restored.
 
 use std::collections::BTreeSet;
 

@@ -1,17 +1,17 @@
 //! Replaces a leader whose process is gone, without waiting for the election timeout.
 //!
 //! When a process ends, its host closes the connections, and refuses new ones. A follower that sees
-//! both gives up the leader until its next message, and asks the other voters for pre-votes. Those
-//! that have given up the leader, too, grant them at once. So a proxy that resets connections, or
-//! refuses those of a minority, cannot depose a healthy leader. A leader that is merely silent is
-//! replaced after the timeout.
+//! both considers the leader dead until it hears from it again, and asks the other voters for pre-votes.
+//! A voter grants its pre-vote before the timeout only if it also considers the leader dead. So a proxy
+//! that resets connections, or refuses those of a minority, cannot depose a healthy leader. A leader
+//! that is merely silent is replaced after the timeout.
 //!
 //! All followers ask at about the same time. To avoid a split vote, only the one with the highest
 //! [`Rank`] goes on.
 //!
-//! A wrong suspicion costs an election, but no safety. As in a transfer of leadership, the votes ignore
-//! that the leader was heard recently, and nothing relies on that time: reads and keep-alives are
-//! confirmed by a majority (see [`read_index`](super::read_index)).
+//! If the leader is in fact alive, the election is needless but safe. As in a transfer of leadership,
+//! members vote even if they have heard from the leader recently. There is no leader lease: reads and
+//! keep-alives are confirmed by a majority (see [`read_index`](super::read_index)).
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
