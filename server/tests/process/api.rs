@@ -52,12 +52,15 @@ fn data_survives_a_crash_after_defragmentation() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
         let member = &mut cluster.members[0];
+        // If this entry is applied during the defragmentation, there may be a second checkpoint.
+        member.wait_for_log("cluster version set").await;
         member.client().put("a", "1").await.expect("put");
         let checkpoints = |data_dir: PathBuf| {
             let files = fs::read_dir(data_dir).expect("readable").flatten();
             let names = files.map(|file| file.file_name());
             names
                 .filter(|name| name.to_string_lossy().starts_with("checkpoint-"))
+                .filter(|name| !name.to_string_lossy().ends_with(".tmp"))
                 .count()
         };
         assert_eq!(checkpoints(member.files()), 0);
