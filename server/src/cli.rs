@@ -9,6 +9,7 @@ mod backup;
 mod config_file;
 mod connection;
 mod discovery;
+mod dns;
 mod duration;
 mod error;
 mod export;
@@ -21,6 +22,7 @@ mod overrides;
 mod parse;
 mod reference;
 mod restore;
+mod services;
 mod show;
 mod subcommand;
 mod tls;
@@ -31,6 +33,7 @@ mod yaml;
 pub use backup::{BackupCommand, BackupFlags, RestoreBackup};
 pub use connection::{ConnectionFlags, ConsoleCommand, DoctorCommand, Output};
 pub use discovery::DiscoveryFlags;
+pub use dns::DnsFlags;
 pub use duration::GoDuration;
 pub use error::UsageError;
 pub use export::ExportCommand;
@@ -42,6 +45,7 @@ pub use migrate::MigrateCommand;
 pub use parse::{Invocation, Sources, help, parse};
 pub use reference::reference;
 pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
+pub use services::{RegisterCommand, ServiceFlags, ServicesCommand};
 pub use show::{check, show};
 pub use subcommand::{ConfigCommand, Ignored, MemberCommand, MemberFlags, Subcommand};
 pub use tls::TlsFlags;
@@ -191,6 +195,10 @@ pub struct Options {
     /// Flags of scheduled backups.
     #[command(flatten)]
     pub backup: BackupFlags,
+
+    /// Flags of the name server.
+    #[command(flatten)]
+    pub dns: DnsFlags,
 
     /// Additional URLs for metrics and health checks, which need no client certificate with http
     #[arg(long, value_name = "URLS", help_heading = HTTP, value_parser = UrlList::parse)]

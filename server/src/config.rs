@@ -17,6 +17,7 @@ mod access;
 mod backup;
 mod cluster;
 mod discovery;
+mod dns;
 mod port;
 mod retention;
 mod timing;
@@ -27,6 +28,7 @@ pub use access::AccessConfig;
 pub use backup::BackupConfig;
 pub use cluster::{ClusterError, Initial, InitialCluster, InitialMember, JoinConfig};
 pub use discovery::{Discovery, Registry, RegistryFlagsError, SrvService};
+pub use dns::DnsConfig;
 pub use port::{Listen, PortConfig, PortTlsError};
 pub use retention::RetentionError;
 pub use timing::{CorruptionCheckConfig, KeepAlive, ProgressInterval};
@@ -115,6 +117,8 @@ pub struct Config {
     pub traces: Option<TraceConfig>,
     /// Scheduled backups. `None` disables them.
     pub backup: Option<BackupConfig>,
+    /// The name server. `None` disables it.
+    pub dns: Option<DnsConfig>,
     /// Whether the JSON gateway is served.
     pub has_gateway: bool,
     /// Whether the console is wanted. It is served only together with the gateway.
@@ -210,6 +214,14 @@ pub enum ConfigError {
     /// An invalid address of the collector of traces.
     #[error("invalid value {0:?} for --distributed-tracing-address; write it as HOST:PORT")]
     TraceAddress(String),
+    /// An invalid flag of the name server.
+    #[error("invalid value for --{flag}: {reason}")]
+    Dns {
+        /// Name of the flag.
+        flag: &'static str,
+        /// The error and its remedy.
+        reason: String,
+    },
     /// An origin is not a URL.
     #[error("invalid value for --cors: {0}; write each origin as http://HOST:PORT, or * for all")]
     Cors(UrlError),
@@ -220,6 +232,7 @@ impl Config {
     pub fn new(options: Options) -> Result<Self, ConfigError> {
         check_name(&options.name)?;
         let keep_alive = KeepAlive::new(&options);
+        let slow_requests = slow_requests(&options);
         let (heartbeat_interval, election_timeout) = check_intervals(&options)?;
         let traces = traces(&options)?;
         let corruption_check = CorruptionCheckConfig::new(&options);
@@ -274,14 +287,12 @@ impl Config {
                 is_strict: options.strict_reconfig_check,
                 learners_max: options.max_learners,
             },
-            slow_requests: SlowRequestLimits {
-                apply: options.warning_apply_duration.0,
-                total: options.warning_unary_request_duration.0,
-            },
+            slow_requests,
             locks_memory: options.memory_mlock,
             corruption_check,
             traces,
             backup: BackupConfig::new(options.backup)?,
+            dns: DnsConfig::new(options.dns)?,
             has_gateway: options.enable_grpc_gateway,
             wants_console: options.enable_console,
             warnings: ports.warnings,
@@ -298,6 +309,13 @@ impl Config {
             }
             Invocation::Print(text) => Err(format!("these flags only print information:\n{text}")),
         }
+    }
+}
+
+fn slow_requests(options: &Options) -> SlowRequestLimits {
+    SlowRequestLimits {
+        apply: options.warning_apply_duration.0,
+        total: options.warning_unary_request_duration.0,
     }
 }
 

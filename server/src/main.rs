@@ -46,10 +46,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Completions { shell, .. } => success(cli::completions(shell)),
         Subcommand::Config(command) => configuration(command),
         Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
-        Subcommand::Doctor(command) => match tools::run(tools::doctor::run(*command)) {
-            Ok(code) => code,
-            Err(error) => refuse(&error, ExitCode::FAILURE),
-        },
+        Subcommand::Doctor(command) => exit(tools::run(tools::doctor::run(*command))),
         Subcommand::Export(command) => finish(tools::run(tools::export::run(command))),
         Subcommand::Gateway(command) => {
             logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
@@ -65,7 +62,9 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
             run_member(iter::once(format!("--replace={member}").into()).chain(flags.flags))
         }
         Subcommand::Migrate(command) => finish(tools::run(tools::migrate::run(*command))),
+        Subcommand::Register(command) => exit(tools::run(tools::register::run(*command))),
         Subcommand::Restore(command) => finish(tools::run(tools::restore::run(command))),
+        Subcommand::Services(command) => finish(tools::run(tools::services::run(*command))),
     }
 }
 
@@ -168,10 +167,11 @@ fn success(output: String) -> ExitCode {
 }
 
 fn finish(result: Result<(), impl fmt::Display>) -> ExitCode {
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => refuse(&error, ExitCode::FAILURE),
-    }
+    exit(result.map(|()| ExitCode::SUCCESS))
+}
+
+fn exit(result: Result<ExitCode, impl fmt::Display>) -> ExitCode {
+    result.unwrap_or_else(|error| refuse(&error, ExitCode::FAILURE))
 }
 
 /// Prints an error as a single line. Used before logging is initialized.

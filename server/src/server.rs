@@ -40,7 +40,6 @@ pub use takeover::TakeoverError;
 
 use certificates::Certificates;
 use members::attributes;
-use opening::Opened;
 use options::node_options;
 use recovery::Recovered;
 use serving::{
@@ -113,6 +112,7 @@ async fn start_member(
     // Open the ports first. If this fails, the data must remain unchanged.
     let certificates = Certificates::load(config)?;
     let listeners = certificates.bind(config).await?;
+    let dns_ports = serving::bind_dns(config).await?;
     let client_addrs = listeners.client_addrs();
     let workers = start_workers(&tuning).map_err(StartError::System)?;
     let mut gates = Gates::new(config, &tuning, listeners, &workers);
@@ -121,24 +121,15 @@ async fn start_member(
 
     let tls = certificates.peers.clone();
     let (opened, peer_port) = opening::open(config, disk, &tuning, &hooks, &mut gates, tls).await?;
-    let Opened {
-        layout,
-        identity,
-        peers,
-        admission,
-        storage,
-        state,
-        cluster,
-        election,
-    } = opened;
-    let attributes = attributes(config, &identity);
+    let (admission, storage) = (opened.admission, opened.storage);
+    let attributes = attributes(config, &opened.identity);
     let unheard = check_return(config, &admission, &storage).await?;
     let recovered = Recovered {
-        options: node_options(config, &tuning, &identity.owner),
-        state,
-        cluster,
+        options: node_options(config, &tuning, &opened.identity.owner),
+        state: opened.state,
+        cluster: opened.cluster,
         instance: attributes.instance,
-        peers,
+        peers: opened.peers,
         auth,
     };
     let node = recovery::start_node(config, recovered, &tuning, &storage, &hooks).await;
@@ -147,15 +138,17 @@ async fn start_member(
     admission.record_forced(config.force_new_cluster).await?;
     let part = admission.take_part(node.clone(), unheard, on_fatal.clone());
     part.await;
-    if let Some(election) = election {
+    if let Some(election) = opened.election {
         task::spawn(election.hold(node.clone()));
     }
     admission.keep_repairable(&node, &storage.log);
-    task::spawn(files::keep_in_order(layout, node.clone(), on_fatal.clone()));
+    let tidying = files::keep_in_order(opened.layout, node.clone(), on_fatal.clone());
+    task::spawn(tidying);
 
     let end_streams = Signal::new();
     let calls = client_calls(config, &node, &end_streams);
-    let metrics = Metrics::new(node.clone(), calls, &storage, certificates.ports());
+    let dns = serving::start_dns(config, &tuning, &node, dns_ports, &end_streams)?;
+    let metrics = Metrics::new(node.clone(), calls, &storage, certificates.ports(), dns);
     let clients = gates.clients.serve(client_services(config, &metrics));
     let monitoring = gates.monitoring.serve(monitoring_services(metrics.clone()));
     task::spawn(watch_for_failure(node.clone(), on_fatal.clone()));

@@ -17,6 +17,7 @@ pub mod history;
 pub mod mutants;
 pub mod oracles;
 pub mod plan;
+pub mod programs;
 #[cfg(madsim)]
 pub mod recorder;
 pub mod report;

@@ -159,6 +159,7 @@ mod simulated {
     async fn work(plan: Plan, cluster: Arc<Cluster>, node: NodeId) -> Vec<u64> {
         let injector = Injector::start(&plan, cluster.clone(), node);
         injector.run().await;
+        injector.finish_programs().await;
         injector.give_up(&plan);
         let core = injector.settle_members(&plan).await;
         let (lineage, clients) = (cluster.lineage(), injector.clients());

@@ -33,6 +33,8 @@ def fill(store, running):
         store.put(
             f"/services/{name}/10.0.0.{number + 7}", json.dumps({"Addr": f"10.0.0.{number + 7}:8080"}), lease=lease
         )
+    failing = {"Addr": "10.0.0.21:8080", "Metadata": {"tags": ["canary"]}, "Output": "GET /health: 503: no database"}
+    store.put("/services/.failing/web/10.0.0.21", json.dumps(failing))
     for name, value in [
         ("/elections/scheduler", "node-a"),
         ("/elections/scheduler", "node-c"),
@@ -69,6 +71,7 @@ def take(page, url, directory, running):
     page.keyboard.press("Enter")
     save("overview", seconds=30)
     save("kubernetes", address("key", key="/registry/deployments/default/web"))
+    save("services", address("services"))
     save("leases", address("leases"))
     save("locks", address("locks"))
     save("access", address("access", user="shop", key="/services/cart"))

@@ -9,6 +9,9 @@ use tonic::Status;
 
 use crate::Client;
 
+/// Number of keys that [`Client::list`] reads with one request.
+const PAGE_KEYS: i64 = 1000;
+
 impl Client {
     /// Puts a key. Returns the revision of the change.
     ///
@@ -48,6 +51,38 @@ impl Client {
             ..Default::default()
         };
         Ok(self.call(request).await?.kvs)
+    }
+
+    /// Reads all keys with this prefix in pages, as they were at a revision; 0 means the current one.
+    /// Returns them with that revision.
+    ///
+    /// # Errors
+    /// See [`Client::call`]. `OUT_OF_RANGE` if the revision is compacted before the last page is read.
+    pub async fn list(
+        &self,
+        prefix: impl AsRef<[u8]>,
+        revision: i64,
+    ) -> Result<(Vec<KeyValue>, i64), Status> {
+        let (key, range_end) = prefix_range(prefix);
+        let mut request = RangeRequest {
+            key,
+            range_end,
+            revision,
+            limit: PAGE_KEYS,
+            ..Default::default()
+        };
+        let mut kvs = Vec::new();
+        loop {
+            let page = self.call(request.clone()).await?;
+            if request.revision <= 0 {
+                request.revision = page.header.unwrap_or_default().revision;
+            }
+            kvs.extend(page.kvs);
+            match kvs.last().filter(|_| page.more) {
+                Some(last) => request.key = [&last.key[..], b"\0"].concat().into(),
+                None => return Ok((kvs, request.revision)),
+            }
+        }
     }
 
     /// Deletes a key. Returns whether it existed.

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use quorate_proto::etcdserverpb::{
+    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseRevokeRequest,
+};
 use quorate_runtime::clock::{self, Elapsed, Instant};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::{Client, stream::Resumable};
 
@@ -35,6 +37,34 @@ impl Client {
             asked_at: None,
             patience: self.deadline() - now,
             alive_until: None,
+        }
+    }
+
+    /// Like [`Self::keep_alive`], for a lease whose grant was requested at `asked_at`.
+    pub(crate) fn keep_granted_alive(
+        &self,
+        lease: i64,
+        asked_at: Instant,
+        ttl: Duration,
+    ) -> LeaseKeepAlive {
+        let client = self.with(|options| {
+            // A silent member must leave enough time to ask another one.
+            options.timeout = options.timeout.min(ttl / RENEWALS_PER_TTL);
+            (options.retries, options.requires_leader) = (true, true);
+        });
+        let mut renewals = client.keep_alive(lease);
+        renewals.note_renewal(asked_at, ttl);
+        renewals
+    }
+
+    /// Revokes a lease, which deletes its keys. It is no error if the lease is gone already.
+    ///
+    /// # Errors
+    /// See [`Client::call`].
+    pub async fn revoke(&self, lease: i64) -> Result<(), Status> {
+        match self.call(LeaseRevokeRequest { id: lease }).await {
+            Err(status) if status.code() != Code::NotFound => Err(status),
+            _ => Ok(()),
         }
     }
 }
@@ -92,9 +122,13 @@ impl LeaseKeepAlive {
         self.asked_at = None;
 
         let ttl = Duration::from_secs(response.ttl.max(0).unsigned_abs());
+        self.note_renewal(asked_at, ttl);
+        Ok(response)
+    }
+
+    fn note_renewal(&mut self, asked_at: Instant, ttl: Duration) {
         self.patience = ttl / RENEWALS_PER_TTL;
         self.renew_at = asked_at + self.patience;
         self.alive_until = Some(asked_at + ttl);
-        Ok(response)
     }
 }

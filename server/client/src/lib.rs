@@ -26,6 +26,7 @@ mod observer;
 mod options;
 mod retry;
 mod rpc;
+mod session;
 mod stream;
 mod watch;
 
@@ -40,6 +41,7 @@ pub use options::CallOptions;
 use quorate_net::{Channel, ChannelOptions, Endpoint};
 pub use retry::Repeat;
 pub use rpc::{Observe, RangeStream, Rpc, Wire};
+pub use session::Session;
 pub use stream::BidiStream;
 pub use watch::{Watch, WatchError};
 

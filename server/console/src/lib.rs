@@ -72,6 +72,7 @@ const FILES: &[(&str, &str)] = files![
     "views/overview.js",
     "views/path.js",
     "views/prefix.js",
+    "views/services.js",
 ];
 
 /// Returns the routes of the console.

@@ -15,18 +15,20 @@ import { leases } from "./views/leases.js";
 import { locks } from "./views/locks.js";
 import { login } from "./views/login.js";
 import { overview } from "./views/overview.js";
+import { services } from "./views/services.js";
 
 /** @type {[Parameters<typeof icon>[0], string][]} */
 const MENU = [
   ["overview", "Overview"],
   ["keys", "Keys"],
+  ["services", "Services"],
   ["leases", "Leases"],
   ["locks", "Locks and elections"],
   ["activity", "Activity"],
   ["access", "Users and roles"],
 ];
 
-const VIEWS = new Map(Object.entries({ overview, keys, key, leases, locks, activity, access }));
+const VIEWS = new Map(Object.entries({ overview, keys, key, services, leases, locks, activity, access }));
 
 /** Pause before a view is tried again whose server has not answered. */
 const RETRY_MS = 1000;

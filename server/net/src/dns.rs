@@ -1,8 +1,12 @@
 //! Lookups of DNS SRV records, which tell where a service runs. The resolver functions of the system
-//! only find addresses.
+//! only find addresses. [`Port`] has the sockets of a name server.
 
 #[cfg(not(madsim))]
+mod datagrams;
+#[cfg(not(madsim))]
 mod exchange;
+mod port;
+mod stream;
 #[cfg(all(test, not(madsim)))]
 mod tests;
 
@@ -12,8 +16,16 @@ use std::{
     time::Duration,
 };
 
+use hickory_proto::{
+    op::{Message, MessageType, OpCode, Query, ResponseCode},
+    rr::{Name, RData, Record, RecordType},
+};
 use quorate_runtime::clock::{self, Elapsed};
-use simple_dns::{CLASS, Name, Packet, PacketFlag, QTYPE, Question, RCODE, TYPE, rdata::RData};
+
+pub use self::{
+    port::{Port, Responder},
+    stream::exchange_by_tcp,
+};
 
 /// Configuration of the system's resolver.
 const RESOLV_CONF: &str = "/etc/resolv.conf";
@@ -139,28 +151,26 @@ impl Resolver {
 /// Asks a server for the records of an absolute name. Returns none if the name does not exist.
 async fn query(server: SocketAddr, name: &str) -> io::Result<Vec<SrvRecord>> {
     let id = getrandom::u32().map_err(io::Error::other)? as u16;
-    let name = Name::new(name).map_err(io::Error::other)?;
-    let class = CLASS::IN.into();
-    let question = Question::new(name, QTYPE::TYPE(TYPE::SRV), class, false);
-    let mut query = Packet::new_query(id);
-    query.set_flags(PacketFlag::RECURSION_DESIRED);
-    query.questions.push(question);
-    let message = query.build_bytes_vec().map_err(io::Error::other)?;
+    let name = Name::from_ascii(name).map_err(io::Error::other)?;
+    let mut query = Message::new(id, MessageType::Query, OpCode::Query);
+    query.metadata.recursion_desired = true;
+    query.add_query(Query::query(name, RecordType::SRV));
+    let message = query.to_vec().map_err(io::Error::other)?;
     let message = exchange::exchange(server, &message).await?;
-    let answer = Packet::parse(&message).map_err(io::Error::other)?;
-    match answer.rcode() {
-        RCODE::NoError => Ok(answer.answers.iter().filter_map(record).collect()),
-        RCODE::NameError => Ok(Vec::new()),
+    let answer = Message::from_vec(&message).map_err(io::Error::other)?;
+    match answer.response_code {
+        ResponseCode::NoError => Ok(answer.answers.iter().filter_map(record).collect()),
+        ResponseCode::NXDomain => Ok(Vec::new()),
         _ => Err(io::Error::other("server misbehaving")),
     }
 }
 
 /// Returns a record, except those of other types, and those without a valid host.
-fn record(record: &simple_dns::ResourceRecord<'_>) -> Option<SrvRecord> {
-    let RData::SRV(srv) = &record.rdata else {
+fn record(record: &Record) -> Option<SrvRecord> {
+    let RData::SRV(srv) = &record.data else {
         return None;
     };
-    let host = srv.target.to_string();
+    let host = srv.target.to_ascii().trim_end_matches('.').to_owned();
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     (!host.is_empty() && host.chars().all(is_valid)).then_some(SrvRecord {
         priority: srv.priority,

@@ -28,7 +28,7 @@ use super::{
 };
 
 /// Pause after a failed accept. Usually the process is out of file descriptors for a moment.
-const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Number of connections that may wait to be accepted; these are still served when the port is
 /// stopped. Linux applies the lower `net.core.somaxconn`, if it is set.

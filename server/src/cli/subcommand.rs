@@ -8,7 +8,7 @@ use quorate_tls::cert::CertCommand;
 
 use super::{
     BackupCommand, ConsoleCommand, DoctorCommand, ExportCommand, GatewayCommand, InspectCommand,
-    MigrateCommand, RestoreCommand, parse,
+    MigrateCommand, RegisterCommand, RestoreCommand, ServicesCommand, parse,
 };
 
 /// Follows the flags in the help and in the manual page.
@@ -74,8 +74,12 @@ pub enum Subcommand {
     Member(MemberCommand),
     /// Copy a running etcd to the data directory of a new member, with all revisions
     Migrate(Box<MigrateCommand>),
+    /// Keep an instance of a service registered while its health checks pass
+    Register(Box<RegisterCommand>),
     /// Create a data directory from a snapshot of Quorate or etcd, or from etcd's directory
     Restore(RestoreCommand),
+    /// List the instances of services, and their health
+    Services(Box<ServicesCommand>),
 }
 
 /// Arguments of `quorate config`.

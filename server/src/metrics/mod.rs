@@ -6,6 +6,7 @@
 mod backups;
 mod calls;
 mod disk;
+mod dns;
 mod maintenance;
 mod peers;
 mod process;
@@ -20,7 +21,7 @@ use quorate_net::GrpcServices;
 use quorate_storage::{Checkpoints, Log, Storage};
 use quorate_tls::Tls;
 
-use crate::node::Node;
+use crate::{dns::NameServer, node::Node};
 
 /// Everything that is measured.
 pub struct Metrics {
@@ -30,6 +31,7 @@ pub struct Metrics {
     checkpoints: Checkpoints,
     /// The TLS configuration of each port that has one.
     certificates: Vec<(&'static str, Arc<Tls>)>,
+    dns: Option<Arc<NameServer>>,
 }
 
 impl Metrics {
@@ -38,6 +40,7 @@ impl Metrics {
         calls: GrpcServices,
         storage: &Storage,
         certificates: Vec<(&'static str, Arc<Tls>)>,
+        dns: Option<Arc<NameServer>>,
     ) -> Arc<Self> {
         Arc::new(Self {
             node,
@@ -45,6 +48,7 @@ impl Metrics {
             log: storage.log.clone(),
             checkpoints: storage.checkpoints.clone(),
             certificates,
+            dns,
         })
     }
 
@@ -59,6 +63,9 @@ impl Metrics {
         backups::add(&mut page, &self.node);
         disk::add(&mut page, &self.node, &self.log, &self.checkpoints);
         process::add(&mut page, &self.certificates);
+        if let Some(server) = &self.dns {
+            dns::add(&mut page, &server.figures());
+        }
         unused::add(&mut page);
         page.render()
     }

@@ -3,7 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use quorate_net::{
-    ConnectionLimit, GrpcServices, Listener, PortSignals, Security, ServeOptions, Services,
+    ConnectionLimit, GrpcServices, Listener, PortSignals, Security, ServeOptions, Services, dns,
 };
 use quorate_runtime::{
     Signal, clock,
@@ -12,6 +12,7 @@ use quorate_runtime::{
 use quorate_storage::Log;
 
 use super::{
+    StartError,
     certificates::{Bound, Certificates},
     options::Tuning,
     takeover::Standing,
@@ -20,6 +21,7 @@ use crate::{
     admission::Admission,
     api,
     config::Config,
+    dns::NameServer,
     http,
     metrics::Metrics,
     node::{Node, Surroundings},
@@ -231,6 +233,32 @@ pub(super) fn peer_services(
     let service = peer_service::service(cluster_id, admission.clone());
     let services = standing.services().with(service);
     Services::new(Arc::new(services), http::peer_pages(admission.clone()))
+}
+
+/// Opens the ports of `--listen-dns`.
+pub(super) async fn bind_dns(config: &Config) -> Result<Vec<dns::Port>, StartError> {
+    let mut ports = Vec::new();
+    for &addr in config.dns.iter().flat_map(|it| &it.listen) {
+        let port = dns::Port::bind(addr).await;
+        ports.push(port.map_err(|error| StartError::listen("--listen-dns", &addr.into(), error))?);
+    }
+    Ok(ports)
+}
+
+pub(super) fn start_dns(
+    config: &Config,
+    tuning: &Tuning,
+    node: &Arc<Node>,
+    ports: Vec<dns::Port>,
+    stop: &Signal,
+) -> Result<Option<Arc<NameServer>>, StartError> {
+    let start = |config| NameServer::start(config, node, ports, &tuning.client_connections, stop);
+    config
+        .dns
+        .as_ref()
+        .map(start)
+        .transpose()
+        .map_err(StartError::System)
 }
 
 /// Warns if authentication suggests a protection that the open peer port does not have.

@@ -1,4 +1,4 @@
-//! Subcommands that examine a cluster, or move data into a new one or out of a stopped one.
+//! Subcommands that examine a cluster, register services, or move data into a new one or out of a stopped one.
 
 pub(crate) mod backup;
 mod connection;
@@ -11,7 +11,9 @@ pub(crate) mod export;
 pub(crate) mod inspect;
 pub(crate) mod migrate;
 mod progress;
+pub(crate) mod register;
 pub(crate) mod restore;
+pub(crate) mod services;
 mod snapshot_file;
 mod source;
 mod text;

@@ -37,6 +37,7 @@ mod request_times;
 mod resets;
 mod scenarios;
 mod second_founding;
+mod services;
 mod silent_clients;
 mod snapshot_count;
 mod snapshots;

@@ -9,11 +9,11 @@ use std::{
     time::Duration,
 };
 
-use quorate_net::ChannelOptions;
-use simple_dns::{
-    CLASS, Name, Packet, ResourceRecord,
-    rdata::{RData, SRV},
+use hickory_proto::{
+    op::Message,
+    rr::{Name, RData, Record, rdata::SRV},
 };
+use quorate_net::ChannelOptions;
 use tokio::net::UdpSocket;
 
 use crate::harness::{Cluster, FAST, Member, Port, Process, QUORATE, run, skip};
@@ -49,23 +49,17 @@ impl NameServer {
         let mut buffer = [0; 512];
         loop {
             let (size, client) = self.socket.recv_from(&mut buffer).await.expect("a query");
-            let query = Packet::parse(&buffer[..size]).expect("a valid query");
-            let name = query.questions[0].qname.clone();
-            let service = name.to_string();
-            let mut answer = query.into_reply();
+            let query = Message::from_vec(&buffer[..size]).expect("a valid query");
+            let name = query.queries[0].name.clone();
+            let service = name.to_ascii().trim_end_matches('.').to_owned();
+            let mut answer = query.into_response();
             let ports = records.iter().find(|(known, _)| *known == service);
             for port in ports.iter().flat_map(|(_, ports)| ports) {
-                let target = Name::new_unchecked("127.0.0.1");
-                let srv = SRV {
-                    priority: 0,
-                    weight: 0,
-                    port: *port,
-                    target,
-                };
-                let record = ResourceRecord::new(name.clone(), CLASS::IN, 1, RData::SRV(srv));
+                let srv = SRV::new(0, 0, *port, Name::from_ascii("127.0.0.1").expect("a name"));
+                let record = Record::from_rdata(name.clone(), 1, RData::SRV(srv));
                 answer.answers.push(record);
             }
-            let answer = answer.build_bytes_vec().expect("a valid answer");
+            let answer = answer.to_vec().expect("a valid answer");
             self.socket.send_to(&answer, client).await.expect("sent");
         }
     }

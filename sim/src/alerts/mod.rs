@@ -98,6 +98,7 @@ impl Case {
 
     fn plan(&self) -> Plan {
         Plan {
+            programs: None,
             seed: 1,
             cluster: Cluster {
                 spares: 0,

@@ -75,7 +75,12 @@ pub(super) fn record_queue_lengths(number: u64, node: &Node, plan: &Plan, record
 
 /// What a member must get rid of when there are no more faults and requests.
 fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
-    node.load().into_iter().chain([Load {
+    let mut all = node.load();
+    // The name server keeps its watch.
+    for load in all.iter_mut().filter(|it| plan.has_dns() && is_watch(it)) {
+        load.now = load.now.saturating_sub(1);
+    }
+    all.into_iter().chain([Load {
         name: "wasted-value-bytes",
         now: usize::try_from(values::wasted_bytes(node, plan)).unwrap_or(usize::MAX),
         max: None,
@@ -85,5 +90,9 @@ fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
 /// Whether all queues are empty. Open watches do not count, because clients may still have some.
 pub(super) fn is_idle(node: &Node, plan: &Plan) -> bool {
     let mut load = final_load(node, plan);
-    load.all(|load| load.now == 0 || matches!(load.name, "watchers" | "watch-streams"))
+    load.all(|load| load.now == 0 || is_watch(&load))
+}
+
+fn is_watch(load: &Load) -> bool {
+    matches!(load.name, "watchers" | "watch-streams")
 }

@@ -23,7 +23,9 @@ pub use self::{
     values::with_all_values,
 };
 pub use member::Member;
-pub use options::{Flags, Start, client_addr, ip as member_ip, number as member_number, peer_url};
+pub use options::{
+    Flags, Start, client_addr, dns_addr, ip as member_ip, number as member_number, peer_url,
+};
 
 use crate::{history::What, plan::Plan, recorder::Recorder};
 

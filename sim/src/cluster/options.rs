@@ -17,6 +17,8 @@ const CLIENT_PORT: u16 = 2379;
 /// etcd's default port for members.
 const PEER_PORT: u16 = 2380;
 
+const DNS_PORT: u16 = 53;
+
 /// Distance between the client ports of two lineages.
 const LINEAGE_PORTS: u16 = 10;
 
@@ -41,6 +43,11 @@ pub fn ip(number: u64) -> IpAddr {
 pub fn client_addr(number: u64, lineage: u64) -> SocketAddr {
     let later = u16::try_from(lineage - FIRST_LINEAGE).expect("plans have few lineages");
     SocketAddr::new(ip(number), CLIENT_PORT + later * LINEAGE_PORTS)
+}
+
+/// The address at which a member answers DNS queries.
+pub fn dns_addr(number: u64) -> SocketAddr {
+    SocketAddr::new(ip(number), DNS_PORT)
 }
 
 /// The URL of a member for other members.
@@ -159,6 +166,9 @@ fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {
             format!("--backup-full-interval={}ms", backups.full_interval_ms),
             format!("--backup-retention={}ms", backups.retention_ms),
         ]);
+    }
+    if plan.has_dns() {
+        flags.push(format!("--listen-dns={}", dns_addr(number)));
     }
     flags.extend(auth_flags(plan));
     flags

@@ -9,6 +9,7 @@ mod losses;
 mod members;
 mod membership;
 mod network;
+mod nodes;
 mod operations;
 mod points;
 mod repairs;
@@ -33,6 +34,7 @@ use crate::{
     cluster::Cluster,
     disk::BadReads,
     plan::{Fault, Plan, Target},
+    programs::Hosts,
     recorder::Recorder,
     workload::{Clients, Session, Users},
 };
@@ -46,6 +48,7 @@ pub struct Injector {
     clients_node: NodeId,
     /// The clients of the newest cluster.
     clients: Arc<std::sync::Mutex<Arc<Clients>>>,
+    hosts: Arc<Hosts>,
     /// For records that concern all lineages.
     recorder: Recorder,
     election: Duration,
@@ -69,6 +72,7 @@ impl Injector {
             links: Links::default(),
             clients_node,
             clients: Arc::new(clients.into()),
+            hosts: Arc::new(Hosts::start(plan, &recorder)),
             recorder,
             election: Duration::from_millis(plan.cluster.election_ms),
             patience: Duration::from_millis(schedule.run_ms + schedule.quiet_ms),
@@ -80,6 +84,11 @@ impl Injector {
     /// The clients of the newest cluster.
     pub fn clients(&self) -> Arc<Clients> {
         self.clients.lock().expect("lock is not poisoned").clone()
+    }
+
+    /// Lets the programs recover, checks them, and ends them.
+    pub async fn finish_programs(&self) {
+        self.hosts.finish().await;
     }
 
     fn replace_clients(&self, clients: Arc<Clients>) {
@@ -166,7 +175,7 @@ impl Injector {
         }
     }
 
-    /// Injects faults of leaders, logs and value files, and carries out the actions of the operator.
+    /// Injects faults of leaders, logs, value files and nodes, and carries out the actions of the operator.
     async fn inject_further(
         &self,
         number: u64,
@@ -201,6 +210,8 @@ impl Injector {
                 target, percent, ..
             } => self.rot_values(target, percent, time).await,
             Fault::LoseValueFile { target, .. } => self.lose_value_file(target, time).await,
+
+            Fault::Node { node, fault, .. } => self.disturb_node(&node, fault, time).await,
 
             Fault::Defragment { target } => self.defragment(target),
             Fault::ChangeRoles { target } => self.change_roles(number, target, operator).await,

@@ -33,6 +33,7 @@ impl Injector {
         let mut partition = Partition::Member(victim);
         if clients {
             others.push(self.clients_node);
+            others.extend(self.hosts.all().map(|host| host.id));
             partition = Partition::MemberAndClients(victim);
         }
         let links = both_ways(&[self.node(victim)], &others);
@@ -178,11 +179,12 @@ impl Injector {
         }
     }
 
-    /// Returns the addresses of the other members, and with `clients` that of the clients.
+    /// Returns the addresses of the other members, and with `clients` those of the clients.
     fn neighbours(&self, victim: u64, clients: bool) -> Vec<IpAddr> {
         let members = self.cluster.members().map(|(number, _)| number);
         let others = members.filter(|number| *number != victim);
-        let clients = clients.then_some(CLIENTS_IP.into());
+        let programs = self.hosts.all().map(|host| host.ip);
+        let clients = programs.chain([CLIENTS_IP.into()]).filter(|_| clients);
         others.map(member_ip).chain(clients).collect()
     }
 

@@ -8,6 +8,7 @@
 mod concerns;
 mod incident;
 mod lineages;
+mod node;
 mod op;
 mod operations;
 mod queue;
@@ -20,6 +21,7 @@ pub mod text;
 
 pub use incident::{DiskFault, Incident, Partition, ProcessEvent, SlowLinks};
 pub use lineages::{Beginning, FIRST_LINEAGE, Lineage, Procedure, etcd_write};
+pub use node::NodeEvent;
 pub use op::{Body, Range, Request, Response, without_password, without_prev};
 pub use operations::Operation;
 pub use queue::{Observation, Place, QueueAnswer, QueueCall, Queueing, below};

@@ -5,7 +5,7 @@ use quorate_core::{
     kv::{Event, KeyRange, KeyValue},
 };
 
-use super::{Beginning, Incident, Observation, Request, Response, Told};
+use super::{Beginning, Incident, NodeEvent, Observation, Request, Response, Told};
 
 /// An observation with its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -198,6 +198,13 @@ pub enum What {
         member: u64,
         /// The report.
         told: Told,
+    },
+    /// An event on a node that runs a program.
+    Node {
+        /// Its name.
+        node: String,
+        /// The event.
+        event: NodeEvent,
     },
     /// A panic of a member or of the simulator ended the run.
     Panic {

@@ -94,6 +94,9 @@ impl<'a> Known<'a> {
                 .enders
                 .insert(key.clone(), operations.iter().filter(may).collect());
         }
+        if let Some(keys) = history.keys_beside_programs() {
+            known.puts.retain(|key, _| keys.contains(key));
+        }
         known
     }
 

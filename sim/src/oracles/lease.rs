@@ -46,8 +46,9 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     check_keys(&ledger)?;
     let leases = Lease::all(&operations, &ledger);
     let lateness = Lateness::of(history, &ledger, &clocks);
+    let knows_renewals = !history.has_programs();
     for lease in leases.values() {
-        if let Some(life) = lease.life() {
+        if let Some(life) = lease.life().filter(|_| knows_renewals) {
             lateness.ends_in_time(&life)?;
         }
         lease.check_not_early(&clocks)?;

@@ -43,6 +43,11 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         unclaimed: Vec::new(),
     };
     let mut writers = replay.check_answers()?;
+    if let Some(keys) = history.keys_beside_programs() {
+        let is_known =
+            |revision: &Revision| revision.events.iter().any(|it| keys.contains(it.key()));
+        replay.unclaimed.retain(|(revision, _)| is_known(revision));
+    }
     writers.extend(replay.explain(&floors)?);
     check_future(&operations, &ledger, &writers)
 }

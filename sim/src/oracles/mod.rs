@@ -9,6 +9,7 @@ mod backups;
 mod clocks;
 mod compaction;
 mod convergence;
+mod dns;
 mod durability;
 mod elections;
 mod floors;
@@ -25,6 +26,7 @@ mod model;
 mod model_equivalence;
 mod observers;
 mod panic;
+mod programs;
 mod proposals;
 mod queues;
 mod raft;
@@ -55,7 +57,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 21] = [
+pub const ORACLES: [Oracle; 23] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -146,6 +148,16 @@ pub const ORACLES: [Oracle; 21] = [
         promise: "A restored cluster has the keys of the promised revision, and every write reaches a \
                   backup.",
         check: Check::Each(backups::check),
+    },
+    Oracle {
+        name: "dns",
+        promise: "A DNS answer has exactly the registered instances of a recent revision.",
+        check: Check::Each(dns::check),
+    },
+    Oracle {
+        name: "programs",
+        promise: "The assertions, invariants and final checks of programs hold.",
+        check: Check::Each(programs::check),
     },
     Oracle {
         name: "logs",

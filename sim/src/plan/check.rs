@@ -13,7 +13,8 @@ pub struct Invalid(String);
 impl Plan {
     /// Checks that the values are consistent, and that all faults are over when the clients stop.
     pub fn check(&self) -> Result<(), Invalid> {
-        if let Some(reason) = self.wrong_number().or_else(|| self.wrong_members()) {
+        let wrong = self.wrong_number().or_else(|| self.wrong_members());
+        if let Some(reason) = wrong.or_else(|| self.wrong_programs()) {
             return Err(Invalid(reason.into()));
         }
         let mut spans = vec![
@@ -142,6 +143,8 @@ impl Plan {
             Some("needs three members, none of which is replaced, lost or damaged otherwise")
         } else if !fault.suits_procedures() && self.has_procedures() {
             Some("cannot be combined with `operate`")
+        } else if let Fault::Node { node, fault, .. } = fault {
+            self.wrong_node_fault(node, *fault)
         } else if let Fault::Operate { step } = fault {
             step.problem()
         } else if let Fault::ChangeAuth { step, .. } = fault {

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthStep, CrashAt, Span, Step, Target};
+use super::{AuthStep, CrashAt, NodeFault, Span, Step, Target};
 
 mod properties;
 
@@ -401,6 +401,15 @@ pub enum Fault {
     Restore {
         /// Number of the newest revisions in the backups that are undone.
         back: u64,
+    },
+    /// Something happens to a node that runs a program.
+    Node {
+        /// Its name.
+        node: String,
+        /// What happens.
+        fault: NodeFault,
+        /// Duration, in milliseconds.
+        for_ms: u64,
     },
     /// The operator carries out a procedure in the life of a cluster, or makes a mistake.
     Operate {

@@ -50,6 +50,8 @@ pub enum Focus {
     Failover,
     /// Logs and checkpoints that are damaged on several members, during other faults.
     Repair,
+    /// Instances that register themselves, and DNS queries for them, during other faults.
+    Discovery,
 }
 
 impl Plan {
@@ -67,6 +69,7 @@ impl Plan {
             workload: Workload::generate(&mut stream(seed, "workload")),
             auth: None,
             backups: None,
+            programs: None,
             schedule: Schedule::default(),
         };
         match focus {
@@ -82,6 +85,7 @@ impl Plan {
             Focus::Values => plan.add_value_faults(),
             Focus::Failover => plan.add_failovers(),
             Focus::Repair => plan.add_log_damage(),
+            Focus::Discovery => plan.add_discovery(),
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -212,7 +216,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
         Focus::Everything | Focus::Backups | Focus::Values => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
-        Focus::Failover | Focus::Repair => members = stream.pick(&[3, 3, 5]),
+        Focus::Failover | Focus::Repair | Focus::Discovery => members = stream.pick(&[3, 3, 5]),
         Focus::Lifecycle => {
             members = stream.pick(&[1, 1, 1, 3, 3, 3, 5]);
             spares = MACHINES - members;
@@ -263,6 +267,7 @@ mod tests {
             Focus::Values,
             Focus::Failover,
             Focus::Repair,
+            Focus::Discovery,
         ] {
             for seed in 0..500 {
                 let plan = Plan::generate(seed, focus);

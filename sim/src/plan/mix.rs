@@ -258,6 +258,6 @@ pub(super) fn ppm(stream: &mut Stream) -> i64 {
 }
 
 /// Returns a number from `-max` to `max`.
-fn signed(stream: &mut Stream, max: i64) -> i64 {
+pub(super) fn signed(stream: &mut Stream, max: i64) -> i64 {
     stream.between(0, 2 * max.unsigned_abs()).cast_signed() - max
 }

@@ -15,6 +15,7 @@ mod knobs;
 mod lifecycle;
 mod loss;
 mod mix;
+mod programs;
 mod repair;
 mod series;
 mod stream;
@@ -37,6 +38,7 @@ pub use generate::Focus;
 pub use knobs::Limits;
 pub use lifecycle::{Founder, Step};
 pub use loss::{Loss, LossKind};
+pub use programs::{NodeFault, Programs, Suite};
 pub use stream::{Span, Stream};
 pub use takeover::{EtcdChange, Switch, Takeover};
 pub use target::Target;
@@ -64,6 +66,9 @@ pub struct Plan {
     /// Scheduled backups. Without them, there is nothing to restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<Backups>,
+    /// Programs on further nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub programs: Option<Programs>,
     /// The duration of the run, and its faults.
     pub schedule: Schedule,
 }

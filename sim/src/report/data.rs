@@ -6,6 +6,7 @@ use super::{
     About,
     bands::{Band, bands},
     keys::KeyIndex,
+    nodes::{self, Lane},
     rows::{KINDS, Rows},
 };
 use crate::{
@@ -31,6 +32,7 @@ pub struct Data {
     /// refused, 2 unknown).
     operations: Vec<[i64; 6]>,
     bands: Vec<Band>,
+    nodes: Vec<Lane>,
     keys: KeyIndex,
 }
 
@@ -63,6 +65,7 @@ impl Data {
             rows,
             operations: history.operations().iter().map(operation).collect(),
             bands: bands(history),
+            nodes: nodes::lanes(history),
             keys: KeyIndex::of(history),
         }
     }

@@ -6,6 +6,7 @@
 mod bands;
 mod data;
 mod keys;
+mod nodes;
 mod rows;
 
 pub use data::Data;
@@ -29,11 +30,12 @@ const TEMPLATE: &str = include_str!("page/page.html");
 const STYLE: &str = include_str!("page/page.css");
 
 /// In this order, since each part uses definitions of the previous ones.
-const SCRIPTS: [&str; 6] = [
+const SCRIPTS: [&str; 7] = [
     include_str!("page/model.js"),
     include_str!("page/view.js"),
     include_str!("page/paint.js"),
     include_str!("page/marks.js"),
+    include_str!("page/nodes.js"),
     include_str!("page/panel.js"),
     include_str!("page/controls.js"),
 ];

@@ -104,10 +104,7 @@ impl Rows {
                 ("request", *client, 0)
             }
             What::Token { client, .. } => ("request", *client, 0),
-            What::Return { op, .. } => {
-                let client = self.ops_from.get(op).copied();
-                ("answer", client.unwrap_or_default(), 0)
-            }
+            What::Return { op, .. } => ("answer", *self.ops_from.get(op).unwrap_or(&0), 0),
             What::WatchOpen(open) => {
                 self.open_watch(at, open);
                 ("watch", open.client, 0)
@@ -152,6 +149,7 @@ impl Rows {
                 ("run", 0, 0)
             }
             What::Panic { .. }
+            | What::Node { .. }
             | What::Passed { .. }
             | What::Restored { .. }
             | What::NotRestored { .. }

@@ -129,9 +129,10 @@ fn fingerprint(plan: &Plan) -> u64 {
         workload,
         auth,
         backups,
+        programs,
         schedule,
     } = plan;
-    let bytes = serde_json::to_vec(&(cluster, knobs, workload, auth, backups, schedule));
+    let bytes = serde_json::to_vec(&(cluster, knobs, workload, auth, backups, programs, schedule));
     fnv1a(&bytes.expect("numbers and names can be written as JSON"))
 }
 

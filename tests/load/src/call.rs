@@ -8,9 +8,10 @@ use prost::Message;
 use quorate_proto::etcdserverpb::{
     AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, AuthenticateRequest,
     CompactionRequest, DefragmentRequest, DeleteRangeRequest, MemberAddRequest, MemberListRequest,
-    MemberRemoveRequest, MoveLeaderRequest, RangeRequest, SnapshotRequest, StatusRequest,
-    StatusResponse, auth_client::AuthClient, cluster_client::ClusterClient, kv_client::KvClient,
-    maintenance_client::MaintenanceClient,
+    MemberRemoveRequest, MoveLeaderRequest, PutRequest, RangeRequest, RequestOp, SnapshotRequest,
+    StatusRequest, StatusResponse, TxnRequest, auth_client::AuthClient,
+    cluster_client::ClusterClient, kv_client::KvClient, maintenance_client::MaintenanceClient,
+    request_op,
 };
 use tonic::{Code, Status, body::Body, codegen::Service as _};
 
@@ -21,6 +22,9 @@ pub const KEYS_LEFT: u64 = 1_000;
 
 /// Number of keys in a page of [`Call::List`], as in Kubernetes.
 const PAGE_KEYS: u64 = 500;
+
+/// Number of puts in a transaction of [`put_all`].
+const TXN_PUTS: usize = 100;
 
 /// Name and password of the only user.
 const ROOT: &str = "root";
@@ -284,5 +288,33 @@ fn call<T>(
     runtime()?.block_on(async {
         let channel = Channel::connect(endpoint).await?;
         call(channel).await.map_err(LoadError::call(name))
+    })
+}
+
+/// Writes keys with their values.
+pub(crate) fn put_all(
+    endpoint: &str,
+    pairs: impl IntoIterator<Item = (String, String)>,
+) -> Result<(), LoadError> {
+    let puts = pairs.into_iter().map(|(key, value)| PutRequest {
+        key: key.into(),
+        value: value.into(),
+        ..Default::default()
+    });
+    let puts: Vec<_> = puts
+        .map(|put| RequestOp {
+            request: Some(request_op::Request::RequestPut(put)),
+        })
+        .collect();
+    call(endpoint, "put keys", async |channel| {
+        let mut kv = KvClient::new(channel);
+        for some in puts.chunks(TXN_PUTS) {
+            kv.txn(TxnRequest {
+                success: some.to_vec(),
+                ..Default::default()
+            })
+            .await?;
+        }
+        Ok(())
     })
 }

@@ -15,6 +15,7 @@ const KEY_BYTES_MAX = 400;
 const ICONS = {
   overview: "M3 3h6v6H3zM11 3h6v4h-6zM11 9h6v8h-6zM3 11h6v6H3z",
   keys: "M3 4h14M7 10h10M7 16h10M4 7v9h.1M4 10h.1",
+  services: "M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1",
   leases: "M10 4a6.5 6.5 0 1 0 .01 0M10 7v3.5l2.5 1.5M8 1.5h4",
   locks: "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3",
   activity: "M2 10h4l2.5-6 3.5 12 2.5-6H18",

@@ -1,4 +1,4 @@
-use simple_dns::{ResourceRecord, rdata::SRV};
+use hickory_proto::rr::rdata::SRV;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, UdpSocket},
@@ -28,7 +28,7 @@ impl NameServer {
     }
 
     /// Answers the next query with `answer`, over UDP. Returns the name in the query.
-    async fn answer(&self, answer: impl FnOnce(&mut Packet<'_>)) -> String {
+    async fn answer(&self, answer: impl FnOnce(&mut Message)) -> String {
         let mut query = [0; 512];
         let (size, client) = self.udp.recv_from(&mut query).await.expect("a query");
         let (name, answer) = answer_to(&query[..size], answer);
@@ -37,7 +37,7 @@ impl NameServer {
         name
     }
 
-    async fn answer_by_tcp(&self, answer: impl FnOnce(&mut Packet<'_>)) {
+    async fn answer_by_tcp(&self, answer: impl FnOnce(&mut Message)) {
         let (mut stream, _) = self.tcp.accept().await.expect("a connection");
         let size = stream.read_u16().await.expect("a size");
         let mut query = vec![0; size.into()];
@@ -49,23 +49,27 @@ impl NameServer {
     }
 }
 
-fn answer_to(query: &[u8], answer: impl FnOnce(&mut Packet<'_>)) -> (String, Vec<u8>) {
-    let query = Packet::parse(query).expect("a valid query");
-    let name = query.questions[0].qname.to_string();
-    let mut packet = query.into_reply();
+fn answer_to(query: &[u8], answer: impl FnOnce(&mut Message)) -> (String, Vec<u8>) {
+    let query = Message::from_vec(query).expect("a valid query");
+    let name = query.queries[0]
+        .name
+        .to_ascii()
+        .trim_end_matches('.')
+        .to_owned();
+    let mut packet = query.into_response();
     answer(&mut packet);
-    (name, packet.build_bytes_vec().expect("a valid answer"))
+    (name, packet.to_vec().expect("a valid answer"))
 }
 
-fn add(packet: &mut Packet<'_>, priority: u16, host: &'static str) {
-    let srv = SRV {
+fn add(packet: &mut Message, priority: u16, host: &'static str) {
+    let labels = host.split_terminator('.').map(str::as_bytes);
+    let srv = SRV::new(
         priority,
-        weight: 0,
-        port: 2380,
-        target: Name::new_unchecked(host),
-    };
-    let name = Name::new_unchecked(SERVICE);
-    let record = ResourceRecord::new(name, CLASS::IN, 1, RData::SRV(srv));
+        0,
+        2380,
+        Name::from_labels(labels).expect("a name"),
+    );
+    let record = Record::from_rdata(packet.queries[0].name.clone(), 1, RData::SRV(srv));
     packet.answers.push(record);
 }
 
@@ -103,7 +107,7 @@ async fn long_answers_are_received_over_tcp() {
     let server = NameServer::start().await;
     let resolver = resolver(&[&server]);
     let answers = async {
-        let truncate = |packet: &mut Packet<'_>| packet.set_flags(PacketFlag::TRUNCATION);
+        let truncate = |packet: &mut Message| packet.metadata.truncation = true;
         server.answer(truncate).await;
         server.answer_by_tcp(|packet| add(packet, 0, "a")).await;
     };
@@ -116,7 +120,7 @@ async fn next_server_is_asked_after_a_failure() {
     let (first, second) = (NameServer::start().await, NameServer::start().await);
     let resolver = resolver(&[&first, &second]);
     let answers = async {
-        let fail = |packet: &mut Packet<'_>| *packet.rcode_mut() = RCODE::ServerFailure;
+        let fail = |packet: &mut Message| packet.metadata.response_code = ResponseCode::ServFail;
         first.answer(fail).await;
         second.answer(|packet| add(packet, 0, "a")).await;
     };
@@ -130,7 +134,7 @@ async fn suffixes_are_tried_for_names_that_do_not_exist() {
     let mut resolver = resolver(&[&server]);
     resolver.search = vec!["cluster.local".to_owned()];
     let answers = async {
-        let missing = |packet: &mut Packet<'_>| *packet.rcode_mut() = RCODE::NameError;
+        let missing = |packet: &mut Message| packet.metadata.response_code = ResponseCode::NXDomain;
         [server.answer(missing).await, server.answer(|_| {}).await]
     };
     let (found, names) = tokio::join!(resolver.srv(SERVICE), answers);

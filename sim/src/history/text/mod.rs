@@ -27,6 +27,7 @@
 
 mod incident;
 mod kv;
+mod node;
 mod op;
 mod pattern;
 mod queue;

@@ -34,6 +34,7 @@ pub(super) fn parse(line: &str) -> Parsed<(u64, What)> {
 }
 
 text_form!(What(write, read) {
+    Node { node, event } = "node {} {}",
     Invoke { op, client, member, request } = "op{} c{} n{} {}",
     Return { op, outcome } = "op{} {}",
     Token { client, login } = "c{} token {}",
@@ -137,6 +138,8 @@ fn read(text: &str) -> Option<Parsed<What>> {
     let mut words = Words::split(text);
     let subject = words.next_word();
     let what = match (subject, words.peek()) {
+        // The names and notes of nodes may have any words.
+        ("node", _) => return None,
         ("cluster", _) => members(&mut words).map(|members| What::Cluster { members }),
         ("quiet", _) => read_quiet(&mut words),
         ("fault", _) => Ok(What::Fault(incident::parse(&words.rest()))),

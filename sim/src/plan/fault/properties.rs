@@ -71,6 +71,7 @@ impl Fault {
             }
             Self::Compact { .. } => ("compact", 0, Vec::new()),
             Self::Restore { .. } => ("restore", 0, Vec::new()),
+            Self::Node { fault, for_ms, .. } => (fault.kind(), for_ms, Vec::new()),
             Self::Operate { ref step } => step.properties(),
         }
     }
@@ -112,6 +113,7 @@ impl Fault {
                 | Self::ChangeRoles { .. }
                 | Self::ChangeAuth { .. }
                 | Self::Compact { .. }
+                | Self::Node { .. }
                 | Self::Restore { .. }
         )
     }

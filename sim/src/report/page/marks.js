@@ -11,6 +11,7 @@ const OUTCOMES = ["ok", "refused", "unknown"];
 function paintMarks(pen) {
   if (view.shown.applied) paintApplied(pen);
   paintClocks(pen);
+  paintNodes(pen);
   paintMessages(pen);
   if (view.shown.watches) paintWatches(pen);
   paintOperations(pen);

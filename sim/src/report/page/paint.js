@@ -75,7 +75,7 @@ function paintLabels(pen) {
     pen.textAlign = "right";
     pen.fillStyle = colours.text;
     pen.font = lane.sort === "member" ? `600 ${FONT}` : FONT;
-    pen.fillText(lane.label, GUTTER - 10, middle);
+    pen.fillText(clipped(pen, lane.label, GUTTER - 14), GUTTER - 10, middle);
     pen.fillStyle = colours.line;
     pen.fillRect(0, laneTop(lane) + lane.height - 0.5, GUTTER, 0.5);
   }

@@ -47,10 +47,16 @@ const leaseRows = (() => {
   return free.length;
 })();
 
-// Lanes from top to bottom: clients, members, then one lane for all leases.
+// Lanes from top to bottom: nodes with programs, clients, members, then one lane for all leases.
 const lanes = [];
 const clientLane = new Map();
 const memberLane = new Map();
+const nodeLane = new Map(); // by record
+for (const node of data.nodes) {
+  const lane = { sort: "node", node, label: node.name };
+  for (const record of [...node.marks, ...node.faults.flatMap((fault) => fault.slice(1))]) nodeLane.set(record, lane);
+  lanes.push(lane);
+}
 data.clients.forEach((client) => {
   clientLane.set(client, lanes.length);
   lanes.push({ sort: "client", id: client, label: `c${client}` });
@@ -61,8 +67,8 @@ data.members.forEach((member) => {
 });
 if (data.leases.length > 0) lanes.push({ sort: "leases", id: 0, label: "leases" });
 
-const LEAST = { client: 20, member: 42, leases: 30 };
-const WISHED = { client: 30, member: 78, leases: 64 };
+const LEAST = { node: 54, client: 20, member: 42, leases: 30 };
+const WISHED = { node: 66, client: 30, member: 78, leases: 64 };
 
 // Sets the position and the height of each lane. If there is not enough room for the wished
 // heights, lanes become smaller, but stay readable. Lanes that do not fit are reached by dragging.
@@ -139,5 +145,5 @@ function goTo(record, span = Math.min(view.to - view.from, Math.max(endOfRun / 6
 function laneOf(record) {
   const [client, member] = [records.client[record], records.member[record]];
   if (client) return lanes[clientLane.get(client)];
-  return member ? lanes[memberLane.get(member)] : undefined;
+  return member ? lanes[memberLane.get(member)] : nodeLane.get(record);
 }

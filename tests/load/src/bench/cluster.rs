@@ -40,6 +40,8 @@ pub(super) struct Program {
     pub(super) tls_flags: Vec<String>,
     /// Limit of open files, if it differs from that of this process.
     pub(super) files_max: Option<u64>,
+    /// Whether it answers DNS queries.
+    pub(super) has_dns: bool,
     /// Directory of the control group in which it runs.
     pub(super) cgroup: Option<PathBuf>,
 }
@@ -78,9 +80,10 @@ pub(super) struct Cluster {
 struct Member {
     name: String,
     data_dir: PathBuf,
-    /// Sockets that reserve the ports for clients and for peers. They are bound but do not listen.
+    /// Sockets that reserve the ports for clients, peers and DNS. They are bound but do not listen.
     /// A server that sets SO_REUSEADDR can still listen there.
-    _ports: [TcpSocket; 2],
+    _ports: [TcpSocket; 3],
+    dns_addr: SocketAddr,
     client_url: String,
     peer_url: String,
     server: Option<Server>,
@@ -113,6 +116,10 @@ impl Cluster {
     /// Returns host and port of the first member.
     pub(super) fn endpoint(&self) -> String {
         self.members[0].endpoint()
+    }
+
+    pub(super) fn dns_addrs(&self) -> Vec<SocketAddr> {
+        self.members.iter().map(|it| it.dns_addr).collect()
     }
 
     /// Returns the data directory of the first member.
@@ -261,6 +268,9 @@ impl Cluster {
                 .args(FLAGS)
                 .args(&self.program.tls_flags)
                 .args(flags);
+            if self.program.has_dns {
+                command.arg(format!("--listen-dns={}", member.dns_addr));
+            }
             member.server = Some(Server::start(&mut command)?);
         }
         for member in &self.members {
@@ -290,13 +300,14 @@ impl Member {
             true => "http://",
             false => TLS_PREFIX,
         };
-        let ports = [reserve_port()?, reserve_port()?];
-        let [client, peer] = ports.each_ref().map(TcpSocket::local_addr);
+        let ports = [reserve_port()?, reserve_port()?, reserve_port()?];
+        let [client, peer, dns] = ports.each_ref().map(TcpSocket::local_addr);
         let name = format!("m{number}");
         Ok(Self {
             data_dir: dir.join(&name),
             name,
             _ports: ports,
+            dns_addr: dns?,
             client_url: format!("{scheme}{}", client?),
             peer_url: format!("{scheme}{}", peer?),
             server: None,
@@ -323,7 +334,7 @@ impl Member {
     }
 }
 
-fn reserve_port() -> io::Result<TcpSocket> {
+pub(super) fn reserve_port() -> io::Result<TcpSocket> {
     let socket = TcpSocket::new_v4()?;
     socket.set_reuseaddr(true)?;
     socket.bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;

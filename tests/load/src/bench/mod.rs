@@ -8,6 +8,7 @@ mod certs;
 mod chart;
 mod cluster;
 mod crowd;
+mod dns;
 mod failover;
 mod history;
 mod large;
@@ -40,7 +41,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `leases` and those with large values]
+    /// Workloads [default: all but `attacks`, `dns`, `leases` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -76,7 +77,7 @@ pub struct Options {
     /// Run the servers in this control group, which must exist
     #[arg(long, value_name = "DIR")]
     cgroup: Option<PathBuf>,
-    /// Requests per second in `meanwhile`, `members` and `kubernetes`
+    /// Requests per second in `meanwhile`, `members`, `dns` and `kubernetes`
     #[arg(long, default_value_t = 1000.0)]
     rate: f64,
     /// Attacks in `attacks` [default: all]
@@ -94,6 +95,12 @@ pub struct Options {
     /// The binary to compare with: etcd or another build of Quorate
     #[arg(long, value_name = "PATH")]
     peer: Option<PathBuf>,
+    /// The binary of CoreDNS, for `dns`
+    #[arg(long, value_name = "PATH")]
+    coredns: Option<PathBuf>,
+    /// The binary of Consul, for `dns`
+    #[arg(long, value_name = "PATH")]
+    consul: Option<PathBuf>,
     /// The reason to print if there is no `--peer`
     #[arg(long, value_name = "REASON", default_value = "no binary is given")]
     no_peer: String,
@@ -163,6 +170,7 @@ impl Options {
             path: path.clone(),
             tls_flags: tls_flags.to_vec(),
             files_max: None,
+            has_dns: false,
             cgroup: self.cgroup.clone(),
         };
         let quorate = program(Side::Quorate, "Quorate", &self.quorate);

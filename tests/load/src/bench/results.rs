@@ -69,6 +69,7 @@ pub(super) enum Section {
     Meanwhile,
     Crowd,
     Failover,
+    Dns,
     Attack,
 }
 

@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::{
-    attacks, crowd, failover, history, large, leases, meanwhile, members, million,
+    attacks, crowd, dns, failover, history, large, leases, meanwhile, members, million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot,
     trial::{Trial, load_keys, megabytes},
@@ -70,6 +70,8 @@ pub(super) enum Suite {
     Kubernetes,
     /// What a member writes to catch up after it has missed 1 % of the large values
     CatchUp,
+    /// DNS with 10,000 instances, beside CoreDNS on etcd and beside Consul
+    Dns,
     /// Clients that try to stop the server: latency of other clients, and memory
     Attacks,
 }
@@ -109,7 +111,12 @@ impl Suite {
         let is_long = |suite: &Self| {
             matches!(
                 suite,
-                Self::Leases | Self::LargeValues | Self::Kubernetes | Self::CatchUp | Self::Attacks
+                Self::Leases
+                    | Self::LargeValues
+                    | Self::Kubernetes
+                    | Self::CatchUp
+                    | Self::Dns
+                    | Self::Attacks
             )
         };
         all.filter(|suite| !is_long(suite)).collect()
@@ -138,6 +145,7 @@ impl Suite {
             Self::LargeValues => return single(large::SMALL_PUTS, large::small_puts),
             Self::Kubernetes => return single(large::KUBERNETES, large::kubernetes),
             Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
+            Self::Dns => return dns_cells(),
             Self::Attacks => return attacks::cells(&[]),
             Self::Put => (Workload::Put, ladder),
             Self::PutPaced => (Workload::Put, &[16][..]),
@@ -184,6 +192,15 @@ impl Suite {
             _ => format!("{name}, {clients} client{plural}, {members} members"),
         }
     }
+}
+
+fn dns_cells() -> Vec<Cell> {
+    let cells = [
+        single("DNS beside CoreDNS", dns::beside_coredns),
+        single("DNS beside Consul", dns::beside_consul),
+        single(dns::DELAYS, dns::delays),
+    ];
+    cells.into_iter().flatten().collect()
 }
 
 fn single(title: &str, measure: fn(&mut Trial<'_>) -> Result<(), LoadError>) -> Vec<Cell> {

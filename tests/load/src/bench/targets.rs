@@ -1,7 +1,7 @@
 //! Performance targets of Quorate, and whether the results meet them.
 
 use super::{
-    crowd, failover, history, leases, meanwhile, members, million,
+    crowd, dns, failover, history, leases, meanwhile, members, million,
     results::{
         BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX, DISTURBED_OVER_QUIET, DISTURBED_P99,
         DURATION, EVENT_AFTER_PUT, LATE, Metric, NEXT_WRITE, OPERATIONS, P50, P99, PEAK,
@@ -68,6 +68,12 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
         DISTURBED_MAX,
         OwnAtMost(50_000.0, " µs"),
     ),
+    (dns::COREDNS[0], OPERATIONS, AtLeast(3.0)),
+    (dns::COREDNS[1], OPERATIONS, AtLeast(3.0)),
+    (dns::CONSUL[0], OPERATIONS, AtLeast(3.0)),
+    (dns::CONSUL[1], OPERATIONS, AtLeast(3.0)),
+    (dns::PUTS, P99, AtMost(1.0)),
+    (dns::DELAYS, dns::VISIBLE_MAX, OwnAtMost(50.0, " ms")),
     (leases::TITLE, LATE, OwnAtMost(5.0, " s")),
     (failover::KILLED, NEXT_WRITE, AtMost(0.15)),
     (failover::KILLED_BUSY, NEXT_WRITE, AtMost(0.15)),

@@ -1,0 +1,119 @@
+//! A lease that is kept alive in the background.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use quorate_proto::etcdserverpb::LeaseGrantRequest;
+use quorate_runtime::{
+    Signal,
+    clock::{self, Instant},
+    task,
+};
+use tonic::Status;
+
+use crate::{Client, LeaseKeepAlive};
+
+/// A lease that is kept alive in the background. Its keys are deleted soon after this process ends, or
+/// loses contact with the cluster. Dropping a session that is alive revokes the lease in the
+/// background.
+pub struct Session {
+    client: Client,
+    lease: i64,
+    state: Arc<State>,
+}
+
+struct State {
+    alive_until: Mutex<Instant>,
+    ended: Signal,
+    dropped: Signal,
+}
+
+impl Client {
+    /// Grants a lease, and keeps it alive. `ttl` is rounded up to seconds, and to the cluster's minimum.
+    ///
+    /// # Errors
+    /// See [`Client::call`].
+    pub async fn session(&self, ttl: Duration) -> Result<Session, Status> {
+        let ttl = i64::try_from(ttl.as_millis().div_ceil(1000)).unwrap_or(i64::MAX);
+        let asked_at = clock::now();
+        let granted = self.call(LeaseGrantRequest { id: 0, ttl }).await?;
+        let ttl = Duration::from_secs(granted.ttl.unsigned_abs());
+        let state = Arc::new(State {
+            alive_until: Mutex::new(asked_at + ttl),
+            ended: Signal::new(),
+            dropped: Signal::new(),
+        });
+        let (client, lease) = (self.clone(), granted.id);
+        let session = Session {
+            client: client.clone(),
+            lease,
+            state: state.clone(),
+        };
+        let renewals = client.keep_granted_alive(lease, asked_at, ttl);
+        task::spawn_for_request(async move {
+            state.dropped.unless_raised(state.renew(renewals)).await;
+            if state.is_alive() {
+                // If this fails, the lease expires.
+                let _ = client.revoke(lease).await;
+            }
+        });
+        Ok(session)
+    }
+}
+
+impl Session {
+    /// The ID of the lease, for `PutRequest::lease`.
+    pub fn lease(&self) -> i64 {
+        self.lease
+    }
+
+    /// Whether the lease was renewed in time, by this machine's clock. It can end at any moment after
+    /// this call, for example while the process is paused.
+    pub fn is_alive(&self) -> bool {
+        self.state.is_alive()
+    }
+
+    /// Waits until the lease is gone or was not renewed in time. It is not renewed after that.
+    pub async fn ended(&self) {
+        self.state.ended.raised().await;
+    }
+
+    /// Revokes the lease, which deletes its keys. It is no error if the lease is gone already.
+    ///
+    /// # Errors
+    /// See [`Client::call`]. The lease then expires.
+    pub async fn close(self) -> Result<(), Status> {
+        self.state.ended.raise();
+        self.state.dropped.raise();
+        self.client.revoke(self.lease).await
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.state.dropped.raise();
+    }
+}
+
+impl State {
+    fn alive_until(&self) -> MutexGuard<'_, Instant> {
+        self.alive_until
+            .lock()
+            .expect("no holder of this lock panics")
+    }
+
+    fn is_alive(&self) -> bool {
+        !self.ended.is_raised() && clock::now() < *self.alive_until()
+    }
+
+    async fn renew(&self, mut renewals: LeaseKeepAlive) {
+        while renewals.renewed().await.is_ok()
+            && let Some(until) = renewals.alive_until()
+        {
+            *self.alive_until() = until;
+        }
+        self.ended.raise();
+    }
+}

@@ -1,0 +1,139 @@
+//! The value of a registration, in the format of etcd's Go package `naming/endpoints`.
+
+use std::{fmt, net::IpAddr, str::FromStr};
+
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::{Malformed, json, names::Host};
+
+/// The weight of an instance that has none.
+pub const DEFAULT_WEIGHT: u16 = 1;
+
+/// A host and a port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    pub(crate) host: Host,
+    pub(crate) port: u16,
+}
+
+/// One of the servers of a service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Instance {
+    /// Where clients reach it.
+    pub address: Address,
+    /// Each tag selects a subset of the instances.
+    pub tags: Vec<String>,
+    /// Its share of the requests, relative to the other instances.
+    pub weight: u16,
+}
+
+/// The result of the checks of an instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Health {
+    /// Clients may use it.
+    Passing,
+    /// A check has failed with this output.
+    Failing(String),
+}
+
+#[derive(Deserialize)]
+struct Stored {
+    #[serde(default)]
+    op: u8,
+    addr: String,
+    #[serde(default)]
+    metadata: Value,
+    #[serde(default)]
+    output: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Metadata {
+    tags: Vec<String>,
+    weight: Option<u16>,
+}
+
+impl Instance {
+    /// Returns the instance in a value, and the output of its check, which is empty if it passes.
+    ///
+    /// # Errors
+    /// The value has another format.
+    pub fn decode(value: &[u8]) -> Result<(Self, String), Malformed> {
+        let stored: Stored = json::parse(value)?;
+        if stored.op != 0 {
+            return Err(Malformed::new("Op is not 0"));
+        }
+        let metadata = match stored.metadata {
+            Value::Object(fields) => json::convert(fields)?,
+            Value::String(text) if let Ok(fields) = serde_json::from_str(&text) => {
+                json::convert(fields)?
+            }
+            // etcd allows any type.
+            _ => Metadata::default(),
+        };
+        let instance = Self {
+            address: stored.addr.parse()?,
+            tags: metadata.tags,
+            weight: metadata.weight.unwrap_or(DEFAULT_WEIGHT),
+        };
+        Ok((instance, stored.output))
+    }
+
+    /// Returns the value for the key of this instance.
+    pub fn encode(&self, health: &Health) -> String {
+        let mut value = json!({ "Op": 0, "Addr": self.address.to_string() });
+        let mut metadata = Value::Null;
+        if !self.tags.is_empty() {
+            metadata["tags"] = json!(self.tags);
+        }
+        if self.weight != DEFAULT_WEIGHT {
+            metadata["weight"] = json!(self.weight);
+        }
+        if !metadata.is_null() {
+            // gRPC for Go compares metadata with `==`, which panics for an object.
+            value["Metadata"] = metadata.to_string().into();
+        }
+        if let Health::Failing(output) = health {
+            value["Output"] = json!(output);
+        }
+        value.to_string()
+    }
+}
+
+impl FromStr for Address {
+    type Err = Malformed;
+
+    fn from_str(text: &str) -> Result<Self, Malformed> {
+        let wrong = || {
+            Malformed(format!(
+                "{text:?} is not HOST:PORT, such as 10.0.0.7:80 or [fd00::7]:80"
+            ))
+        };
+        let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
+        let port = port.parse().ok().filter(|it| *it != 0).ok_or_else(wrong)?;
+        let host = match host.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
+            Some(inside) => inside,
+            None if host.is_empty() || host.contains(':') => return Err(wrong()),
+            None => host,
+        };
+        match host.parse()? {
+            Host::Ip(ip) if ip.is_unspecified() => Err(Malformed(format!(
+                "clients cannot connect to {ip}; give an address of the host"
+            ))),
+            host => Ok(Self { host, port }),
+        }
+    }
+}
+
+impl fmt::Display for Address {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let port = self.port;
+        match &self.host {
+            Host::Ip(IpAddr::V4(ip)) => write!(f, "{ip}:{port}"),
+            Host::Ip(IpAddr::V6(ip)) => write!(f, "[{ip}]:{port}"),
+            Host::Name(name) => write!(f, "{}:{port}", name.to_ascii().trim_end_matches('.')),
+        }
+    }
+}

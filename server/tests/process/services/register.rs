@@ -1,0 +1,168 @@
+//! `quorate register` and `quorate services`.
+
+use std::fs;
+
+use super::*;
+use crate::harness::{FAST, Port, programs, run};
+
+fn services(cluster: &Cluster) -> String {
+    let output = tool(cluster, "services").output().expect("it runs");
+    assert!(output.status.success(), "{output:?}");
+    String::from_utf8_lossy(&output.stdout)
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+async fn lists(cluster: &Cluster, text: &str) {
+    eventually(text, LIMIT, async || {
+        services(cluster).contains(text).then_some(())
+    })
+    .await;
+}
+
+async fn logs(directory: &Path, text: &str) {
+    let log = async || {
+        fs::read_to_string(directory.join("register.log"))
+            .ok()
+            .filter(|it| it.contains(text))
+    };
+    eventually(text, LIMIT, log).await;
+}
+
+#[test]
+fn an_instance_follows_its_check_and_is_restored() {
+    for (_, program) in programs() {
+        run(async |directory| {
+            let cluster = Cluster::start_program(&program, &directory, 1, FAST).await;
+            let (client, key) = (cluster.members[0].client(), "/services/web/a:1");
+            let check = r"--check=cmd:test -e well || { printf 'not\n\033well' >&2; exit 3; }";
+            let flags = [
+                "web",
+                "--address=a:1",
+                "--tag=x,y",
+                "--weight=7",
+                "--interval=50ms",
+                "--timeout=1m",
+                "--ttl=3s",
+                check,
+            ];
+            let agent = register(&cluster, &directory, &flags);
+            let failing = r"web a:1 a:1 x,y 7 failing: command: exit status: 3: not \x1bwell";
+            lists(&cluster, failing).await;
+            assert_eq!(client.get_prefix("/services/web").await.expect("get"), []);
+
+            fs::write(directory.join("well"), "").expect("written");
+            let stored =
+                async || eventually("the key", LIMIT, async || client.get(key).await.ok()?).await;
+            let first = stored().await;
+            assert_eq!(
+                first.value,
+                r#"{"Addr":"a:1","Metadata":"{\"tags\":[\"x\",\"y\"],\"weight\":7}","Op":0}"#
+            );
+            assert!(!services(&cluster).contains("failing"));
+            client.revoke(first.lease).await.expect("revoked");
+            assert_ne!(stored().await.lease, first.lease);
+            client.delete(key).await.expect("deleted");
+            stored().await;
+
+            fs::remove_file(directory.join("well")).expect("removed");
+            lists(&cluster, failing).await;
+            agent.kill();
+            lists(&cluster, "No instance").await;
+        });
+    }
+}
+
+#[test]
+fn each_kind_of_check_passes_and_fails() {
+    run(async |directory| {
+        let (cluster, closed) = (Cluster::start(&directory, 1, FAST).await, Port::free());
+        let [open, closed] =
+            [cluster.members[0].client_port(), closed.number()].map(|it| format!("127.0.0.1:{it}"));
+        let cases = [
+            (
+                "checks: [/version, tcp, grpc, 'cmd:sleep 100 &']".to_owned(),
+                "passing".to_owned(),
+            ),
+            (
+                "checks: [tcp, '/none?secret']".into(),
+                "failing: GET /none: 404 Not Found".into(),
+            ),
+            (
+                format!("checks: 'http://{closed}'"),
+                "failing: GET /: Connection refused".into(),
+            ),
+            (
+                format!("checks: 'tcp://{closed}'"),
+                format!("failing: TCP {closed}: Connection refused"),
+            ),
+            (
+                format!("checks: 'grpc://{open}/other'"),
+                format!("failing: gRPC {open}: NotFound"),
+            ),
+            (
+                "checks: 'cmd:sleep 100', timeout: 50ms".into(),
+                "failing: command: no result within 50ms".into(),
+            ),
+        ];
+        let lines = cases
+            .iter()
+            .enumerate()
+            .map(|(id, (keys, _))| format!("- {{name: s, id: {id}, address: '{open}', {keys}}}\n"));
+        fs::write(
+            directory.join("file"),
+            format!("services:\n{}", lines.collect::<String>()),
+        )
+        .expect("written");
+        let agent = register(&cluster, &directory, &["--file=file"]);
+        for (id, (_, health)) in cases.iter().enumerate() {
+            lists(&cluster, &format!("s {id} {open} 1 {health}")).await;
+        }
+        agent.signal("INT");
+        assert!(agent.end(LIMIT).await.success());
+        assert!(services(&cluster).starts_with("No instance"));
+    });
+}
+
+#[test]
+fn a_program_gets_signals_and_is_deregistered_before_it_stops() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST).await;
+        let script = r#"trap 'echo reloads' HUP; trap '"$0" services; exit 7' TERM; echo runs
+            for _ in $(seq 1000); do sleep 0.1; done"#;
+        let agent = register(
+            &cluster,
+            &directory,
+            &["web", "--address=a:1", "--", "sh", "-c", script, QUORATE],
+        );
+        logs(&directory, "runs").await;
+        agent.signal("HUP");
+        logs(&directory, "reloads").await;
+        lists(&cluster, "passing").await;
+        agent.signal("TERM");
+        assert_eq!(agent.end(LIMIT).await.code(), Some(7));
+        logs(&directory, "No instance").await;
+    });
+}
+
+#[test]
+fn two_processes_with_one_id_take_turns() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST).await;
+        let start = |address| {
+            register(
+                &cluster,
+                &directory,
+                &["web", "--id=same", "--ttl=1m", address],
+            )
+        };
+        let _first = start("--address=a:1");
+        lists(&cluster, "same a:1").await;
+        let second = start("--address=b:1");
+        logs(&directory, "was replaced").await;
+        assert!(services(&cluster).contains("same b:1"));
+        second.signal("TERM");
+        lists(&cluster, "same a:1").await;
+    });
+}

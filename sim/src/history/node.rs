@@ -1,0 +1,87 @@
+//! What happens on the nodes that run [programs](crate::programs).
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use super::{History, Request, What};
+
+/// An event on a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NodeEvent {
+    /// Its program starts.
+    Starts,
+    /// Its program has returned without an error.
+    Finishes,
+    /// Its program has returned this error, and will be started again.
+    Exits(String),
+    /// Its program is killed.
+    Crashes,
+    /// Its program makes no progress.
+    IsPaused,
+    /// The pause is over.
+    Resumes,
+    /// It reaches no member.
+    IsCutOff,
+    /// It reaches the members again.
+    IsConnected,
+    /// Its requests arrive, but no responses do.
+    LosesResponses,
+    /// Its connections have broken, and new ones work.
+    GetsResponses,
+    /// The errors of its clocks from now on.
+    Clock {
+        /// Deviation from true time, in parts per million.
+        rate_ppm: i64,
+        /// How far the wall clock is ahead, in milliseconds.
+        wall_ms: i64,
+    },
+    /// A remark of its program.
+    Notes(String),
+    /// A check has failed. The text up to the first colon and space identifies the check.
+    Fails(String),
+    /// A member has answered a DNS query.
+    Resolves {
+        /// The member.
+        member: u64,
+        /// The name of the service.
+        service: String,
+        /// Time since the query was sent, nanoseconds.
+        took_ns: u64,
+        /// `HOST:PORT` of each instance, sorted.
+        addresses: Vec<String>,
+    },
+}
+
+impl History {
+    /// The events of all nodes, each with the index of its record and the name of its node.
+    pub fn node_events(&self) -> impl Iterator<Item = (usize, &str, &NodeEvent)> {
+        self.records()
+            .iter()
+            .enumerate()
+            .filter_map(|(at, record)| match &record.what {
+                What::Node { node, event } => Some((at, node.as_str(), event)),
+                _ => None,
+            })
+    }
+
+    /// Whether programs ran. Their requests are not recorded, so a write or a lease may have no known cause.
+    pub fn has_programs(&self) -> bool {
+        self.node_events().next().is_some()
+    }
+
+    /// If programs ran, returns the keys that they leave alone: those of the recorded puts.
+    pub fn keys_beside_programs(&self) -> Option<BTreeSet<&Bytes>> {
+        let keys = self
+            .records()
+            .iter()
+            .filter_map(|record| match &record.what {
+                What::Invoke {
+                    request: Request::Put(put),
+                    ..
+                } => Some(&put.key),
+                _ => None,
+            });
+        self.has_programs().then(|| keys.collect())
+    }
+}

@@ -1,0 +1,152 @@
+//! Instances register themselves with the code of `quorate register`, and a resolver asks all members.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use hickory_proto::{
+    op::{Message, MessageType, OpCode, Query, ResponseCode},
+    rr::{Name, RData, RecordType},
+};
+use madsim::time::{Instant, timeout};
+use quorate_dns::{DEFAULT_WEIGHT, Health, Instance, Prefix};
+use quorate_net::dns::exchange_by_tcp;
+use quorate_server::registration::{HealthCell, Progress, Registration};
+
+use super::{Code, Node, Result};
+use crate::{cluster::dns_addr, history::NodeEvent, plan::Plan};
+
+const SERVICE: &str = "web";
+
+/// The instance that is always healthy, and the time to live that `quorate register` has by default.
+const STEADY: &str = "steady";
+const STEADY_TTL_S: u64 = 10;
+
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Whether each instance is healthy, by address.
+#[derive(Clone, Default)]
+struct Truth(Arc<Mutex<BTreeMap<String, bool>>>);
+
+impl Truth {
+    fn instances(&self) -> MutexGuard<'_, BTreeMap<String, bool>> {
+        self.0.lock().expect("lock is not poisoned")
+    }
+}
+
+pub(super) fn code(plan: &Plan) -> Code {
+    let (mut code, truth) = (Code::default(), Truth::default());
+    let (members, is_gentle) = (plan.cluster.members, plan.has_only_single_kills());
+    for name in plan.nodes() {
+        let truth = truth.clone();
+        match name.as_str() {
+            "resolver" => code.node(name, async move |node| {
+                join_all((1..=members).map(|member| keep_asking(&node, member, is_gentle))).await;
+                Ok(())
+            }),
+            _ => code.node(name, async move |node| register(&node, &truth).await),
+        }
+    }
+    code.finally(async move |node| {
+        let instances = truth.instances().clone().into_iter();
+        let healthy: Vec<_> = instances
+            .filter_map(|(address, passes)| passes.then_some(address))
+            .collect();
+        for member in 1..=members {
+            assert_eq!(
+                resolve(&node, member).await?,
+                healthy,
+                "n{member} has other instances than the healthy ones"
+            );
+        }
+        Ok(())
+    });
+    code
+}
+
+fn address(node: &str) -> String {
+    format!("{node}:80")
+}
+
+async fn register(node: &Node, truth: &Truth) -> Result {
+    let is_steady = node.name() == STEADY;
+    let instance = Instance {
+        address: address(node.name()).parse()?,
+        tags: Vec::new(),
+        weight: DEFAULT_WEIGHT,
+    };
+    let folders = "/services/".parse::<Prefix>()?.folders(&SERVICE.parse()?);
+    let ttl = Duration::from_secs(if is_steady {
+        STEADY_TTL_S
+    } else {
+        node.random(1..=5)
+    });
+    let mut registration = Registration::new(&node.client(), folders, node.name(), instance, ttl);
+    let cell = HealthCell::default();
+    let check = async {
+        loop {
+            let passes = is_steady || node.random(0..=1) == 0;
+            truth.instances().insert(address(node.name()), passes);
+            cell.set(if passes {
+                Health::Passing
+            } else {
+                Health::Failing("down".into())
+            });
+            node.sleep(Duration::from_millis(node.random(1..=1_500)))
+                .await;
+            if node.is_ending() {
+                break;
+            }
+        }
+    };
+    let report = |progress: &Progress| node.note(format!("{progress:?}"));
+    let (Err(refusal), ()) = tokio::join!(registration.maintain(&cell, report), check);
+    Err(refusal.into())
+}
+
+/// If `is_gentle`, the steady instance must stay in the answers from its first appearance on.
+async fn keep_asking(node: &Node, member: u64, is_gentle: bool) {
+    let mut was_listed = false;
+    while !node.is_ending() {
+        if let Ok(addresses) = resolve(node, member).await {
+            let is_listed = addresses.contains(&address(STEADY));
+            assert!(
+                is_listed || !(was_listed && is_gentle),
+                "a healthy instance is missing at n{member}"
+            );
+            was_listed |= is_listed;
+        }
+        node.sleep(Duration::from_millis(node.random(1..=150)))
+            .await;
+    }
+}
+
+async fn resolve(node: &Node, member: u64) -> Result<Vec<String>> {
+    let mut query = Message::new(1, MessageType::Query, OpCode::Query);
+    query.add_query(Query::query(
+        Name::from_ascii(format!("{SERVICE}.service.quorate"))?,
+        RecordType::SRV,
+    ));
+    let (query, asked_at) = (query.to_vec()?, Instant::now());
+    let response = timeout(QUERY_TIMEOUT, exchange_by_tcp(dns_addr(member), &query)).await??;
+    let response = Message::from_vec(&response).expect("responses are valid");
+    if response.response_code == ResponseCode::ServFail {
+        return Err(format!("n{member} is not ready").into());
+    }
+    let addresses = response.answers.iter().map(|record| match &record.data {
+        RData::SRV(it) => format!("{}:{}", it.target.to_ascii().trim_end_matches('.'), it.port),
+        other => other.to_string(),
+    });
+    let mut addresses: Vec<_> = addresses.collect();
+    addresses.sort();
+    (node.record)(NodeEvent::Resolves {
+        member,
+        service: SERVICE.to_owned(),
+        took_ns: asked_at.elapsed().as_nanos().try_into()?,
+        addresses: addresses.clone(),
+    });
+    Ok(addresses)
+}

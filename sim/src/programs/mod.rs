@@ -1,0 +1,72 @@
+//! Programs: async functions that use the cluster from nodes of their own, and suffer faults.
+//!
+//! Unlike those of the `workload`, their requests are not recorded. They check
+//! their own invariants, or record what they see for an oracle.
+
+#[cfg(madsim)]
+mod discovery;
+#[cfg(madsim)]
+mod hosts;
+mod node;
+
+use std::{pin::Pin, sync::Arc};
+
+#[cfg(madsim)]
+pub(crate) use hosts::{Host, Hosts};
+pub use node::Node;
+
+/// The result of a program.
+pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+type Program = Arc<dyn Fn(Node) -> Pin<Box<dyn Future<Output = Result>>> + Send + Sync>;
+type Invariant = Arc<dyn Fn() -> bool + Send + Sync>;
+
+/// The code of a [`Suite`](crate::plan::Suite).
+#[derive(Clone, Default)]
+pub struct Code {
+    nodes: Vec<(String, Program)>,
+    invariants: Vec<(String, Invariant)>,
+    final_checks: Vec<Program>,
+}
+
+impl Code {
+    /// Adds the program of a node.
+    pub fn node(
+        &mut self,
+        name: impl Into<String>,
+        program: impl AsyncFn(Node) -> Result + Send + Sync + 'static,
+    ) {
+        self.nodes.push((name.into(), boxed(program)));
+    }
+
+    /// Adds a condition that must always hold.
+    pub fn invariant(
+        &mut self,
+        name: impl Into<String>,
+        holds: impl Fn() -> bool + Send + Sync + 'static,
+    ) {
+        self.invariants.push((name.into(), Arc::new(holds)));
+    }
+
+    /// Adds a check for the end of the run.
+    pub fn finally(&mut self, check: impl AsyncFn(Node) -> Result + Send + Sync + 'static) {
+        self.final_checks.push(boxed(check));
+    }
+
+    #[cfg(madsim)]
+    fn of(plan: &crate::plan::Plan) -> Self {
+        use crate::plan::Suite;
+        match plan.programs.as_ref().map(|it| it.suite) {
+            None => Self::default(),
+            Some(Suite::Discovery) => discovery::code(plan),
+        }
+    }
+}
+
+fn boxed(program: impl AsyncFn(Node) -> Result + Send + Sync + 'static) -> Program {
+    let program = Arc::new(program);
+    Arc::new(move |node| {
+        let program = program.clone();
+        Box::pin(async move { program(node).await })
+    })
+}
