@@ -37,7 +37,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        focus: [everything, crashes, founding, members, backups, lifecycle, values, failover, repair, discovery]
+        focus: [everything, crashes, founding, members, backups, lifecycle, values, failover, repair, discovery, recipes]
     steps:
       - uses: actions/checkout@v4
       - run: ci/setup

@@ -8,6 +8,7 @@ use clap::{ArgAction, Parser, builder::BoolishValueParser};
 mod backup;
 mod config_file;
 mod connection;
+mod dev;
 mod discovery;
 mod dns;
 mod duration;
@@ -32,6 +33,7 @@ mod yaml;
 
 pub use backup::{BackupCommand, BackupFlags, RestoreBackup};
 pub use connection::{ConnectionFlags, ConsoleCommand, DoctorCommand, Output};
+pub use dev::DevCommand;
 pub use discovery::DiscoveryFlags;
 pub use dns::DnsFlags;
 pub use duration::GoDuration;

@@ -10,6 +10,8 @@ mod dns;
 mod http;
 pub mod ids;
 pub mod import;
+#[cfg(not(madsim))]
+pub mod local;
 pub mod logging;
 mod memory;
 mod metrics;

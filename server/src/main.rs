@@ -46,6 +46,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Completions { shell, .. } => success(cli::completions(shell)),
         Subcommand::Config(command) => configuration(command),
         Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
+        Subcommand::Dev(command) => finish(tools::run(tools::dev::run(command))),
         Subcommand::Doctor(command) => exit(tools::run(tools::doctor::run(*command))),
         Subcommand::Export(command) => finish(tools::run(tools::export::run(command))),
         Subcommand::Gateway(command) => {

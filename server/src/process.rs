@@ -68,7 +68,7 @@ static HAS_ENDED: AtomicBool = AtomicBool::new(false);
 /// Raises the soft limit for open files to the hard limit, because each connection needs one. The
 /// soft limit is usually 1024, for the sake of programs that use `select`. Returns the new limit;
 /// `None` means that there is none.
-fn raise_file_limit() -> Option<u64> {
+pub(crate) fn raise_file_limit() -> Option<u64> {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = match cfg!(target_os = "macos") {
         true => limit.current.max(limit.maximum.or(Some(FILES_OF_MACOS))),

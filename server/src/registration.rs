@@ -7,6 +7,7 @@
 
 use std::{
     convert::Infallible,
+    future::pending,
     pin::pin,
     sync::{Mutex, MutexGuard},
     time::Duration,
@@ -14,23 +15,20 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::future::select;
-use quorate_client::{Client, Session, WatchError};
+use quorate_client::{Client, Session, WatchError, txn};
 use quorate_dns::{Health, Instance};
-use quorate_proto::{
-    etcdserverpb::{
-        Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
-        WatchCreateRequest,
-        compare::{CompareTarget, TargetUnion},
-        request_op::Request,
-        response_op::Response,
-    },
-    mvccpb::KeyValue,
-};
+use quorate_proto::etcdserverpb::WatchCreateRequest;
 use quorate_runtime::{Changes, clock};
 use tonic::{Code, Status};
 
 /// Pause after a failed request.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+
+/// Pause after a request that can succeed only when an operator has acted.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
+
+/// Time after which a silent member is left. It doubles with each failure, in case all are slow.
+const PATIENCE_MIN: Duration = Duration::from_secs(1);
 
 /// The latest health of an instance. It has none before its first check.
 #[derive(Default)]
@@ -76,9 +74,12 @@ pub struct Registration {
     instance: Instance,
     ttl: Duration,
     session: Option<Session>,
-    /// The lease that the key last had from this process. With a new lease, the key is taken over from any
-    /// other one, such as that of a process that was killed.
-    stored_lease: Option<i64>,
+    /// The newest lease. It may still exist after its session has ended; earlier ones have no key.
+    lease: Option<i64>,
+    /// Only the first write takes the key from another lease, such as that of a process that was killed.
+    was_stored: bool,
+    /// Time limit of the next transaction.
+    patience: Duration,
 }
 
 impl Registration {
@@ -96,7 +97,9 @@ impl Registration {
             instance,
             ttl,
             session: None,
-            stored_lease: None,
+            lease: None,
+            was_stored: false,
+            patience: PATIENCE_MIN,
         }
     }
 
@@ -122,143 +125,114 @@ impl Registration {
                 Ok(None) => {}
                 Ok(Some((progress, revision))) => {
                     report(progress);
+                    self.patience = PATIENCE_MIN;
                     select(
                         pin!(cell.other_than(Some(&health))),
                         pin!(self.disturbed(revision)),
                     )
                     .await;
                 }
-                Err(status) if self.stored_lease.is_none() && is_refusal(&status) => {
+                Err(status) if !self.was_stored && is_refusal(&status) => {
                     return Err(status);
                 }
                 Err(status) => {
                     report(Progress::Delayed(status.message().to_owned()));
-                    // A cluster that refuses puts still renews leases, which would keep a failing instance in DNS.
-                    let is_refused =
-                        is_refusal(&status) || status.code() == Code::ResourceExhausted;
-                    if status.code() == Code::NotFound || (is_refused && health != Health::Passing)
-                    {
-                        self.session = None;
-                    }
-                    clock::sleep(RETRY_PAUSE).await;
+                    let pause = self.recover(&status, &health).await;
+                    let _ = clock::timeout(pause, cell.other_than(Some(&health))).await;
                 }
             }
         }
     }
 
-    /// Removes the instance.
+    /// Prepares the next attempt after an error. Returns the pause before it.
+    async fn recover(&mut self, status: &Status, health: &Health) -> Duration {
+        self.patience = self.patience.saturating_mul(2);
+        let is_refused = is_refusal(status) || status.code() == Code::ResourceExhausted;
+        // A cluster that refuses puts still renews leases, which would keep a failing instance in DNS.
+        if status.code() == Code::NotFound || (is_refused && *health != Health::Passing) {
+            (self.session, self.lease) = (None, None);
+        }
+        if is_refused {
+            REFUSAL_PAUSE
+        } else {
+            RETRY_PAUSE
+        }
+    }
+
+    /// Removes the instance. Returns whether it may have been registered.
     ///
     /// # Errors
     /// The cluster has not confirmed this. The instance then disappears when its lease expires.
-    pub async fn end(self) -> Result<(), Status> {
-        let current = self.session.as_ref().map(Session::lease);
-        if let Some(session) = self.session {
-            session.close().await?;
+    pub async fn end(self) -> Result<bool, Status> {
+        match (self.session, self.lease) {
+            (Some(session), _) => session.close().await?,
+            (None, Some(lease)) => self.client.revoke(lease).await?,
+            (None, None) => return Ok(false),
         }
-        match self.stored_lease.filter(|it| Some(*it) != current) {
-            Some(earlier) => self.client.revoke(earlier).await,
-            None => Ok(()),
-        }
+        Ok(true)
     }
 
     /// Corrects the keys. Returns their state and its revision, or `None` if they have changed meanwhile.
     async fn reconcile(&mut self, health: &Health) -> Result<Option<(Progress, i64)>, Status> {
-        let lease = self.lease().await?;
-        let (found, revision) = self.read().await?;
-        if self.stored_lease == Some(lease)
-            && found
-                .iter()
-                .flatten()
-                .any(|kv| ![lease, 0].contains(&kv.lease))
-        {
+        let client = self
+            .client
+            .with(|it| it.timeout = it.timeout.min(self.patience));
+        let read = client.txn([], self.keys.each_ref().map(txn::get)).await?;
+        let found = [0, 1].map(|it| txn::found(&read, it));
+        let revision = read.header.unwrap_or_default().revision;
+        let is_foreign = |lease| lease != 0 && Some(lease) != self.lease;
+        if self.was_stored && found.iter().flatten().any(|kv| is_foreign(kv.lease)) {
+            (self.session, self.lease) = (None, None);
             return Ok(Some((Progress::Replaced, revision)));
         }
+        let lease = self.live_lease().await?;
         let (wanted, unwanted) = match health {
             Health::Passing => (0, 1),
             Health::Failing(_) => (1, 0),
         };
-        let put = PutRequest {
-            key: self.keys[wanted].clone(),
-            value: self.instance.encode(health).into(),
-            lease,
-            ..Default::default()
-        };
-        let is_stored = found[wanted]
-            .as_ref()
-            .is_some_and(|kv| kv.value == put.value && kv.lease == lease);
+        let value = self.instance.encode(health);
+        let is_stored = found[wanted].is_some_and(|kv| kv.value == value && kv.lease == lease);
         let revision = if is_stored && found[unwanted].is_none() {
             revision
         } else {
-            let delete = DeleteRangeRequest {
-                key: self.keys[unwanted].clone(),
-                ..Default::default()
-            };
-            let request = TxnRequest {
-                compare: self
-                    .keys
-                    .iter()
-                    .zip(&found)
-                    .map(|(key, kv)| is_unchanged(key, kv.as_ref()))
-                    .collect(),
-                success: [
-                    Request::RequestPut(put),
-                    Request::RequestDeleteRange(delete),
-                ]
-                .map(operation)
-                .into(),
-                failure: Vec::new(),
-            };
-            let response = self.client.call(request).await?;
+            let unchanged = [0, 1].map(|it| {
+                txn::is_modified_at(&self.keys[it], found[it].map_or(0, |kv| kv.mod_revision))
+            });
+            let writes = [
+                txn::put_with_lease(&self.keys[wanted], value, lease),
+                txn::delete(&self.keys[unwanted]),
+            ];
+            let response = client.txn(unchanged, writes).await?;
             if !response.succeeded {
                 return Ok(None);
             }
             response.header.unwrap_or_default().revision
         };
-        self.stored_lease = Some(lease);
+        self.was_stored = true;
         Ok(Some((Progress::Stored(health.clone()), revision)))
     }
 
-    /// A lease that was not renewed in time is not revoked: it may still exist, and then keeps the instance
-    /// in DNS until the key has the next one.
-    async fn lease(&mut self) -> Result<i64, Status> {
-        if let Some(session) = &self.session {
-            if session.is_alive() {
-                return Ok(session.lease());
-            }
-            self.session = None;
-        }
-        Ok(self
-            .session
-            .insert(self.client.session(self.ttl).await?)
-            .lease())
-    }
-
-    async fn read(&self) -> Result<([Option<KeyValue>; 2], i64), Status> {
-        let get = |key| {
-            operation(Request::RequestRange(RangeRequest {
-                key,
-                ..Default::default()
-            }))
+    /// Leases outlast an outage of the cluster. Resuming one needs no write, so it also works without space.
+    async fn live_lease(&mut self) -> Result<i64, Status> {
+        let alive = match (self.session.take().filter(Session::is_alive), self.lease) {
+            (None, Some(lease)) => self.client.resume_session(lease).await?,
+            (alive, _) => alive,
         };
-        let success = self.keys.clone().map(get).into();
-        let response = self
-            .client
-            .call(TxnRequest {
-                success,
-                ..Default::default()
-            })
-            .await?;
-        let mut kvs = response.responses.into_iter().map(|it| match it.response {
-            Some(Response::ResponseRange(mut range)) => range.kvs.pop(),
-            _ => None,
-        });
-        let found = [kvs.next().flatten(), kvs.next().flatten()];
-        Ok((found, response.header.unwrap_or_default().revision))
+        let session = match alive {
+            Some(session) => session,
+            None => self.client.session(self.ttl).await?,
+        };
+        Ok(*self.lease.insert(self.session.insert(session).lease()))
     }
 
     /// Waits until the session ends, or a key may have changed after this revision.
     async fn disturbed(&self, revision: i64) {
-        let Some(session) = &self.session else { return };
+        let ended = async {
+            match &self.session {
+                Some(session) => session.ended().await,
+                None => pending().await,
+            }
+        };
         let changed = async |key: &Bytes| {
             let request = WatchCreateRequest {
                 key: key.clone(),
@@ -272,7 +246,7 @@ impl Registration {
         };
         tokio::select! {
             biased;
-            () = session.ended() => {}
+            () = ended => {}
             () = changed(&self.keys[0]) => {}
             () = changed(&self.keys[1]) => {}
         }
@@ -285,21 +259,4 @@ fn is_refusal(status: &Status) -> bool {
         status.code(),
         InvalidArgument | OutOfRange | PermissionDenied | Unauthenticated | Unimplemented
     )
-}
-
-fn operation(request: Request) -> RequestOp {
-    RequestOp {
-        request: Some(request),
-    }
-}
-
-fn is_unchanged(key: &Bytes, found: Option<&KeyValue>) -> Compare {
-    Compare {
-        key: key.clone(),
-        target: CompareTarget::Mod.into(),
-        target_union: Some(TargetUnion::ModRevision(
-            found.map_or(0, |kv| kv.mod_revision),
-        )),
-        ..Default::default()
-    }
 }

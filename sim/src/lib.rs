@@ -1,6 +1,9 @@
-//! Deterministic simulation of Quorate clusters: `Seed → Plan → History → Verdict`.
+//! Deterministic simulation of Quorate clusters, and of the programs that use them.
 //!
-//! A seed only generates a [`plan::Plan`]. The plan is data: it can be saved, edited and run again.
+//! [`Simulation`] tests your own program. The items at the root of this crate are stable.
+//!
+//! The modules are the parts of `cargo sim`, and may change: `Seed → Plan → History → Verdict`. A seed
+//! only generates a [`plan::Plan`]. The plan is data: it can be saved, edited and run again.
 //! [`run::run`] carries it out and returns a [`history::History`] of what clients and members saw.
 //! The [`oracles`] judge the history, which may also come from a real cluster.
 
@@ -23,5 +26,10 @@ pub mod recorder;
 pub mod report;
 pub mod run;
 pub mod shrink;
+mod simulation;
 #[cfg(madsim)]
 pub mod workload;
+
+pub use plan::{Fault, NodeFault, Span, Target};
+pub use programs::{Channel, Node, Result};
+pub use simulation::Simulation;

@@ -111,7 +111,7 @@ pub fn prefix_range(prefix: impl AsRef<[u8]>) -> (Bytes, Bytes) {
     (copy(prefix), end.into())
 }
 
-fn copy(bytes: impl AsRef<[u8]>) -> Bytes {
+pub(crate) fn copy(bytes: impl AsRef<[u8]>) -> Bytes {
     Bytes::copy_from_slice(bytes.as_ref())
 }
 

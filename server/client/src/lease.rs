@@ -40,17 +40,16 @@ impl Client {
         }
     }
 
-    /// Like [`Self::keep_alive`], for a lease whose grant was requested at `asked_at`.
+    /// Like [`Self::keep_alive`], for a lease whose grant or renewal was requested at `asked_at`.
     pub(crate) fn keep_granted_alive(
         &self,
         lease: i64,
         asked_at: Instant,
         ttl: Duration,
     ) -> LeaseKeepAlive {
-        let client = self.with(|options| {
+        let client = self.following_leader().with(|options| {
             // A silent member must leave enough time to ask another one.
             options.timeout = options.timeout.min(ttl / RENEWALS_PER_TTL);
-            (options.retries, options.requires_leader) = (true, true);
         });
         let mut renewals = client.keep_alive(lease);
         renewals.note_renewal(asked_at, ttl);

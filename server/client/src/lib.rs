@@ -2,47 +2,64 @@
 //!
 //! [`Client::call`] executes every RPC. The type of the request selects the method:
 //!
-//! ```no_run
-//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! use quorate_client::{CallOptions, Client};
-//! use quorate_net::{ChannelOptions, Endpoint, url::Url};
-//! use quorate_proto::etcdserverpb::LeaseGrantRequest;
+//! ```
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let cluster = quorate_server::local::LocalCluster::start(1).await?;
+//! use quorate_client::{Client, etcdserverpb::LeaseGrantRequest};
 //!
-//! let endpoint = Endpoint::of(&Url::parse("http://127.0.0.1:2379")?, None)?;
-//! let client = Client::new([endpoint], ChannelOptions::for_clients(), CallOptions::default());
+//! let urls = ["10.0.0.1:2379", "10.0.0.2:2379"];
+//! # let urls = cluster.endpoints();
+//! let client = Client::connect(urls)?;
 //! client.put("key", "value").await?;
 //! let granted = client.call(LeaseGrantRequest { id: 0, ttl: 60 }).await?;
+//! assert_eq!(granted.ttl, 60);
 //! # Ok(())
 //! # }
 //! ```
+//!
+//! [`Session`], [`Mutex`], [`Election`] and [`Cache`] build on these calls, and survive failures of members.
 
 mod administration;
 mod auth;
+mod cache;
 mod call;
+mod connect;
+mod election;
 mod endpoints;
 mod kv;
 mod lease;
+mod mutex;
 mod observer;
 mod options;
+mod queue;
 mod retry;
 mod rpc;
 mod session;
 mod stream;
+pub mod txn;
 mod watch;
 
 use std::sync::Arc;
 
 pub use auth::{Credentials, Login, Token};
+pub use cache::Cache;
+pub use connect::ConnectError;
+pub use election::{Election, Leader, LeaderObserver, Leadership};
 use endpoints::Endpoints;
 pub use kv::prefix_range;
 pub use lease::LeaseKeepAlive;
+pub use mutex::{Mutex, MutexGuard};
 pub use observer::{Attempt, AttemptObserver};
 pub use options::CallOptions;
 use quorate_net::{Channel, ChannelOptions, Endpoint};
+pub use quorate_proto::{etcdserverpb, mvccpb};
+pub use quorate_tls::TlsOptions;
 pub use retry::Repeat;
 pub use rpc::{Observe, RangeStream, Rpc, Wire};
 pub use session::Session;
 pub use stream::BidiStream;
+pub use tonic::{Code, Status};
 pub use watch::{Watch, WatchError};
 
 /// A client of one cluster. Clones share their connections.
@@ -83,6 +100,11 @@ impl Client {
     /// Returns the connection to the current endpoint, for services that this crate does not know.
     pub fn channel(&self) -> Channel {
         self.endpoints.channel(self.endpoint())
+    }
+
+    /// Returns a client that leaves a member without a leader, whose streams would stay silent.
+    fn following_leader(&self) -> Self {
+        self.with(|options| (options.retries, options.requires_leader) = (true, true))
     }
 
     /// Returns the endpoint for the next attempt.

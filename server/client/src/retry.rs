@@ -1,9 +1,15 @@
 //! When failed calls are repeated. The rules are those of etcd's Go client (docs/etcd/errors.md §2).
 
+use std::time::Duration;
+
 use quorate_net::NotSent;
+use quorate_runtime::clock;
 use tonic::{Code, Status};
 
 const LEARNER: &str = "etcdserver: rpc not supported for learner";
+
+/// Pause before locks, elections and caches repeat a call.
+pub(crate) const PERSIST_PAUSE: Duration = Duration::from_millis(100);
 
 /// Whether an RPC may be executed twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +42,29 @@ pub(crate) fn may_resume(status: &Status) -> bool {
 pub(crate) fn is_fault_of_member(status: &Status) -> bool {
     let is_silent = matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded);
     is_silent || status.message() == LEARNER
+}
+
+/// Whether this error ends without any action of an operator.
+pub(crate) fn is_temporary(status: &Status) -> bool {
+    // etcd passes some errors of contexts on without a code.
+    let reasons = [
+        "too many requests",
+        "context deadline exceeded",
+        "context canceled",
+    ];
+    may_resume(status) || reasons.iter().any(|it| status.message().ends_with(it))
+}
+
+/// Repeats a call, which may safely be executed twice, until it succeeds or is refused.
+pub(crate) async fn persist<T, F: Future<Output = Result<T, Status>>>(
+    call: impl Fn() -> F,
+) -> Result<T, Status> {
+    loop {
+        match call().await {
+            Err(status) if is_temporary(&status) => clock::sleep(PERSIST_PAUSE).await,
+            result => return result,
+        }
+    }
 }
 
 #[cfg(test)]

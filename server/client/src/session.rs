@@ -11,13 +11,29 @@ use quorate_runtime::{
     clock::{self, Instant},
     task,
 };
-use tonic::Status;
+use tonic::{Code, Status};
 
 use crate::{Client, LeaseKeepAlive};
 
 /// A lease that is kept alive in the background. Its keys are deleted soon after this process ends, or
 /// loses contact with the cluster. Dropping a session that is alive revokes the lease in the
 /// background.
+///
+/// ```
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// # let cluster = quorate_server::local::LocalCluster::start(1).await?;
+/// # let client = cluster.client();
+/// # use std::time::Duration;
+/// use quorate_client::txn;
+///
+/// let session = client.session(Duration::from_secs(10)).await?;
+/// client.txn([], [txn::put_with_lease("workers/7", "ready", session.lease())]).await?;
+/// session.close().await?;
+/// assert_eq!(client.get("workers/7").await?, None);
+/// # Ok(())
+/// # }
+/// ```
 pub struct Session {
     client: Client,
     lease: i64,
@@ -39,13 +55,31 @@ impl Client {
         let ttl = i64::try_from(ttl.as_millis().div_ceil(1000)).unwrap_or(i64::MAX);
         let asked_at = clock::now();
         let granted = self.call(LeaseGrantRequest { id: 0, ttl }).await?;
-        let ttl = Duration::from_secs(granted.ttl.unsigned_abs());
+        Ok(self.keep_session(granted.id, asked_at, granted.ttl))
+    }
+
+    /// Like [`Self::session`], with an existing lease, such as that of a session that has ended during an
+    /// outage. Returns `None` if the lease is gone.
+    ///
+    /// # Errors
+    /// See [`LeaseKeepAlive::renewed`].
+    pub async fn resume_session(&self, lease: i64) -> Result<Option<Session>, Status> {
+        let asked_at = clock::now();
+        match self.keep_alive(lease).renewed().await {
+            Ok(renewed) => Ok(Some(self.keep_session(lease, asked_at, renewed.ttl))),
+            Err(status) if status.code() == Code::NotFound => Ok(None),
+            Err(status) => Err(status),
+        }
+    }
+
+    fn keep_session(&self, lease: i64, asked_at: Instant, ttl_s: i64) -> Session {
+        let ttl = Duration::from_secs(ttl_s.unsigned_abs());
         let state = Arc::new(State {
             alive_until: Mutex::new(asked_at + ttl),
             ended: Signal::new(),
             dropped: Signal::new(),
         });
-        let (client, lease) = (self.clone(), granted.id);
+        let client = self.clone();
         let session = Session {
             client: client.clone(),
             lease,
@@ -59,7 +93,7 @@ impl Client {
                 let _ = client.revoke(lease).await;
             }
         });
-        Ok(session)
+        session
     }
 }
 

@@ -9,10 +9,10 @@ use rand::{SeedableRng as _, rngs::SmallRng};
 use crate::{Access, Catalog, Settings, Transport};
 
 const KEYS: &str = r#"/services/web/1 {"Op":0,"Addr":"10.0.0.1:80","Metadata":{"tags":["Blue"],"weight":5}}
-/services/Web/2 {"Op":0,"Addr":"10.0.0.1:81","Metadata":null}
+/services/Web/2 {"Op":0,"Addr":"10.0.0.1:81","Metadata":{"weight":0.5,"tags":null}}
 /services/web/3 {"addr":"[fd00::3]:80","Metadata":"anything"}
 /services/.failing/web/4 {"Addr":"10.0.0.4:80","Output":"refused"}
-/services/db/1 {"Addr":"db.example.org:5432"}
+/services/db/1 {"Addr":"db.example.org:5432","Metadata":{"weight":"10","tags":"a, b"}}
 /skydns/test/zone/www/x1 {"host":"10.1.0.1","ttl":60,"targetstrip":1,"port":443}
 /skydns/test/zone/www/x2 {"host":"10.1.0.2","ttl":30,"targetstrip":1,"port":443,"text":"owner"}
 /skydns/test/zone/wwwx {"host":"10.1.0.3"}

@@ -48,11 +48,36 @@ struct Stored {
     output: String,
 }
 
+/// Other programs may use these fields in their own way, which must not take an instance out of DNS.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Metadata {
-    tags: Vec<String>,
-    weight: Option<u16>,
+    tags: Value,
+    weight: Value,
+}
+
+impl Metadata {
+    fn tags(&self) -> Vec<String> {
+        match &self.tags {
+            Value::Array(tags) => tags
+                .iter()
+                .filter_map(Value::as_str)
+                .map(Into::into)
+                .collect(),
+            Value::String(tags) => tags
+                .split_terminator(',')
+                .map(|it| it.trim().into())
+                .collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    fn weight(&self) -> Option<u16> {
+        match &self.weight {
+            Value::String(text) => text.parse().ok(),
+            other => other.as_u64()?.try_into().ok(),
+        }
+    }
 }
 
 impl Instance {
@@ -75,8 +100,8 @@ impl Instance {
         };
         let instance = Self {
             address: stored.addr.parse()?,
-            tags: metadata.tags,
-            weight: metadata.weight.unwrap_or(DEFAULT_WEIGHT),
+            tags: metadata.tags(),
+            weight: metadata.weight().unwrap_or(DEFAULT_WEIGHT),
         };
         Ok((instance, stored.output))
     }

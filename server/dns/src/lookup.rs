@@ -58,11 +58,12 @@ impl<'a> Lookup<'a> {
                 response.add_authority(self.authority(zone));
                 return Code::NoSuchName;
             };
-            let set = self.records(zone, &name, kind, &mut node);
+            let mut set = self.records(zone, &name, kind, &mut node);
+            if set.records.is_empty() {
+                set = self.records(zone, &name, RecordType::CNAME, &mut node);
+            }
             let alias = match set.records.first().map(|it| &it.data) {
-                Some(RData::CNAME(alias)) if matches!(kind, RecordType::A | RecordType::AAAA) => {
-                    Some(alias.0.clone())
-                }
+                Some(RData::CNAME(alias)) if kind != RecordType::CNAME => Some(alias.0.clone()),
                 Some(_) => None,
                 None => {
                     response.add_authority(self.authority(zone));
@@ -108,19 +109,23 @@ impl<'a> Lookup<'a> {
 
     fn find_service(&self, labels: &[&[u8]]) -> Option<Node<'a>> {
         let instances = |service| self.readable(self.catalog.instances(service));
+        let tagged = |service, tag: &[u8]| {
+            let mut found = instances(service);
+            found.retain(|it| {
+                it.tags
+                    .iter()
+                    .any(|it| tag.eq_ignore_ascii_case(it.as_bytes()))
+            });
+            existing(found)
+        };
         let empty = Some(Node::Entries(Vec::new()));
         match *labels {
-            [] | [b"service"] | [b"_tcp", b"service"] => empty,
-            [service, b"service"] => existing(instances(service)),
-            [service, b"_tcp", b"service"] => existing(instances(service.strip_prefix(b"_")?)),
-            [tag, service, b"service"] => {
-                let mut found = instances(service);
-                found.retain(|it| {
-                    it.tags
-                        .iter()
-                        .any(|it| tag.eq_ignore_ascii_case(it.as_bytes()))
-                });
-                existing(found)
+            [] | [b"service"] | [[b'_', ..], b"service"] => empty,
+            [service, b"service"] | [[b'_', service @ ..], b"_tcp", b"service"] => {
+                existing(instances(service))
+            }
+            [[b'_', service @ ..], [b'_', tag @ ..], b"service"] | [tag, service, b"service"] => {
+                tagged(service, tag)
             }
             [folder] if folder == ADDRESSES.as_bytes() => empty,
             [label, folder] if folder == ADDRESSES.as_bytes() => {
@@ -172,7 +177,7 @@ impl<'a> Lookup<'a> {
                 only((*ip).into())
             }
             // A name can have only one alias, and no address beside it.
-            (A | AAAA | CNAME, Node::Entries(entries))
+            (CNAME, Node::Entries(entries))
                 if !is_apex && entries.iter().all(|it| it.ip().is_none()) =>
             {
                 records::sample(name, CNAME, entries, 1, self.random)

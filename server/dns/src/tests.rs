@@ -106,14 +106,7 @@ fn a_malformed_value_replaces_a_valid_one_and_is_counted() {
         "a b:1",
     ];
     let addresses = addresses.map(|it| format!(r#"{{"Addr":"{it}"}}"#));
-    let others = [
-        "",
-        "[]",
-        "{}",
-        r#"{"Op":1,"Addr":"a:1"}"#,
-        r#"{"Addr":"a:1","Metadata":{"weight":-1}}"#,
-        &large,
-    ];
+    let others = ["", "[]", "{}", r#"{"Op":1,"Addr":"a:1"}"#, &large];
     for value in addresses.iter().map(String::as_str).chain(others) {
         let mut catalog = catalog();
         let valid = catalog.valid_keys();

@@ -86,6 +86,14 @@ impl Url {
         })
     }
 
+    /// Parses an endpoint of a client, which may end with `/`. `HOST:PORT` gets this scheme.
+    pub fn parse_endpoint(text: &str, scheme: &str) -> Result<Self, UrlError> {
+        match text.contains("://") {
+            true => Self::parse(text.trim_end_matches('/')),
+            false => Self::parse(&format!("{scheme}://{text}")),
+        }
+    }
+
     /// The original text, with the scheme in lower case.
     pub fn as_str(&self) -> &str {
         &self.text

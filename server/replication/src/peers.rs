@@ -5,6 +5,7 @@ mod metrics;
 
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -33,10 +34,14 @@ pub const PEER_MESSAGE_BYTES_MAX: usize = 512 << 20;
 /// Message of the error for calls from a removed member, as in etcd.
 pub const MEMBER_REMOVED: &str = "the member has been permanently removed from the cluster";
 
+/// Addresses to connect to in place of peer URLs.
+pub type Routes = BTreeMap<String, SocketAddr>;
+
 /// Clients for all other members.
 pub struct Peers {
     caller: Caller,
     tls: Option<Arc<Tls>>,
+    routes: Routes,
     clients: Mutex<BTreeMap<u64, PeerClient>>,
     metrics: PeersMetrics,
     removed: Signal,
@@ -69,10 +74,17 @@ impl Peers {
         Self {
             caller: Caller::new(cluster_id, member_id, provenance),
             tls,
+            routes: Routes::new(),
             clients: Mutex::default(),
             metrics: PeersMetrics::default(),
             removed: Signal::new(),
         }
+    }
+
+    /// Reaches the members with these URLs at other addresses, without TLS.
+    #[must_use]
+    pub fn with_routes(self, routes: Routes) -> Self {
+        Self { routes, ..self }
     }
 
     /// ID of this member.
@@ -118,7 +130,10 @@ impl Peers {
     }
 
     fn dial_with(&self, name: &str, peer_urls: &[String], options: ChannelOptions) -> PeerClient {
-        let channel = Channel::new(endpoint(peer_urls, self.tls.as_ref()), options);
+        let channel = match peer_urls.iter().find_map(|url| self.routes.get(url)) {
+            Some(addr) => Channel::new(*addr, options),
+            None => Channel::new(endpoint(peer_urls, self.tls.as_ref()), options),
+        };
         PeerClient {
             name: name.into(),
             peer_urls: peer_urls.into(),

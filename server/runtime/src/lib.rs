@@ -8,6 +8,8 @@ use std::{future::Future, pin::Pin};
 mod changes;
 pub mod clock;
 pub mod disk;
+#[cfg(not(madsim))]
+mod group;
 pub mod memory;
 pub mod process;
 mod signal;
@@ -19,6 +21,8 @@ mod vital;
 mod wake;
 
 pub use changes::Changes;
+#[cfg(not(madsim))]
+pub use group::Group;
 pub use signal::Signal;
 
 /// A future with its type erased.

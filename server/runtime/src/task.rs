@@ -203,7 +203,6 @@ mod real {
             Arc, LazyLock,
             atomic::{AtomicUsize, Ordering},
         },
-        thread,
     };
 
     use tokio::{
@@ -213,7 +212,7 @@ mod real {
     };
 
     use super::ThreadHandle;
-    use crate::{vital::Vital, wake};
+    use crate::{group::start_thread, vital::Vital, wake};
 
     /// Number of threads per worker for [`super::run_blocking`]. Further work waits. There are more than a
     /// single connection can use.
@@ -305,12 +304,10 @@ mod real {
     {
         let runtime = current_thread_runtime()?;
         let (done, output) = oneshot::channel();
-        thread::Builder::new()
-            .name(name.to_owned())
-            .spawn(move || {
-                // The caller may have dropped the handle.
-                let _ = done.send(runtime.block_on(async { make_future().await }));
-            })?;
+        start_thread(name.to_owned(), runtime, || async move {
+            // The caller may have dropped the handle.
+            let _ = done.send(make_future().await);
+        })?;
         Ok(ThreadHandle { output })
     }
 
@@ -374,11 +371,9 @@ mod real {
         runtime.spawn(Vital::new(wake::run()));
         let handle = runtime.handle().clone();
         let (running, stopped) = oneshot::channel::<()>();
-        thread::Builder::new()
-            .name(format!("worker-{index}"))
-            .spawn(move || {
-                let _ = runtime.block_on(stopped);
-            })?;
+        start_thread(format!("worker-{index}"), runtime, || async {
+            let _ = stopped.await;
+        })?;
         Ok(Worker {
             handle,
             _running: Some(running),

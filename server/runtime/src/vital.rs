@@ -44,9 +44,14 @@ struct Polling;
 
 impl Drop for Polling {
     fn drop(&mut self) {
-        if thread::panicking()
-            && let Some(handler) = ON_PANIC.get()
-        {
+        if !thread::panicking() {
+            return;
+        }
+        #[cfg(not(madsim))]
+        if let Some(group) = crate::group::current() {
+            return group.fail("a background task has panicked".to_owned());
+        }
+        if let Some(handler) = ON_PANIC.get() {
             handler();
         }
     }

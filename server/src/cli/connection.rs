@@ -10,7 +10,7 @@ use super::GoDuration;
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Connection")]
 pub struct ConnectionFlags {
-    /// Client URLs or HOST:PORT of some members; the others are found [default: 127.0.0.1:2379]
+    /// Client URLs or HOST:PORT of the members; console and doctor find further ones [default: 127.0.0.1:2379]
     #[arg(
         long,
         env = "ETCDCTL_ENDPOINTS",

@@ -2,7 +2,9 @@
 
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
-use clap::{Args, Command, FromArgMatches as _, builder::NonEmptyStringValueParser, value_parser};
+use clap::{
+    ArgAction, Args, Command, FromArgMatches as _, builder::NonEmptyStringValueParser, value_parser,
+};
 use quorate_dns::{Address, DEFAULT_WEIGHT, Label, Prefix};
 
 use super::{
@@ -16,13 +18,14 @@ const TIME_MIN: Duration = Duration::from_millis(10);
 const TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The keys of a service in a file, besides `name`, with their flags.
-const KEYS: [(&str, &str); 11] = [
+const KEYS: [(&str, &str); 12] = [
     ("address", "address"),
     ("id", "id"),
     ("tags", "tag"),
     ("weight", "weight"),
     ("checks", "check"),
     ("check-cacert", "check-cacert"),
+    ("check-skip-verify", "check-skip-verify"),
     ("interval", "interval"),
     ("timeout", "timeout"),
     ("fall", "fall"),
@@ -92,6 +95,10 @@ pub struct ServiceFlags {
     /// CAs for checks with TLS [default: those of the system]
     #[arg(long, value_name = "FILE")]
     pub check_cacert: Option<PathBuf>,
+    /// Accept any certificate in checks with TLS
+    #[arg(long, value_name = "BOOL", default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
+          require_equals = true, default_missing_value = "true")]
+    pub check_skip_verify: bool,
     /// Time between the starts of two checks
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = time)]
     pub interval: Duration,
@@ -147,7 +154,7 @@ impl ServiceFlags {
     /// # Errors
     /// The file has another form, an unknown key or an invalid value.
     pub fn of_file(file: &[u8]) -> Result<Vec<Self>, String> {
-        if let Node::Map(keys) = yaml::parse(file)?
+        if let Node::Map(keys) = yaml::parse_without_duplicates(file)?
             && let [(key, Node::List(services))] = &keys[..]
             && key == "services"
             && !services.is_empty()
@@ -168,10 +175,12 @@ impl ServiceFlags {
         for (key, value) in keys {
             let values = match value {
                 Node::List(items) => items,
-                Node::Null => &[][..],
+                Node::Null => return Err(format!("{key:?} has no value; give one, or remove it")),
                 single => std::slice::from_ref(single),
             };
-            let values: Option<Vec<String>> = values.iter().map(config_file::text).collect();
+            // YAML would turn the ID 1.10 into 1.1.
+            let text = |it: &Node| config_file::text(it).filter(|_| !matches!(it, Node::Float(_)));
+            let values: Option<Vec<String>> = values.iter().map(text).collect();
             let values =
                 values.ok_or_else(|| format!("{key:?} must have text; put quotes around it"))?;
             match KEYS.iter().find(|(known, _)| known == key) {
@@ -220,6 +229,12 @@ mod tests {
         for (services, expected) in [
             ("", "at least one service"),
             ("a", "service 1: it must consist"),
+            ("{name: a, address: 'h:1', id: 1.10}", "quotes"),
+            ("{name: a, address: 'h:1', checks: }", "has no value"),
+            (
+                "{name: a, address: 'h:1', checks: tcp, checks: []}",
+                "duplicate",
+            ),
             ("{name: a}", "--address"),
             ("{name: a.b, address: 'h:1'}", "DNS name"),
             (

@@ -7,8 +7,8 @@ use clap_complete::Shell;
 use quorate_tls::cert::CertCommand;
 
 use super::{
-    BackupCommand, ConsoleCommand, DoctorCommand, ExportCommand, GatewayCommand, InspectCommand,
-    MigrateCommand, RegisterCommand, RestoreCommand, ServicesCommand, parse,
+    BackupCommand, ConsoleCommand, DevCommand, DoctorCommand, ExportCommand, GatewayCommand,
+    InspectCommand, MigrateCommand, RegisterCommand, RestoreCommand, ServicesCommand, parse,
 };
 
 /// Follows the flags in the help and in the manual page.
@@ -56,6 +56,8 @@ pub enum Subcommand {
     Config(ConfigCommand),
     /// Serve the web console on this machine, for a cluster of Quorate or etcd
     Console(Box<ConsoleCommand>),
+    /// Run a cluster for development in one process, optionally with faults
+    Dev(DevCommand),
     /// Examine a running cluster, and say what is wrong
     Doctor(Box<DoctorCommand>),
     /// Write a snapshot with all writes from the data directories of stopped members

@@ -55,7 +55,7 @@ pub(super) async fn open(
     let identity = directory.identity().clone();
     let (owner, provenance) = (&identity.owner, identity.provenance());
     let peers = Peers::new(owner.cluster_id, owner.member_id, provenance, tls.clone());
-    let peers = Arc::new(peers);
+    let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
     let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
     standing.set_directory(&identity, admission.clone());
     let services = peer_services(owner.cluster_id, &admission, standing);

@@ -7,7 +7,7 @@ use quorate_core::limits::{
     WatchLimits,
 };
 use quorate_net::ConnectionLimit;
-use quorate_replication::{raft::Traffic, replica::Observer};
+use quorate_replication::{peers::Routes, raft::Traffic, replica::Observer};
 use quorate_storage::{LogOptions, Owner, ValueOptions};
 
 use super::random_id;
@@ -69,6 +69,8 @@ pub struct Tuning {
     pub client_connections: ConnectionLimit,
     /// Called regularly on each thread that handles requests, to return unused memory to the system.
     pub release_memory: Option<fn()>,
+    /// The links of a cluster inside one process.
+    pub peer_routes: Routes,
 }
 
 impl Tuning {
@@ -93,6 +95,7 @@ impl Tuning {
             inline_command_keys: INLINE_COMMAND_KEYS_MAX,
             client_connections: ConnectionLimit::default(),
             release_memory: None,
+            peer_routes: Routes::new(),
         })
     }
 }

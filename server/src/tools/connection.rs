@@ -99,13 +99,7 @@ fn given_endpoints(flags: &ConnectionFlags) -> Result<Vec<Url>> {
         given.push(DEFAULT_ENDPOINT);
     }
     let parse = |text: &str| {
-        let url = match text.contains("://") {
-            true => Url::parse(text.trim_end_matches('/')),
-            false => Url::parse(&format!(
-                "{}://{text}",
-                if is_tls { "https" } else { "http" }
-            )),
-        };
+        let url = Url::parse_endpoint(text, if is_tls { "https" } else { "http" });
         url.map_err(|error| {
             format!("--endpoints: {error}; give HOST:PORT or http(s)://HOST:PORT").into()
         })

@@ -1,9 +1,10 @@
-//! Subcommands that examine a cluster, register services, or move data into a new one or out of a stopped one.
+//! Subcommands that run or examine a cluster, register services, or move data into a new one or out of a stopped one.
 
 pub(crate) mod backup;
 mod connection;
 pub(crate) mod console;
 mod data_dir;
+pub(crate) mod dev;
 pub(crate) mod doctor;
 mod etcd_dir;
 mod examination;

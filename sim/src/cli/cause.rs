@@ -6,13 +6,18 @@ use crate::oracles::ORACLES;
 /// it. For a panic or a process that died, it is the first line of the message, with `#` in place
 /// of each number: log indexes, terms and times differ between runs.
 ///
+/// Programs have many checks, so their cause also names the one that has failed.
+///
 /// Oracles run in the order from causes to consequences, so the first one names the failure.
 pub(super) fn cause(output: &str) -> String {
     let line = output.lines().next().unwrap_or_default();
     let reason = line
         .split_once("  FAILED  ")
         .map_or(line, |(_, reason)| reason);
-    let (name, _) = reason.split_once(": ").unwrap_or_default();
+    let (name, rest) = reason.split_once(": ").unwrap_or_default();
+    if let ("programs", Some((check, _))) = (name, rest.split_once(": ")) {
+        return format!("{name}: {check}");
+    }
     if name == "malformed history" || is_oracle(name) {
         return name.into();
     }
@@ -51,6 +56,7 @@ mod tests {
                 "x  FAILED  panic: index 62 out of 100: log\nmore",
                 "panic: index # out of #: log",
             ),
+            ("x  FAILED  programs: a.rs:7: left: 1", "programs: a.rs:7"),
             ("x  FAILED  given up after 600 s", "given up after # s"),
         ] {
             assert_eq!(cause(output), expected);

@@ -16,8 +16,13 @@ use std::{
 
 use clap::Args;
 
+use super::user::Test;
+
 /// How often to check whether a process has ended.
 const POLL: Duration = Duration::from_millis(10);
+
+/// Time limit for a run of a test, in seconds.
+const TEST_GIVE_UP_S: u64 = 120;
 
 /// How to run the processes.
 #[derive(Args, Clone)]
@@ -28,6 +33,9 @@ pub(super) struct Processes {
     /// Stop a run after this many seconds of real time. Use a low value to shrink a plan that hangs.
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     pub(super) give_up_s: u64,
+    /// Set if the program is a test, which gets its arguments in another way.
+    #[arg(skip)]
+    test: Option<Test>,
 }
 
 /// A process that has ended.
@@ -55,6 +63,14 @@ pub(super) struct Children {
 }
 
 impl Processes {
+    pub(super) fn of_test(test: Test) -> Self {
+        Self {
+            jobs: None,
+            give_up_s: TEST_GIVE_UP_S,
+            test: Some(test),
+        }
+    }
+
     pub(super) fn jobs(&self) -> usize {
         let cores = || thread::available_parallelism().map_or(1, usize::from);
         self.jobs.unwrap_or_else(cores).max(1)
@@ -69,13 +85,20 @@ impl Processes {
         let threads = jobs.map(|_| {
             let (queue, enough, program) = (queue.clone(), enough.clone(), program.to_owned());
             let give_up = Duration::from_secs(self.give_up_s);
+            let test = self.test.clone();
             thread::spawn(move || {
                 let next = || queue.lock().ok()?.next();
                 while !enough.load(Ordering::Relaxed)
                     && let Some((arguments, result)) = next()
                 {
                     let mut command = Command::new(&program);
-                    let finished = finish(command.args(arguments), give_up, &enough);
+                    let finished = match &test {
+                        None => finish(command.args(arguments), give_up, &enough),
+                        Some(test) => {
+                            test.pass(arguments, &mut command);
+                            finish(&mut command, give_up, &enough).and_then(Test::verdict)
+                        }
+                    };
                     // The receiver may have gone.
                     let _ = result.send(finished);
                 }
@@ -164,6 +187,7 @@ mod tests {
         let processes = Processes {
             jobs: Some(jobs),
             give_up_s,
+            test: None,
         };
         let runs = scripts
             .iter()

@@ -84,7 +84,7 @@ fn compare(seed: u64, paths: [&Path; 2]) -> Result<bool> {
 }
 
 /// Describes the first line that differs, with the lines before it.
-fn difference(a: &str, b: &str) -> Option<String> {
+pub(super) fn difference(a: &str, b: &str) -> Option<String> {
     let (a, b): (Vec<&str>, Vec<&str>) = (a.lines().collect(), b.lines().collect());
     let equal = a.iter().zip(&b).take_while(|(a, b)| a == b).count();
     if equal == a.len().max(b.len()) {

@@ -15,12 +15,16 @@ mod nightly;
 mod report;
 mod run;
 mod shrink;
+mod user;
 
 use std::{
+    env,
     error::Error,
+    ffi::OsString,
     fmt::Display,
     fs,
     io::{self, Write},
+    iter,
     ops::RangeInclusive,
     path::{Path, PathBuf},
     process::ExitCode,
@@ -37,6 +41,7 @@ use crate::{
 };
 use case::Case;
 use children::Processes;
+pub(crate) use user::simulate;
 
 /// Deterministic simulation of Quorate clusters.
 #[derive(Parser)]
@@ -114,12 +119,18 @@ type Result<T, E = Box<dyn Error>> = std::result::Result<T, E>;
 
 /// Parses the arguments and runs the command.
 pub fn main() -> ExitCode {
-    match dispatch(Cli::parse().command) {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::from(1),
+    execute(env::args_os().skip(1)).into()
+}
+
+/// Returns the exit code.
+fn execute(arguments: impl IntoIterator<Item = impl Into<OsString>>) -> u8 {
+    let arguments = iter::once("sim".into()).chain(arguments.into_iter().map(Into::into));
+    match dispatch(Cli::parse_from(arguments).command) {
+        Ok(true) => 0,
+        Ok(false) => 1,
         Err(error) => {
             let _ = writeln!(io::stderr(), "error: {error}");
-            ExitCode::from(2)
+            2
         }
     }
 }

@@ -8,7 +8,9 @@ use super::{
     Result, Settings,
     case::{Case, carry_out, reports},
     coverage::{self, Coverage},
-    say, seed, seeds, write,
+    say, seed, seeds,
+    user::Test,
+    write,
 };
 use crate::{mutants::Mutant, plan::Focus, run::Recording};
 
@@ -81,6 +83,7 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
     if report.is_ok {
         report.text += &format!("  {elapsed:.1} s");
     }
+    Test::announce_verdict();
     say(report.text);
     if let Some(reached) = report.reached.filter(|_| args.coverage) {
         say(coverage::line(&reached));

@@ -81,6 +81,27 @@ pub(super) fn in_file(
     settings: &Settings,
     out: &Path,
 ) -> Result<String> {
+    let sizes = reduce(path, mutant, budget, settings, out, say)?;
+    let mut text = format!("{}: {sizes}", out.display());
+    if let Some(mutant) = mutant {
+        let name = mutant.name;
+        text += &match Case::of_file(out, None).in_child(settings)?.cause() {
+            None => format!("\n  it is well without {name}"),
+            Some(cause) => format!("\n  IT FAILS WITHOUT {name}, too: {cause}"),
+        };
+    }
+    Ok(text + &format!("\n  replay: {}", Case::of_file(out, mutant).command()))
+}
+
+/// Like [`in_file`], but passes its progress to `say`, and describes only the reduction.
+pub(super) fn reduce(
+    path: &Path,
+    mutant: Option<Mutant>,
+    budget: Duration,
+    settings: &Settings,
+    out: &Path,
+    say: fn(String),
+) -> Result<String> {
     let original: Plan = read(path)?;
     if out.exists() && fs::canonicalize(path).ok() == fs::canonicalize(out).ok() {
         return Err(at_path(path)(
@@ -103,6 +124,7 @@ pub(super) fn in_file(
         runs: 0,
         said: String::new(),
         cause,
+        say,
     };
     let mut small = original.clone();
     // If the cluster does not recover in time, it must not get less time.
@@ -115,16 +137,7 @@ pub(super) fn in_file(
     write(out, &small)?;
     let (runs, seconds) = (trials.runs, begin.elapsed().as_secs_f64());
     let sizes = describe(&original, &small);
-    let path = out.display();
-    let mut text = format!("{path}: {sizes} ({runs} runs, {seconds:.0} s, {end})");
-    if let Some(mutant) = mutant {
-        let name = mutant.name;
-        text += &match Case::of_file(out, None).in_child(settings)?.cause() {
-            None => format!("\n  it is well without {name}"),
-            Some(cause) => format!("\n  IT FAILS WITHOUT {name}, too: {cause}"),
-        };
-    }
-    Ok(text + &format!("\n  replay: {}", Case::of_file(out, mutant).command()))
+    Ok(format!("{sizes} ({runs} runs, {seconds:.0} s, {end})"))
 }
 
 /// Runs candidates until the time is up.
@@ -144,6 +157,7 @@ struct Trials<'a> {
     said: String,
     /// Why the original plan fails. A candidate must fail for the same reason.
     cause: String,
+    say: fn(String),
 }
 
 impl Trials<'_> {
@@ -172,7 +186,7 @@ impl Trials<'_> {
                 write(self.out, &plans[at])?;
                 let sizes = describe(self.original, &plans[at]);
                 if self.said != sizes {
-                    say(format!("  {sizes} ({} runs)", self.runs));
+                    (self.say)(format!("  {sizes} ({} runs)", self.runs));
                     self.said = sizes;
                 }
                 return Ok(Some(at));

@@ -239,5 +239,6 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
         inline_command_keys: size(knobs.inline_command_keys),
         client_connections: ConnectionLimit::default(),
         release_memory: None,
+        peer_routes: Default::default(),
     }
 }

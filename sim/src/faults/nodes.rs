@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use madsim::time::sleep;
+use madsim::time::{Instant, sleep, timeout};
 use quorate_net::reset_connections;
 use quorate_runtime::clock::set_node_clock;
 
@@ -17,6 +17,13 @@ impl Injector {
             NodeFault::Pause => host.pause(time).await,
             NodeFault::Isolate => self.isolate_node(host, time).await,
             NodeFault::LoseResponses => self.lose_responses(host, time).await,
+            NodeFault::LoseAcknowledgement => {
+                let began = Instant::now();
+                if timeout(time, self.recorder.next_write()).await.is_ok() {
+                    self.lose_responses(host, time.saturating_sub(began.elapsed()))
+                        .await;
+                }
+            }
             NodeFault::ClockRate(ppm) => skew(host, ppm, 0, time).await,
             NodeFault::ClockJump(wall_ms) => skew(host, 0, wall_ms, time).await,
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use quorate_core::kv::KeyValue;
 
 use super::{History, Request, What};
 
@@ -40,6 +41,31 @@ pub enum NodeEvent {
     Notes(String),
     /// A check has failed. The text up to the first colon and space identifies the check.
     Fails(String),
+    /// Its program has got a lock, or has won an election.
+    Acquires {
+        /// The name of the lock or election.
+        queue: Bytes,
+        /// The fencing token.
+        token: i64,
+    },
+    /// Its program has learnt the leader of an election.
+    Observes {
+        /// The name of the election.
+        queue: Bytes,
+        /// The leader's fencing token.
+        token: i64,
+        /// The leader's value.
+        value: Bytes,
+    },
+    /// The content of a cache after a change.
+    Caches {
+        /// The prefix of its keys.
+        prefix: Bytes,
+        /// Its revision.
+        revision: i64,
+        /// Its keys, in order.
+        kvs: Vec<KeyValue>,
+    },
     /// A member has answered a DNS query.
     Resolves {
         /// The member.
@@ -51,6 +77,17 @@ pub enum NodeEvent {
         /// `HOST:PORT` of each instance, sorted.
         addresses: Vec<String>,
     },
+}
+
+impl NodeEvent {
+    /// Whether a fault begins with it.
+    pub fn is_fault(&self) -> bool {
+        match self {
+            Self::Crashes | Self::IsPaused | Self::IsCutOff | Self::LosesResponses => true,
+            Self::Clock { rate_ppm, wall_ms } => (*rate_ppm, *wall_ms) != (0, 0),
+            _ => false,
+        }
+    }
 }
 
 impl History {

@@ -46,6 +46,7 @@ impl Stats {
                     ..
                 } => stats.failed += 1,
                 What::WatchEvents { events, .. } => stats.watch_events += events.len() as u64,
+                What::Node { event, .. } if event.is_fault() => stats.faults += 1,
                 What::Fault(incident) => {
                     stats.faults += 1;
                     stats.disk_faults += u64::from(matches!(incident, Incident::DiskBreaks { .. }));

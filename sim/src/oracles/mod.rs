@@ -30,6 +30,7 @@ mod programs;
 mod proposals;
 mod queues;
 mod raft;
+mod recipes;
 mod remaining;
 mod replica_equality;
 mod service;
@@ -57,7 +58,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 23] = [
+pub const ORACLES: [Oracle; 24] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -153,6 +154,11 @@ pub const ORACLES: [Oracle; 23] = [
         name: "dns",
         promise: "A DNS answer has exactly the registered instances of a recent revision.",
         check: Check::Each(dns::check),
+    },
+    Oracle {
+        name: "recipes",
+        promise: "The locks, elections and caches of the client library agree with the keys.",
+        check: Check::Each(recipes::check),
     },
     Oracle {
         name: "programs",

@@ -8,7 +8,7 @@ use super::{Fault, MemberStep, Plan, SEED_MAX, Target, TimedFault};
 /// Why a plan is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Invalid(String);
+pub struct Invalid(pub(super) String);
 
 impl Plan {
     /// Checks that the values are consistent, and that all faults are over when the clients stop.

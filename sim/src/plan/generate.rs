@@ -16,7 +16,7 @@ pub(super) const WARM_UP_MS: u64 = 1_500;
 /// How long a correct cluster may take to recover after the last fault: this many milliseconds, and
 /// at least this many election timeouts. This covers elections, connection backoff, a snapshot over
 /// a slow link, and the expiry of leases.
-const QUIET_MS: u64 = 30_000;
+pub(super) const QUIET_MS: u64 = 30_000;
 const QUIET_ELECTIONS: u64 = 12;
 
 /// Maximum election timeout, in milliseconds. It is longer on slow links and disks: at least this
@@ -52,6 +52,8 @@ pub enum Focus {
     Repair,
     /// Instances that register themselves, and DNS queries for them, during other faults.
     Discovery,
+    /// The sessions, locks, elections and caches of the client library, during other faults.
+    Recipes,
 }
 
 impl Plan {
@@ -86,6 +88,7 @@ impl Plan {
             Focus::Failover => plan.add_failovers(),
             Focus::Repair => plan.add_log_damage(),
             Focus::Discovery => plan.add_discovery(),
+            Focus::Recipes => plan.add_recipes(),
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -213,7 +216,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
     let mut fsync_max = fsync_min * stream.pick(&[1, 4, 20]);
     let mut spares = 0;
     match focus {
-        Focus::Everything | Focus::Backups | Focus::Values => {}
+        Focus::Everything | Focus::Backups | Focus::Values | Focus::Recipes => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
         Focus::Failover | Focus::Repair | Focus::Discovery => members = stream.pick(&[3, 3, 5]),
@@ -268,6 +271,7 @@ mod tests {
             Focus::Failover,
             Focus::Repair,
             Focus::Discovery,
+            Focus::Recipes,
         ] {
             for seed in 0..500 {
                 let plan = Plan::generate(seed, focus);

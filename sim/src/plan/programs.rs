@@ -31,6 +31,10 @@ pub struct Programs {
 pub enum Suite {
     /// Instances register themselves, and a resolver asks the members for them.
     Discovery,
+    /// Programs use the locks, elections and caches of the client library.
+    Recipes,
+    /// The programs of a [`Simulation`](crate::Simulation). Only its test can run the plan.
+    User,
 }
 
 /// What happens to a node.
@@ -46,6 +50,9 @@ pub enum NodeFault {
     Isolate,
     /// Its requests arrive, but no responses do. Then its connections break.
     LoseResponses,
+    /// Like `LoseResponses`, but it begins when the cluster next commits a write. If that is one of this node,
+    /// its program does not learn the outcome.
+    LoseAcknowledgement,
     /// Its clock deviates by this many parts per million. Positive values are faster.
     ClockRate(i64),
     /// Its wall clock is ahead by this many milliseconds.
@@ -59,6 +66,7 @@ impl NodeFault {
             Self::Pause => "node-pause",
             Self::Isolate => "node-isolate",
             Self::LoseResponses => "node-lose-responses",
+            Self::LoseAcknowledgement => "node-lose-acknowledgement",
             Self::ClockRate(_) => "node-clock-rate",
             Self::ClockJump(_) => "node-clock-jump",
         }
@@ -140,6 +148,20 @@ impl Plan {
         }
     }
 
+    pub(super) fn add_recipes(&mut self) {
+        let nodes = [
+            "locker-1",
+            "locker-2",
+            "locker-3",
+            "candidate-1",
+            "candidate-2",
+            "observer",
+            "session",
+            "cache",
+        ];
+        self.add_suite(Suite::Recipes, &nodes);
+    }
+
     fn add_suite(&mut self, suite: Suite, nodes: &[&str]) {
         let nodes = nodes.iter().map(ToString::to_string).collect();
         self.programs = Some(Programs { suite, nodes });
@@ -163,9 +185,9 @@ impl Plan {
     }
 
     /// Adds faults of the nodes, and compactions that they may miss.
-    fn add_node_faults(&mut self) {
+    pub(super) fn add_node_faults(&mut self) {
         let (stream, nodes) = (&mut self.stream("node-faults"), self.nodes().to_vec());
-        let weights = [2, 3, 2, 2, 1, 1].map(|usual| usual << stream.between(0, 3));
+        let weights = [2, 3, 2, 1, 2, 1, 1].map(|usual| usual << stream.between(0, 3));
         let gap_ms = stream.between(500, 3_000);
         self.scatter(stream, gap_ms, 0, |stream| Fault::Node {
             node: stream.pick(&nodes),
@@ -185,13 +207,14 @@ impl Plan {
     }
 }
 
-fn node_fault(stream: &mut Stream, weights: &[u64; 6]) -> NodeFault {
+fn node_fault(stream: &mut Stream, weights: &[u64; 7]) -> NodeFault {
     match stream.weighted(weights) {
         0 => NodeFault::Crash,
         1 => NodeFault::Pause,
         2 => NodeFault::Isolate,
         3 => NodeFault::LoseResponses,
-        4 => NodeFault::ClockRate(mix::ppm(stream)),
+        4 => NodeFault::LoseAcknowledgement,
+        5 => NodeFault::ClockRate(mix::ppm(stream)),
         _ => NodeFault::ClockJump(mix::signed(stream, 3_600_000)),
     }
 }

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::fnv::fnv1a;
 
 /// A range of numbers, both ends included. In TOML: `[500, 4000]`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Span(pub u64, pub u64);
 
 impl Span {

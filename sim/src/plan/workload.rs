@@ -10,7 +10,7 @@ fn window_bytes() -> u32 {
 }
 
 /// The workload of the clients.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Workload {
     /// Number of clients that read and write, each with one operation at a time.

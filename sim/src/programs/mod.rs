@@ -3,14 +3,21 @@
 //! Unlike those of the `workload`, their requests are not recorded. They check
 //! their own invariants, or record what they see for an oracle.
 
+mod channel;
 #[cfg(madsim)]
 mod discovery;
 #[cfg(madsim)]
 mod hosts;
 mod node;
+#[cfg(madsim)]
+mod recipes;
 
-use std::{pin::Pin, sync::Arc};
+use std::{
+    pin::Pin,
+    sync::{Arc, OnceLock},
+};
 
+pub use channel::Channel;
 #[cfg(madsim)]
 pub(crate) use hosts::{Host, Hosts};
 pub use node::Node;
@@ -20,6 +27,9 @@ pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Sen
 
 type Program = Arc<dyn Fn(Node) -> Pin<Box<dyn Future<Output = Result>>> + Send + Sync>;
 type Invariant = Arc<dyn Fn() -> bool + Send + Sync>;
+
+/// The code of the test that has started this process.
+static OF_USER: OnceLock<Code> = OnceLock::new();
 
 /// The code of a [`Suite`](crate::plan::Suite).
 #[derive(Clone, Default)]
@@ -53,12 +63,22 @@ impl Code {
         self.final_checks.push(boxed(check));
     }
 
+    /// Makes this the code of the suite `user`.
+    pub(crate) fn install(self) {
+        OF_USER.get_or_init(|| self);
+    }
+
     #[cfg(madsim)]
     fn of(plan: &crate::plan::Plan) -> Self {
         use crate::plan::Suite;
         match plan.programs.as_ref().map(|it| it.suite) {
             None => Self::default(),
             Some(Suite::Discovery) => discovery::code(plan),
+            Some(Suite::Recipes) => recipes::code(plan),
+            Some(Suite::User) => OF_USER
+                .get()
+                .expect("this plan belongs to a test; run that with QUORATE_SIM_PLAN")
+                .clone(),
         }
     }
 }

@@ -7,6 +7,7 @@ use std::{
 
 use madsim::time::TimeHandle;
 use quorate_core::auth::AuthRequest;
+use quorate_runtime::Changes;
 
 use self::messages::Call;
 pub use self::messages::CallMessage;
@@ -54,6 +55,8 @@ struct Known {
     is_closed: bool,
     /// The members that have belonged to it.
     members: BTreeSet<u64>,
+    /// Announces each new entry.
+    commits: Arc<Changes>,
     /// What each entry did, by log index. Contains the entries that some member has applied.
     committed: BTreeMap<u64, What>,
     /// Changes of users and roles, by log index.
@@ -306,6 +309,14 @@ impl Recorder {
         self.known(|known| known.revision)
     }
 
+    /// Waits until a member applies a new revision.
+    pub async fn next_write(&self) {
+        let (commits, before) = self.known(|known| (known.commits.clone(), known.revision));
+        commits
+            .until(|| (self.revision() > before).then_some(()))
+            .await;
+    }
+
     /// Whether the run has settled: `members` have applied the same entries, all leases have ended,
     /// and all watches on these members have delivered everything.
     pub fn is_settled(&self, members: &[u64]) -> bool {
@@ -362,6 +373,7 @@ impl Known {
         } = entry
         {
             self.revision = self.revision.max(*revision);
+            self.commits.announce();
             for change in leases {
                 match change {
                     LeaseChange::Granted { lease, .. } => _ = self.leases.insert(*lease),

@@ -18,6 +18,12 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
         reason: "probes are compiled only into the simulator",
     },
     Exception {
+        rule: "madsim stays in the seams",
+        path: "server/src/lib.rs",
+        what: "madsim",
+        reason: "a cluster with real threads and ports is left out of the simulator",
+    },
+    Exception {
         rule: "openraft stays in its module",
         path: "server/runtime/src/clock.rs",
         what: "openraft_rt",

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use members::{Cluster, run};
+use members::{patient_client, run, start};
 use quorate_client::{
     Attempt, AttemptObserver, CallOptions, Client, Credentials, WatchError, prefix_range,
 };
@@ -52,8 +52,8 @@ fn observed(client: &Client) -> (Client, Arc<Noted>) {
 
 #[test]
 fn calls_use_the_next_endpoint_if_one_is_down() {
-    run(async |cluster: &mut Cluster| {
-        let (client, noted) = observed(&cluster.client());
+    run(async |cluster| {
+        let (client, noted) = observed(&patient_client(cluster));
         client.put("a", "1").await.expect("all members are up");
         assert_eq!(noted.take(), ["0 Put Ok"]);
         cluster.stop(0).await;
@@ -77,7 +77,7 @@ fn calls_use_the_next_endpoint_if_one_is_down() {
 
         client.put("a", "3").await.expect("two members are up");
         assert_eq!(noted.take(), ["1 Put Ok"]);
-        cluster.start(0).await;
+        start(cluster, 0).await;
         cluster.stop(1).await;
         client.put("a", "4").await.expect("two members are up");
         assert_eq!(noted.take(), ["1 Put Unavailable", "2 Put Ok"]);
@@ -142,8 +142,8 @@ fn create(prefix: &str, start_revision: i64) -> WatchCreateRequest {
 
 #[test]
 fn watch_gets_each_event_once_although_its_member_stops() {
-    run(async |cluster: &mut Cluster| {
-        let client = cluster.client();
+    run(async |cluster| {
+        let client = patient_client(cluster);
         client.put("w/0", "before").await.expect("put");
         let mut watch = client.watch(create("w/", 0)).await.expect("a watch");
         let mut written = Vec::new();
@@ -172,7 +172,7 @@ fn watch_gets_each_event_once_although_its_member_stops() {
             }
             assert_eq!(seen, written);
             if let Some(member) = stopped {
-                cluster.start(member).await;
+                start(cluster, member).await;
             }
         }
         watch.request_progress();
@@ -187,8 +187,8 @@ fn watch_gets_each_event_once_although_its_member_stops() {
 
 #[test]
 fn watch_of_compacted_revisions_fails() {
-    run(async |cluster: &mut Cluster| {
-        let client = cluster.client();
+    run(async |cluster| {
+        let client = patient_client(cluster);
         for value in ["1", "2", "3"] {
             client.put("a", value).await.expect("put");
         }
@@ -207,8 +207,8 @@ fn watch_of_compacted_revisions_fails() {
 fn lease_is_kept_alive_although_its_member_stops() {
     /// Long enough for a busy machine.
     const TTL_S: i64 = 9;
-    run(async |cluster: &mut Cluster| {
-        let client = cluster.client();
+    run(async |cluster| {
+        let client = patient_client(cluster);
         let grant = LeaseGrantRequest { ttl: TTL_S, id: 7 };
         client.call(grant).await.expect("a lease");
         let mut kept = client.keep_alive(7);
@@ -233,8 +233,8 @@ fn lease_is_kept_alive_although_its_member_stops() {
 
 #[test]
 fn client_with_a_password_renews_its_token() {
-    run(async |cluster: &mut Cluster| {
-        let client = cluster.client();
+    run(async |cluster| {
+        let client = patient_client(cluster);
         let as_root = |password| {
             let credentials = Credentials::password("root", password);
             observed(&client.with(|options| options.credentials = credentials))
@@ -265,7 +265,7 @@ fn client_with_a_password_renews_its_token() {
         // A restarted member does not know its former tokens.
         let mut watch = root.watch(create("a", 0)).await.expect("a watch");
         cluster.stop(0).await;
-        cluster.start(0).await;
+        start(cluster, 0).await;
         let first = root.with(|options| options.endpoint = Some(0));
         noted.take();
         first.put("a", "3").await.expect("put");

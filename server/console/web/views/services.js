@@ -127,10 +127,14 @@ function parse(value) {
   if (value.length > VALUE_BYTES_MAX) return null;
   try {
     const { op = 0, addr, metadata, output = "" } = fields(json(decode(value) ?? ""));
-    const { tags = [], weight = 1 } = fields(typeof metadata === "string" ? json(metadata) : metadata);
-    const isText = Array.isArray(tags) && [addr, output, ...tags].every((it) => typeof it === "string");
-    if (op !== 0 || !isText || weight !== (weight & 0xffff) || !isAddress(addr)) return null;
-    return { addr: String(addr), tags, weight: Number(weight), output: String(output) };
+    if (op !== 0 || typeof addr !== "string" || typeof output !== "string" || !isAddress(addr)) return null;
+    const { tags, weight } = fields(typeof metadata === "string" ? json(metadata) : metadata);
+    return {
+      addr,
+      output,
+      tags: [tags].flat().filter((it) => typeof it === "string"),
+      weight: /^\d+$/.test(weight) && weight <= 0xffff ? Number(weight) : 1,
+    };
   } catch {
     return null;
   }

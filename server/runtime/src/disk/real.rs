@@ -101,6 +101,12 @@ impl RealDisk {
         }
     }
 
+    /// Lets others open the directory before this is dropped. It must not be written any more.
+    pub fn unlock(&self) {
+        // After an error, the lock ends when the file is closed.
+        let _ = self.lock.as_ref().map(File::unlock);
+    }
+
     /// A directory whose files are opened only for reading. It is neither created nor locked.
     pub fn read_only(directory: &Path) -> Self {
         Self {

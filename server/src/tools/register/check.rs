@@ -1,7 +1,8 @@
 //! The kinds of health checks. Each attempt uses a new connection, as a new client would.
 
-use std::{fs, io, iter, path::Path, process::Stdio, sync::Arc, time::Duration};
+use std::{io, iter, pin::pin, process::Stdio, sync::Arc, time::Duration};
 
+use futures_util::future::{join, select};
 use quorate_dns::{Address, Health};
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::health::{
@@ -10,19 +11,22 @@ use quorate_proto::health::{
 use quorate_runtime::clock;
 use quorate_server::cli::ServiceFlags;
 use quorate_tls::{Tls, TlsOptions};
-use reqwest::{Certificate, redirect::Policy};
-use rustix::process::{Pid, Signal, kill_process_group};
+use reqwest::redirect::Policy;
+use rustix::process::Signal;
 use tokio::{
     io::AsyncReadExt as _,
     net::{TcpStream, unix::pipe},
     process::Command,
 };
 
-use super::program::pid;
-use crate::tools::{Result, at};
+use super::program::Leftovers;
+use crate::tools::Result;
 
 /// How much of the output of a check is kept.
 const OUTPUT_BYTES_MAX: usize = 1024;
+
+/// How long output is read after a command has exited. A process that it has detached may keep the pipe open.
+const OUTPUT_GRACE: Duration = Duration::from_millis(20);
 
 pub(super) enum Check {
     Http(reqwest::Client, reqwest::Url),
@@ -34,53 +38,45 @@ pub(super) enum Check {
 
 impl Check {
     pub(super) fn new(text: &str, flags: &ServiceFlags) -> Result<Self> {
-        let (address, authorities) = (&flags.address, flags.check_cacert.as_deref());
+        let address = &flags.address;
+        let tls = || {
+            Tls::load(TlsOptions {
+                trusted_ca_file: flags.check_cacert.clone(),
+                accepts_any_server: flags.check_skip_verify,
+                ..TlsOptions::default()
+            })
+        };
         let (kind, rest) = text.split_once(':').unwrap_or((text, ""));
         let check = match (kind, rest.strip_prefix("//")) {
-            _ if text.starts_with('/') => Self::http(&format!("http://{address}{text}"), None),
+            _ if text.starts_with('/') => Self::http(&format!("http://{address}{text}"), &tls()?),
             _ if text == "tcp" || text == "grpc" => {
                 return Self::new(&format!("{text}://{address}"), flags);
             }
-            ("http" | "https", Some(_)) => Self::http(text, authorities),
+            ("http" | "https", Some(_)) => Self::http(text, &tls()?),
             ("tcp", Some(address)) => address.parse().map(Self::Tcp).map_err(Into::into),
-            ("grpc", Some(target)) => Self::grpc("http", target, None),
-            ("grpcs", Some(target)) => Self::grpc("https", target, authorities),
+            ("grpc", Some(target)) => Self::grpc("http", target, tls()?),
+            ("grpcs", Some(target)) => Self::grpc("https", target, tls()?),
             ("cmd", _) if !rest.trim().is_empty() => Ok(Self::Command(rest.to_owned())),
             _ => Err("write /PATH, http://URL, tcp, grpc or cmd:COMMAND; see --help".into()),
         };
         check.map_err(|error| format!("the check {text:?}: {}", root_cause(&*error)).into())
     }
 
-    fn http(url: &str, authorities: Option<&Path>) -> Result<Self> {
-        let url: reqwest::Url = url.parse()?;
+    fn http(url: &str, tls: &Tls) -> Result<Self> {
+        // The same validation of certificates as for members, which accepts what private CAs often issue.
+        let mut tls = (*tls.client()).clone();
+        tls.alpn_protocols = vec![b"http/1.1".into()];
         let client = reqwest::Client::builder()
             .no_proxy()
-            .redirect(Policy::none());
-        let client = client
+            .redirect(Policy::none())
             .pool_max_idle_per_host(0)
-            .user_agent("quorate-register");
-        let client = match authorities {
-            // This works on a system without CAs, too.
-            _ if url.scheme() == "http" => client.tls_certs_only([]),
-            None => client,
-            Some(path) => {
-                let certificates =
-                    Certificate::from_pem_bundle(&fs::read(path).map_err(at(path))?)?;
-                if certificates.is_empty() {
-                    return Err(at(path)("it contains no certificate in PEM format").into());
-                }
-                client.tls_certs_only(certificates)
-            }
-        };
-        Ok(Self::Http(client.build()?, url))
+            .user_agent("quorate-register")
+            .tls_backend_preconfigured(tls);
+        Ok(Self::Http(client.build()?, url.parse()?))
     }
 
-    fn grpc(scheme: &str, target: &str, authorities: Option<&Path>) -> Result<Self> {
+    fn grpc(scheme: &str, target: &str, tls: Tls) -> Result<Self> {
         let (address, service) = target.split_once('/').unwrap_or((target, ""));
-        let tls = Tls::load(TlsOptions {
-            trusted_ca_file: authorities.map(Path::to_owned),
-            ..TlsOptions::default()
-        })?;
         let url = Url::parse(&format!("{scheme}://{}", address.parse::<Address>()?))?;
         Ok(Self::Grpc(
             Endpoint::of(&url, Some(&Arc::new(tls)))?,
@@ -159,7 +155,10 @@ async fn execute(script: &str) -> Result {
         .stderr(writer)
         .process_group(0)
         .spawn()?;
-    let group = pid(&child).map(Group);
+    let (leftovers, ended) = (
+        Leftovers::of(&child, Signal::KILL),
+        quorate_runtime::Signal::new(),
+    );
     let (mut reader, mut output) = (pipe::Receiver::from_owned_fd(reader.into())?, Vec::new());
     let reading = async {
         (&mut reader)
@@ -169,21 +168,22 @@ async fn execute(script: &str) -> Result {
         tokio::io::copy(&mut reader, &mut tokio::io::sink()).await
     };
     let waiting = async {
-        let _group = group;
-        child.wait().await
+        let status = child.wait().await;
+        drop(leftovers);
+        ended.raise();
+        status
     };
-    match tokio::try_join!(waiting, reading)? {
-        (status, _) if status.success() => Ok(()),
-        (status, _) => Err(with_output(status.to_string(), &output).into()),
-    }
-}
-
-/// Kills the processes of a check that are left when it ends or takes too long.
-struct Group(Pid);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        let _ = kill_process_group(self.0, Signal::KILL);
+    let too_late = async {
+        ended.raised().await;
+        clock::sleep(OUTPUT_GRACE).await;
+    };
+    let (status, _) = join(waiting, async {
+        select(pin!(reading), pin!(too_late)).await;
+    })
+    .await;
+    match status? {
+        status if status.success() => Ok(()),
+        status => Err(with_output(status.to_string(), &output).into()),
     }
 }
 

@@ -46,16 +46,13 @@ pub(crate) async fn run(command: RegisterCommand) -> Result<ExitCode> {
         signal = program.until_end() => (signal, Ok(())),
         (Err(error), ..) = running => (Some(Signal::TERM), Err(error)),
     };
-    let leaving = async {
-        join_all(services.into_iter().map(Service::end)).await;
-        if let (Some(_), Some(drain)) = (signal, command.drain) {
-            clock::sleep(drain).await;
-        }
-    };
-    tokio::select! {
+    let is_urgent = tokio::select! {
         biased;
-        () = leaving => {}
-        _ = program.stop_signal() => {}
+        _ = join_all(services.into_iter().map(Service::end)) => false,
+        _ = program.stop_signal() => true,
+    };
+    if let Some(drain) = command.drain.filter(|_| !is_urgent) {
+        let _ = clock::timeout(drain, program.until_end()).await;
     }
     let code = program.stop(signal).await?;
     result.map(|()| code)
@@ -141,7 +138,8 @@ impl Service {
 
     async fn end(self) {
         match self.registration.end().await {
-            Ok(()) => log(&self.title, "is deregistered"),
+            Ok(false) => {}
+            Ok(true) => log(&self.title, "is deregistered"),
             Err(status) => log(
                 &self.title,
                 &format!("stays until its lease expires: {}", status.message()),

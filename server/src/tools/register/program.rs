@@ -20,7 +20,7 @@ use crate::tools::Result;
 /// These signals end the registration before the program gets them.
 const STOPPING: [Signal; 3] = [Signal::TERM, Signal::INT, Signal::QUIT];
 
-/// These are only passed on. Without a program, they end the registration.
+/// These are only passed on. Without a program, they are ignored.
 const PASSED_ON: [Signal; 3] = [Signal::HUP, Signal::USR1, Signal::USR2];
 
 /// As in a shell, the exit code after a signal is this plus its number.
@@ -30,6 +30,8 @@ pub(super) struct Program {
     /// `None` if there is no program.
     child: Option<Child>,
     signals: Signals,
+    /// A wrapper script may exit before the server that it has started.
+    _rest: Option<Leftovers>,
 }
 
 struct Signals(Vec<(Signal, unix::Signal)>);
@@ -60,13 +62,20 @@ impl Program {
             child.map_err(|error| format!("cannot run {program:?}: {error}"))
         };
         let child = command.split_first().map(spawn).transpose()?;
-        Ok(Self { child, signals })
+        let _rest = child
+            .as_ref()
+            .and_then(|it| Leftovers::of(it, Signal::TERM));
+        Ok(Self {
+            child,
+            signals,
+            _rest,
+        })
     }
 
     /// Waits for a signal that is to stop the program. Returns `None` if the program exits first.
     pub(super) async fn until_end(&mut self) -> Option<Signal> {
         let Some(child) = &mut self.child else {
-            return Some(self.signals.next().await);
+            return Some(self.signals.next_stopping().await);
         };
         loop {
             tokio::select! {
@@ -84,7 +93,7 @@ impl Program {
     pub(super) async fn stop_signal(&mut self) -> Signal {
         match self.until_end().await {
             Some(signal) => signal,
-            None => self.signals.next().await,
+            None => self.signals.next_stopping().await,
         }
     }
 
@@ -108,6 +117,15 @@ impl Program {
 }
 
 impl Signals {
+    async fn next_stopping(&mut self) -> Signal {
+        loop {
+            let signal = self.next().await;
+            if STOPPING.contains(&signal) {
+                return signal;
+            }
+        }
+    }
+
     async fn next(&mut self) -> Signal {
         poll_fn(|context| {
             let mut all = self.0.iter_mut();
@@ -120,8 +138,23 @@ impl Signals {
     }
 }
 
+/// When this is dropped, the processes that are left in the group of a child get a signal.
+pub(super) struct Leftovers(Pid, Signal);
+
+impl Leftovers {
+    pub(super) fn of(child: &Child, signal: Signal) -> Option<Self> {
+        Some(Self(pid(child)?, signal))
+    }
+}
+
+impl Drop for Leftovers {
+    fn drop(&mut self) {
+        let _ = kill_process_group(self.0, self.1);
+    }
+}
+
 /// Returns `None` if the process has exited.
-pub(super) fn pid(child: &Child) -> Option<Pid> {
+fn pid(child: &Child) -> Option<Pid> {
     Pid::from_raw(child.id()?.try_into().ok()?)
 }
 

@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use quorate_proto::etcdserverpb::LeaseLeasesRequest;
+
 use super::*;
 use crate::harness::{FAST, Port, programs, run};
 
@@ -82,7 +84,7 @@ fn each_kind_of_check_passes_and_fails() {
             [cluster.members[0].client_port(), closed.number()].map(|it| format!("127.0.0.1:{it}"));
         let cases = [
             (
-                "checks: [/version, tcp, grpc, 'cmd:sleep 100 &']".to_owned(),
+                "checks: [/version, tcp, grpc, 'cmd:sleep 100 & setsid sleep 3 &']".to_owned(),
                 "passing".to_owned(),
             ),
             (
@@ -157,12 +159,97 @@ fn two_processes_with_one_id_take_turns() {
                 &["web", "--id=same", "--ttl=1m", address],
             )
         };
-        let _first = start("--address=a:1");
+        let first = start("--address=a:1");
         lists(&cluster, "same a:1").await;
+        // The first process loses its lease, and must not take the key back with a new one.
+        first.signal("STOP");
+        let client = cluster.members[0].client();
+        let leases = client
+            .call(LeaseLeasesRequest {})
+            .await
+            .expect("leases")
+            .leases;
+        client.revoke(leases[0].id).await.expect("revoked");
         let second = start("--address=b:1");
+        lists(&cluster, "same b:1").await;
+        first.signal("CONT");
         logs(&directory, "was replaced").await;
         assert!(services(&cluster).contains("same b:1"));
+        // Without a program, this signal has no effect.
+        first.signal("HUP");
         second.signal("TERM");
         lists(&cluster, "same a:1").await;
+    });
+}
+
+#[test]
+fn without_space_a_passing_instance_outlasts_an_outage_and_a_failing_one_is_removed() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 1, &[LISTEN]).await;
+        let flags = [
+            "web",
+            "--address=10.0.0.1:1",
+            "--ttl=6s",
+            "--interval=100ms",
+            "--timeout=1m",
+            "--check=cmd:test ! -e ill",
+        ];
+        let _agent = register(&cluster, &directory, &flags);
+        logs(&directory, "is registered").await;
+        let member = &mut cluster.members[0];
+        assert!(member.stop().await.success());
+        fs::write(directory.join("register.log"), "").expect("emptied");
+        logs(&directory, "cannot be updated").await;
+        member.add_flags(&["--quota-backend-bytes=1"]);
+        member.start();
+        logs(&directory, "is registered").await;
+        resolves(member, "web.service.quorate", "10.0.0.1").await;
+        fs::write(directory.join("ill"), "").expect("written");
+        resolves(member, "web.service.quorate", "NXDomain").await;
+        logs(&directory, "space exceeded").await;
+    });
+}
+
+#[test]
+fn checks_with_tls_verify_the_certificate() {
+    run(async |directory| {
+        let (mut cluster, port) = (Cluster::stopped(&directory, 1, FAST), Port::free());
+        let certs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/clients/certs");
+        let (member, certs, address) = (
+            &mut cluster.members[0],
+            certs.display(),
+            format!("127.0.0.1:{}", port.number()),
+        );
+        member.add_flags(&[
+            &format!(
+                "--listen-client-urls={},https://{address}",
+                member.client_url()
+            ),
+            &format!("--cert-file={certs}/server.crt"),
+            &format!("--key-file={certs}/server.key"),
+        ]);
+        member.start();
+        member.serves().await;
+        let checks = ["https://{}/version", "grpcs://{}"].map(|it| it.replace("{}", &address));
+        for (flag, expected) in [
+            (&*format!("--check-cacert={certs}/ca.crt"), "passing"),
+            ("--check-skip-verify=false", "certificate"),
+            ("--check-skip-verify", "passing"),
+        ] {
+            let _agent = register(
+                &cluster,
+                &directory,
+                &[
+                    "web",
+                    "--address=a:1",
+                    "--check",
+                    &checks[0],
+                    "--check",
+                    &checks[1],
+                    flag,
+                ],
+            );
+            lists(&cluster, expected).await;
+        }
     });
 }

@@ -17,5 +17,8 @@ text_form!(NodeEvent {
     Clock { rate_ppm, wall_ms } = "clock ppm={} wall_ms={}",
     Notes(text) = "notes {}",
     Fails(text) = "fails {}",
+    Acquires { queue, token } = "acquires {} token={}",
+    Observes { queue, token, value } = "observes {} token={} {}",
+    Caches { prefix, revision, kvs } = "caches {} @{} {}",
     Resolves { member, service, took_ns, addresses } = "resolves at n{} {} took_ns={} {}",
 });

@@ -46,8 +46,10 @@ function paintNotes(pen, lane) {
     pen.fillRect(x - 0.75, y - half, 1.5, 2 * half);
     if (row >= 0) {
       const text = clipped(pen, nodeText(record), NOTE_WIDTH_MAX);
-      pen.fillText(text, x + 4, y);
-      free[row] = x + pen.measureText(text).width + 12;
+      const width = pen.measureText(text).width + 4;
+      const isLeft = x + width > view.width && x - width >= Math.max(free[row], GUTTER);
+      pen.fillText(text, isLeft ? x - width : x + 4, y);
+      free[row] = x + (isLeft ? 0 : width) + 8;
     }
     hit(x - 3, y - half, x + 3, y + half, [record], lane.label);
     drawn += 1;

@@ -60,11 +60,13 @@ const SEAMS: &[&str] = &[
     "sim/",
 ];
 
-/// Modules of the program `quorate` and not of its library, which is all that the simulator uses.
+/// Modules that are not compiled for the simulator: those of the program `quorate`, and the cluster with
+/// real threads.
 const PROGRAM: &[&str] = &[
     "server/src/main.rs",
     "server/src/backup_store/",
     "server/src/tools/",
+    "server/src/local/",
     "server/src/log_outputs",
     "server/src/tcp_proxy",
 ];

@@ -1,0 +1,116 @@
+//! Shrinks a failed run of a test, writes its report, and says how to go on.
+
+use std::{env, path::Path, time::Duration};
+
+use super::{PLAN, Runs, SEEDS, test::quoted};
+use crate::{
+    cli::{Result, case::Report, shrink, write},
+    history::History,
+    report::{About, page},
+};
+
+/// Replaces [`SHRINK_TIME`].
+const SHRINK_SECONDS: &str = "QUORATE_SIM_SHRINK_SECONDS";
+const SHRINK_TIME: Duration = Duration::from_secs(30);
+
+/// Parts of messages, each with advice.
+const ADVICE: [(&str, &str); 3] = [
+    (
+        "Tokio 1.x runtime",
+        "The real tokio is not simulated. Use Node::sleep, or madsim-tokio in place of tokio.",
+    ),
+    (
+        "std/src/sys/thread",
+        "Threads are not simulated. Use tasks of madsim-tokio instead.",
+    ),
+    (
+        "given up after",
+        "A program blocks or spins. Let each loop await something, and hold no lock of std across an await.",
+    ),
+];
+
+impl Runs {
+    pub(super) fn describe_seed(&self, seed: u64, plan: &Path, report: &Report) -> Result<String> {
+        let mut text = format!("seed {seed} has failed: {}", reason(report));
+        text += &format!(
+            "\n  replay: {}",
+            self.test.command(SEEDS, &seed.to_string())
+        );
+        if !has_trace(report) {
+            return Ok(text);
+        }
+        self.check_determinism(plan)
+            .map_err(|error| format!("{error}\n{text}"))?;
+        let small = self.test.output().join(format!("seed-{seed}.toml"));
+        let sizes = shrink::reduce(plan, None, shrink_time()?, &self.settings, &small, drop)?;
+        text += &format!("\n  shrunk: {sizes}{}", self.write_report(&small)?);
+        let [small, saved] =
+            [small, self.test.saved_plans()].map(|it| quoted(&it.to_string_lossy()));
+        Ok(text + &format!("\n  keep:   mkdir -p {saved} && cp {small} {saved}"))
+    }
+
+    pub(super) fn describe_saved(&self, plan: &Path, report: &Report) -> Result<String> {
+        let text = format!("{} has failed: {}", plan.display(), reason(report));
+        match has_trace(report) {
+            true => Ok(text + &self.write_report(plan)?),
+            false => Ok(text),
+        }
+    }
+
+    /// Returns lines with the command for this plan, and with the paths of its trace and its page.
+    fn write_report(&self, plan: &Path) -> Result<String> {
+        let text = self.trace(plan)?;
+        let history: History = text.parse()?;
+        let name = self
+            .test
+            .output()
+            .join(plan.file_name().unwrap_or_default());
+        let [trace, html] = ["trace", "html"].map(|it| name.with_extension(it));
+        let about = About {
+            title: self.test.title().to_owned(),
+            // Shrinking may have changed it.
+            seed: None,
+            command: self.test.command(PLAN, &plan.to_string_lossy()),
+            panic: None,
+        };
+        write(&trace, text)?;
+        write(&html, page(&about, &history))?;
+        Ok(format!(
+            "\n  plan:   {}\n  trace:  {}\n  report: {}",
+            about.command,
+            trace.display(),
+            html.display()
+        ))
+    }
+}
+
+/// There is none if the process has died or hangs.
+fn has_trace(report: &Report) -> bool {
+    report.text.contains("\n  trace: ")
+}
+
+/// Returns the verdict of a report without its files, which are temporary.
+fn reason(report: &Report) -> String {
+    let text = report
+        .text
+        .split_once("  FAILED  ")
+        .map_or(&*report.text, |(_, rest)| rest);
+    let text = text
+        .rsplit_once("\n  plan: ")
+        .map_or(text, |(first, _)| first);
+    let advice = ADVICE.iter().filter(|(part, _)| text.contains(part));
+    advice.fold(
+        text.trim_start_matches("programs: ").to_owned(),
+        |text, (_, it)| format!("{text}\n  {it}"),
+    )
+}
+
+fn shrink_time() -> Result<Duration> {
+    let Ok(text) = env::var(SHRINK_SECONDS) else {
+        return Ok(SHRINK_TIME);
+    };
+    let seconds: u32 = text
+        .parse()
+        .map_err(|_| format!("{SHRINK_SECONDS}: `{text}` is no whole number"))?;
+    Ok(Duration::from_secs(seconds.into()))
+}
