@@ -107,6 +107,8 @@ pub struct Config {
     pub force_new_cluster: bool,
     /// Which changes of the members are refused.
     pub member_rules: Rules,
+    /// Whether all changes of the members are refused, as in a local cluster.
+    pub has_fixed_members: bool,
     /// Which requests are logged.
     pub slow_requests: SlowRequestLimits,
     /// Whether the memory of the process must not be swapped out.
@@ -288,6 +290,7 @@ impl Config {
                 learners_max: options.max_learners,
             },
             slow_requests,
+            has_fixed_members: false,
             locks_memory: options.memory_mlock,
             corruption_check,
             traces,

@@ -76,6 +76,7 @@ impl Simulation {
     }
 
     /// Sets the simulated time in which there are faults. It is extended to the end of the scripted ones.
+    /// Longer runs have longer faults; choose at least four times your longest lease.
     pub fn duration(mut self, time: Duration) -> Self {
         self.scenario.run_ms = milliseconds(time);
         self
@@ -119,7 +120,7 @@ impl Simulation {
 
     /// Adds a machine that runs a program. The program starts again after a crash, and after it has returned
     /// an error. What it has captured survives that, like a disk. A panic fails the run, and so does an error
-    /// more than 20 seconds after the last fault.
+    /// more than 20 seconds after the last fault, or a program that does not finish.
     pub fn node(
         mut self,
         name: impl Into<String>,
@@ -128,6 +129,18 @@ impl Simulation {
         let name = name.into();
         self.scenario.nodes.push(name.clone());
         self.code.node(name, program);
+        self
+    }
+
+    /// Like [`Self::node`], for a program that may run forever. Check its progress in [`Self::finally`].
+    pub fn daemon(
+        mut self,
+        name: impl Into<String>,
+        program: impl AsyncFn(Node) -> Result + Send + Sync + 'static,
+    ) -> Self {
+        let name = name.into();
+        self.scenario.nodes.push(name.clone());
+        self.code.daemon(name, program);
         self
     }
 
@@ -141,8 +154,8 @@ impl Simulation {
         self
     }
 
-    /// Adds a check that runs after the last fault: when all programs have finished, or else after 25
-    /// seconds, while they still run. An error or a panic fails the run.
+    /// Adds a check that runs after the last fault, when the programs have finished and daemons have had
+    /// 25 seconds to recover. An error or a panic fails the run.
     pub fn finally(mut self, check: impl AsyncFn(Node) -> Result + Send + Sync + 'static) -> Self {
         self.code.finally(check);
         self

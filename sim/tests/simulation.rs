@@ -106,6 +106,15 @@ mod simulated {
     }
 
     #[test]
+    #[should_panic = "a program hangs: b has not finished"]
+    fn only_a_daemon_may_run_forever() {
+        calm()
+            .daemon("a", async |_| pending().await)
+            .node("b", async |_| pending().await)
+            .run();
+    }
+
+    #[test]
     #[should_panic = "without a verdict"]
     fn a_program_that_exits_does_not_pass() {
         calm().node("a", async |_| process::exit(0)).run();

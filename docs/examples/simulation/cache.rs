@@ -82,7 +82,7 @@ fn simulation(follow: impl AsyncFn(Node, &Routes) -> Result + Send + Sync + 'sta
     let seen = routes.clone();
     Simulation::new()
         .node("deployer", deploy)
-        .node("proxy", async move |node| follow(node, &routes).await)
+        .daemon("proxy", async move |node| follow(node, &routes).await)
         .finally(async move |node| {
             let stored = node
                 .client()

@@ -119,9 +119,10 @@ impl Session {
     /// # Errors
     /// See [`Client::call`]. The lease then expires.
     pub async fn close(self) -> Result<(), Status> {
+        let revoked = self.client.revoke(self.lease).await;
+        // Only now, so that the lease is revoked in the background if this future is dropped.
         self.state.ended.raise();
-        self.state.dropped.raise();
-        self.client.revoke(self.lease).await
+        revoked
     }
 }
 

@@ -12,9 +12,13 @@ use tonic::{Request, Response, Status};
 use super::{context::Context, convert, errors::ApiError, metadata, permission};
 use crate::ids;
 
+const FIXED_MEMBERS: &str =
+    "the members of a local cluster cannot be changed; start separate servers for that";
+
 pub(super) struct ClusterService {
     context: Context,
-    rules: Rules,
+    /// `None` if the members are fixed.
+    rules: Option<Rules>,
 }
 
 #[tonic::async_trait]
@@ -98,9 +102,7 @@ impl Cluster for ClusterService {
         let id = request.into_inner().id;
         let promotions = &self.context.node.metrics().promotions;
         let promoted = self.change(&MemberChange::Promote { id }).await;
-        let members = promoted
-            .map_err(Status::from)
-            .inspect_err(|status| promotions.failed(status.message()))?;
+        let members = promoted.inspect_err(|status| promotions.failed(status.message()))?;
         promotions.successes.increment();
         Ok(Response::new(MemberPromoteResponse {
             header: self.header(),
@@ -110,13 +112,16 @@ impl Cluster for ClusterService {
 }
 
 impl ClusterService {
-    pub(super) fn new(context: Context, rules: Rules) -> Self {
+    pub(super) fn new(context: Context, rules: Option<Rules>) -> Self {
         Self { context, rules }
     }
 
-    async fn change(&self, change: &MemberChange) -> Result<Members, ApiError> {
-        let changed = self.context.node.change_members(change, self.rules).await;
-        changed.map_err(ApiError::from)
+    async fn change(&self, change: &MemberChange) -> Result<Members, Status> {
+        let rules = self
+            .rules
+            .ok_or_else(|| Status::failed_precondition(FIXED_MEMBERS))?;
+        let changed = self.context.node.change_members(change, rules).await;
+        Ok(changed.map_err(ApiError::from)?)
     }
 
     /// Returns the ID of a new member. etcd uses the time instead of the log index. Since an ID is

@@ -85,7 +85,7 @@ pub(crate) fn services(
     node: Arc<Node>,
     stop: Signal,
     level: MetricsLevel,
-    rules: Rules,
+    rules: Option<Rules>,
 ) -> GrpcServices {
     let received_max = received_bytes_max(&node);
     let context = Context::new(node, stop);

@@ -21,6 +21,20 @@ pub const MEMBERS_MAX: usize = 9;
 /// A new member fills its first segments with zeros, so small ones let it start sooner.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
+/// Prefixes of the flags that affect the whole process, or the files and the founding of a member.
+const REFUSED_FLAGS: &[&str] = &[
+    "backup-to",
+    "config-file",
+    "data-dir",
+    "discovery",
+    "enable-log",
+    "force-new-cluster",
+    "join",
+    "log",
+    "memory-mlock",
+    "wal-dir",
+];
+
 /// The settings of a [`LocalCluster`].
 ///
 /// ```
@@ -81,8 +95,8 @@ impl Builder {
         Self { port, ..self }
     }
 
-    /// Adds a flag of `quorate` for all members. Those for names, URLs, data directories and scheduled
-    /// backups are refused.
+    /// Adds a flag of `quorate` for all members. Those for names, URLs, data directories, logs and
+    /// scheduled backups are refused. Only the first member opens the ports for DNS and metrics.
     pub fn flag(mut self, flag: impl Into<String>) -> Self {
         self.flags.push(flag.into());
         self
@@ -161,20 +175,14 @@ impl Builder {
             ("initial-advertise-peer-urls", peer_url(number)),
             ("initial-cluster", all.join(",")),
         ];
-        let reserved =
-            own.iter()
-                .map(|(flag, _)| *flag)
-                .chain(["data-dir", "backup-to", "force-new-cluster"]);
-        let given = self.flags.iter().filter_map(|it| {
+        let reserved = || own.iter().map(|(flag, _)| flag).chain(REFUSED_FLAGS);
+        let mut given = self.flags.iter().filter_map(|it| {
             it.strip_prefix('-')?
                 .trim_start_matches('-')
                 .split('=')
                 .next()
         });
-        if let Some(flag) = given
-            .into_iter()
-            .find(|flag| reserved.clone().any(|it| it == *flag))
-        {
+        if let Some(flag) = given.find(|flag| reserved().any(|it| flag.starts_with(it))) {
             return Err(format!(
                 "--{flag} cannot be set for a member of a local cluster; remove it"
             ));
@@ -182,6 +190,11 @@ impl Builder {
         let own = own.map(|(flag, value)| format!("--{flag}={value}"));
         let mut config = Config::from_flags(own.iter().chain(&self.flags).map(String::as_str))?;
         config.data_dir = directory.join(name(number));
+        config.has_fixed_members = true;
+        // Only one member can listen on these ports.
+        if number > 0 {
+            (config.dns, config.metrics) = (None, Vec::new());
+        }
         Ok(config)
     }
 }

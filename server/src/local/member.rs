@@ -109,6 +109,10 @@ impl Member {
         self.process = None;
     }
 
+    pub(super) fn config(&self) -> &Config {
+        &self.setup.config
+    }
+
     pub(super) fn serving(&self) -> Option<&Serving> {
         self.process.as_ref()?.serving.as_ref()
     }
@@ -153,14 +157,12 @@ impl Setup {
                 stopped,
             });
         }
-        let removal = stop.unless_raised(async {
-            server.ready().await;
+        if stop.unless_raised(server.ready()).await.is_some() {
             ready.raise();
-            server.removed().await
-        });
-        let removal = removal.await;
+        }
+        stop.raised().await;
         server.stop().await;
-        removal.map_or(Ok(()), Err)
+        Ok(())
     }
 }
 

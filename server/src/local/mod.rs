@@ -118,6 +118,14 @@ impl LocalCluster {
             .collect()
     }
 
+    /// The URL of the first member's web console, unless a flag has turned it off.
+    pub fn console(&self) -> Option<String> {
+        self.members[0]
+            .config()
+            .wants_console
+            .then(|| format!("{}{}", self.endpoints()[0], quorate_console::PATH))
+    }
+
     /// Returns a new client of all members.
     pub fn client(&self) -> Client {
         Client::new(
@@ -217,7 +225,7 @@ impl LocalCluster {
         self.network.set_isolated(member, true);
     }
 
-    /// Undoes [`Self::isolate`].
+    /// Undoes [`Self::isolate`]. A linearizable read from the member waits until it has caught up.
     pub fn reconnect(&self, member: usize) {
         self.network.set_isolated(member, false);
     }

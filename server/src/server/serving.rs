@@ -205,7 +205,7 @@ pub(super) fn client_calls(
         node.clone(),
         end_streams.clone(),
         config.metrics_level,
-        config.member_rules,
+        (!config.has_fixed_members).then_some(config.member_rules),
     );
     let metrics = node.metrics().clone();
     let calls = calls.with_observer(Arc::new(RequestTimes(metrics.clone())));

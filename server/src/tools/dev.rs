@@ -71,11 +71,9 @@ async fn serve(command: &DevCommand) -> Result<Infallible> {
         "removes"
     };
     say(format!("export ETCDCTL_ENDPOINTS={}", endpoints.join(",")));
-    say(format!(
-        "# The console is at {}{}",
-        endpoints[0],
-        quorate_console::PATH
-    ));
+    if let Some(url) = cluster.console() {
+        say(format!("# The console is at {url}"));
+    }
     say(format!(
         "# Ctrl-C stops the cluster, and {fate} its data in {:?}.",
         cluster.directory()

@@ -2,7 +2,10 @@
 
 use std::{fs, net::TcpStream, time::Duration};
 
-use quorate_client::{Client, etcdserverpb::RangeRequest};
+use quorate_client::{
+    Client,
+    etcdserverpb::{MemberRemoveRequest, RangeRequest, StatusRequest},
+};
 use quorate_server::local::{Error, LocalCluster};
 
 use crate::harness::{eventually, run};
@@ -95,12 +98,25 @@ fn mistakes_are_refused_and_lose_nothing() {
         let settings = || LocalCluster::builder().members(3).directory(&directory);
         let cluster = settings().start().await.expect("it starts");
         put(&cluster.client(), "key").await;
+        let id = cluster
+            .client()
+            .call(StatusRequest {})
+            .await
+            .expect("status")
+            .leader;
+        let refusal = cluster
+            .client()
+            .call(MemberRemoveRequest { id })
+            .await
+            .expect_err("refused");
+        assert!(refusal.message().contains("cannot be changed"), "{refusal}");
         for (wrong, expected) in [
             (settings(), "in use"),
             (settings().members(0), "1 to 9"),
             (settings().members(1), "has a cluster of 3"),
             (settings().directory(directory.join("m0")), "single server"),
             (settings().flag("-data-dir=x"), "--data-dir cannot be set"),
+            (settings().flag("--log-level=debug"), "cannot be set"),
             (settings().flag("--nonsense"), "nonsense"),
         ] {
             let error = wrong.start().await.err().expect(expected).to_string();

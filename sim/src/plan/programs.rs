@@ -9,8 +9,10 @@ use super::{Fault, Focus, Plan, Span, Stream, Target, mix};
 /// Maximum number of nodes.
 const NODES_MAX: usize = 64;
 
-/// The longest fault of a node, in milliseconds. It outlasts usual leases.
+/// The longest fault of a node, in milliseconds, in a run of the usual duration. In a longer run, a seed
+/// can stretch faults and the gaps between them, so that they outlast longer leases.
 const NODE_FAULT_MS_MAX: u64 = 15_000;
+const USUAL_RUN_MS: u64 = 20_000;
 
 /// Time in which a cluster recovers from a kill after the member has started again, in milliseconds.
 const RECOVERY_MS: u64 = 3_000;
@@ -188,13 +190,16 @@ impl Plan {
     pub(super) fn add_node_faults(&mut self) {
         let (stream, nodes) = (&mut self.stream("node-faults"), self.nodes().to_vec());
         let weights = [2, 3, 2, 1, 2, 1, 1].map(|usual| usual << stream.between(0, 3));
-        let gap_ms = stream.between(500, 3_000);
+        let stretch = self
+            .stream("stretch")
+            .between(1, (self.schedule.run_ms / USUAL_RUN_MS).max(1));
+        let gap_ms = stretch * stream.between(500, 3_000);
         self.scatter(stream, gap_ms, 0, |stream| Fault::Node {
             node: stream.pick(&nodes),
             fault: node_fault(stream, &weights),
             for_ms: match stream.chance(50) {
                 true => stream.magnitude(10, 2_000),
-                false => stream.between(2_000, NODE_FAULT_MS_MAX),
+                false => stretch * stream.between(2_000, NODE_FAULT_MS_MAX),
             },
         });
         if stream.chance(70) {

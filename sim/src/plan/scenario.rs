@@ -9,6 +9,9 @@ use super::{
 /// Maximum duration of the faults, in milliseconds.
 const RUN_MS_MAX: u64 = 3_600_000;
 
+/// Minimum duration with random faults, in milliseconds. In a shorter run, most seeds would have none.
+const RUN_MS_MIN: u64 = 5_000;
+
 /// What a test has chosen. The rest of its plans follows from their seeds.
 pub(crate) struct Scenario {
     pub(crate) members: u64,
@@ -24,6 +27,11 @@ impl Scenario {
         if run_ms > RUN_MS_MAX {
             return Err(Invalid(format!(
                 "a run lasts at most {RUN_MS_MAX} ms; use more seeds instead"
+            )));
+        }
+        if self.has_random_faults && run_ms < RUN_MS_MIN {
+            return Err(Invalid(format!(
+                "random faults need a duration of at least {RUN_MS_MIN} ms"
             )));
         }
         let mut plan = Plan {
@@ -148,6 +156,26 @@ mod tests {
             let plan = scenario(seed % 7 + 1, &["a", "b"]).plan(seed).unwrap();
             assert_eq!(plan.to_string().parse(), Ok(plan));
         }
+    }
+
+    #[test]
+    fn a_longer_run_has_faults_that_outlast_a_longer_lease() {
+        let long = Scenario {
+            run_ms: 240_000,
+            ..scenario(3, &["a"])
+        };
+        let has_one = |seed: &u64| {
+            long.plan(*seed).unwrap().schedule.faults.iter().any(|it| {
+                matches!(
+                    it.fault,
+                    Fault::Node {
+                        for_ms: 60_000..,
+                        ..
+                    }
+                )
+            })
+        };
+        assert!((1..=50).filter(has_one).count() >= 10);
     }
 
     #[test]

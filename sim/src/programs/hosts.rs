@@ -38,7 +38,10 @@ const RESTART_DELAY: Duration = Duration::from_millis(500);
 /// After the last fault, programs may return errors for this time.
 const RECOVERY: Duration = Duration::from_secs(20);
 
-/// After that, programs that have not finished run for this time before the final checks.
+/// After that, all programs except daemons must finish within this time plus the duration of the faults.
+const FINISHING: Duration = Duration::from_secs(60);
+
+/// After that, daemons run for this time before the final checks.
 const STEADY: Duration = Duration::from_secs(5);
 
 /// Time limit of a final check.
@@ -55,6 +58,7 @@ thread_local! {
 /// All nodes with programs.
 pub(crate) struct Hosts {
     hosts: Vec<Arc<Host>>,
+    finite: Vec<String>,
     final_checks: Vec<Program>,
     run: Arc<Run>,
 }
@@ -138,6 +142,7 @@ impl Hosts {
         }
         Self {
             hosts,
+            finite: code.finite,
             final_checks: code.final_checks,
             run,
         }
@@ -196,6 +201,24 @@ impl Hosts {
         })
         .await;
         run.recovered.raise();
+        let limit = FINISHING + Duration::from_millis(run.plan.schedule.run_ms);
+        let unfinished = || {
+            self.finite
+                .iter()
+                .find(|name| !self.named(name).state().is_finished)
+        };
+        let _ = timeout(
+            limit,
+            run.changes.until(|| unfinished().is_none().then_some(())),
+        )
+        .await;
+        if let Some(name) = unfinished() {
+            let text = format!(
+                "a program hangs: {name} has not finished {:?} after the last fault. If it should run forever, add it with `daemon`",
+                RECOVERY + limit
+            );
+            return run.fail(name, text);
+        }
         let _ = timeout(STEADY, finished()).await;
         for (number, check) in (1..).zip(&self.final_checks) {
             let checking = spawn_local(run.clone().execute(check.clone(), run.node(CHECKS)));

@@ -35,13 +35,25 @@ static OF_USER: OnceLock<Code> = OnceLock::new();
 #[derive(Clone, Default)]
 pub struct Code {
     nodes: Vec<(String, Program)>,
+    /// The nodes whose programs must finish.
+    finite: Vec<String>,
     invariants: Vec<(String, Invariant)>,
     final_checks: Vec<Program>,
 }
 
 impl Code {
-    /// Adds the program of a node.
+    /// Adds the program of a node, which must finish.
     pub fn node(
+        &mut self,
+        name: String,
+        program: impl AsyncFn(Node) -> Result + Send + Sync + 'static,
+    ) {
+        self.finite.push(name.clone());
+        self.daemon(name, program);
+    }
+
+    /// Adds the program of a node, which may run forever.
+    pub fn daemon(
         &mut self,
         name: impl Into<String>,
         program: impl AsyncFn(Node) -> Result + Send + Sync + 'static,

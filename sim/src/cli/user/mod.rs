@@ -21,7 +21,10 @@ use super::{
     determinism::difference,
     keep, seeds, write,
 };
-use crate::{plan::Scenario, programs::Code};
+use crate::{
+    plan::{Scenario, Suite},
+    programs::Code,
+};
 
 /// Replaces the seeds of all tests, as in `7` or `1..1000`.
 const SEEDS: &str = "QUORATE_SIM_SEEDS";
@@ -102,7 +105,15 @@ impl Runs {
     }
 
     fn check_saved(&self, plan: &Path) -> Result<()> {
-        let report = Case::of_file(plan, None).in_child(&self.settings)?;
+        let case = Case::of_file(plan, None);
+        if case
+            .plan()?
+            .programs
+            .is_none_or(|it| it.suite != Suite::User)
+        {
+            return Err(format!("{} would not run the programs of this test; it needs suite = \"user\" in [programs]", plan.display()).into());
+        }
+        let report = case.in_child(&self.settings)?;
         if !report.is_ok {
             return Err(self.describe_saved(plan, &report)?.into());
         }
