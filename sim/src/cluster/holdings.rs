@@ -88,9 +88,10 @@ fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
 }
 
 /// Whether all queues are empty. Open watches do not count, because clients may still have some.
+/// Those of programs do: all have ended, but after a long partition, a member learns that only seconds later.
 pub(super) fn is_idle(node: &Node, plan: &Plan) -> bool {
     let mut load = final_load(node, plan);
-    load.all(|load| load.now == 0 || is_watch(&load))
+    load.all(|load| load.now == 0 || (is_watch(&load) && plan.programs.is_none()))
 }
 
 fn is_watch(load: &Load) -> bool {
