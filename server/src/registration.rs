@@ -27,7 +27,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// Pause after a request that can succeed only when an operator has acted.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
 
-/// Time after which a silent member is left. It doubles with each failure, in case all are slow.
+/// How long to wait for a member before trying another. It doubles with each failure, in case all are slow.
 const PATIENCE_MIN: Duration = Duration::from_secs(1);
 
 /// The latest health of an instance. It has none before its first check.

@@ -127,9 +127,8 @@ impl Simulation {
         program: impl AsyncFn(Node) -> Result + Send + Sync + 'static,
     ) -> Self {
         let name = name.into();
-        self.scenario.nodes.push(name.clone());
-        self.code.node(name, program);
-        self
+        self.code.must_finish(name.clone());
+        self.daemon(name, program)
     }
 
     /// Like [`Self::node`], for a program that may run forever. Check its progress in [`Self::finally`].
@@ -140,7 +139,7 @@ impl Simulation {
     ) -> Self {
         let name = name.into();
         self.scenario.nodes.push(name.clone());
-        self.code.daemon(name, program);
+        self.code.node(name, program);
         self
     }
 

@@ -48,7 +48,7 @@ impl Client {
         ttl: Duration,
     ) -> LeaseKeepAlive {
         let client = self.following_leader().with(|options| {
-            // A silent member must leave enough time to ask another one.
+            // If a member does not answer, there must be time to try another before the lease expires.
             options.timeout = options.timeout.min(ttl / RENEWALS_PER_TTL);
         });
         let mut renewals = client.keep_alive(lease);

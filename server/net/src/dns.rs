@@ -1,5 +1,5 @@
 //! Lookups of DNS SRV records, which tell where a service runs. The resolver functions of the system
-//! only find addresses. [`Port`] has the sockets of a name server.
+//! only find addresses. [`Port`] listens for queries, for `--listen-dns`.
 
 #[cfg(not(madsim))]
 mod datagrams;

@@ -19,16 +19,16 @@ pub struct DnsFlags {
     /// Services have the names NAME.service.DOMAIN
     #[arg(long, value_name = "DOMAIN", help_heading = DNS, default_value = "quorate")]
     pub dns_domain: Domain,
-    /// Prefix of the keys with the instances of services
+    /// Key prefix under which service instances are registered
     #[arg(long, value_name = "PREFIX", help_heading = DNS, default_value = SERVICES_PREFIX)]
     pub services_prefix: Prefix,
     /// Further zones, with records in the format of CoreDNS's etcd plugin
     #[arg(long, value_name = "ZONES", help_heading = DNS)]
     pub dns_zones: Option<String>,
-    /// Prefix of the keys with the records of --dns-zones
+    /// Key prefix under which the records of --dns-zones are stored
     #[arg(long, value_name = "PREFIX", help_heading = DNS, default_value = "/skydns/")]
     pub dns_zones_prefix: Prefix,
-    /// How long answers may be cached, unless a record has its own time
+    /// How long answers may be cached, unless a record has its own TTL
     #[arg(long, value_name = "TIME", help_heading = DNS, default_value = "0s")]
     pub dns_ttl: GoDuration,
     /// With authentication, DNS serves only the keys that this user may read

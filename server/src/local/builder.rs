@@ -149,15 +149,20 @@ impl Builder {
                 .map_err(Error::system("create a temporary directory"))?;
             return Ok((temporary.path().to_owned(), Some(temporary)));
         };
-        let found = (0..MEMBERS_MAX).rfind(|number| path.join(name(*number)).exists());
-        let reason = match found.map(|last| last + 1) {
+        let exists = |number: &usize| path.join(name(*number)).exists();
+        let found = (0..MEMBERS_MAX).rfind(exists).map_or(0, |last| last + 1);
+        let reason = match (0..found).find(|it| !exists(it)) {
             _ if path.join("member").exists() => {
                 "is the data directory of a single server; give another one".to_owned()
             }
-            Some(found) if found != self.members => format!(
+            Some(missing) => format!(
+                "lacks the directory of member {}; move it back, or give another directory",
+                name(missing)
+            ),
+            None if found > 0 && found != self.members => format!(
                 "has a cluster of {found}; start as many members, or give another directory"
             ),
-            _ => return Ok((path.clone(), None)),
+            None => return Ok((path.clone(), None)),
         };
         Err(Error::Settings(format!("{} {reason}", path.display())))
     }

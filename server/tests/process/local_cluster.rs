@@ -123,6 +123,14 @@ fn mistakes_are_refused_and_lose_nothing() {
             assert!(error.contains(expected), "{error}");
         }
         drop(cluster);
+        let (member, aside) = (directory.join("m0"), directory.join("aside"));
+        fs::rename(&member, &aside).expect("moved");
+        let error = settings().start().await.err().expect("refused").to_string();
+        assert!(
+            error.contains("lacks the directory of member m0"),
+            "{error}"
+        );
+        fs::rename(aside, member).expect("moved back");
         let cluster = settings().start().await.expect("it starts on other ports");
         assert!(
             cluster

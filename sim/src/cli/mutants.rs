@@ -126,8 +126,8 @@ fn search(mutant: Mutant, seeds: Vec<u64>, settings: &Settings) -> Result<Search
     if case(seed, None).in_child(settings)?.cause().is_some() {
         return Ok(Err(format!("seed {seed} fails without it")));
     }
-    let by = Some(cause).filter(|cause| is_oracle(cause));
-    let (runs, by) = (at + 1, by.unwrap_or("panic".into()));
+    let by = cause.split(':').next().filter(|name| is_oracle(name));
+    let (runs, by) = (at + 1, by.unwrap_or("panic").to_owned());
     Ok(Ok(Found { runs, seed, by }))
 }
 

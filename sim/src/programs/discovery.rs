@@ -43,11 +43,11 @@ pub(super) fn code(plan: &Plan) -> Code {
     for name in plan.nodes() {
         let truth = truth.clone();
         match name.as_str() {
-            "resolver" => code.daemon(name, async move |node| {
+            "resolver" => code.node(name, async move |node| {
                 join_all((1..=members).map(|member| keep_asking(&node, member, is_gentle))).await;
                 Ok(())
             }),
-            _ => code.daemon(name, async move |node| register(&node, &truth).await),
+            _ => code.node(name, async move |node| register(&node, &truth).await),
         }
     }
     code.finally(async move |node| {

@@ -42,18 +42,13 @@ pub struct Code {
 }
 
 impl Code {
-    /// Adds the program of a node, which must finish.
-    pub fn node(
-        &mut self,
-        name: String,
-        program: impl AsyncFn(Node) -> Result + Send + Sync + 'static,
-    ) {
-        self.finite.push(name.clone());
-        self.daemon(name, program);
+    /// Fails the run if the program of this node does not finish.
+    pub fn must_finish(&mut self, name: String) {
+        self.finite.push(name);
     }
 
-    /// Adds the program of a node, which may run forever.
-    pub fn daemon(
+    /// Adds the program of a node.
+    pub fn node(
         &mut self,
         name: impl Into<String>,
         program: impl AsyncFn(Node) -> Result + Send + Sync + 'static,

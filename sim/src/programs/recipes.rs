@@ -27,11 +27,11 @@ pub(super) fn code(plan: &Plan) -> Code {
     for name in plan.nodes() {
         let copy = copy.clone();
         match name.split('-').next() {
-            Some("locker") => code.daemon(name, lock),
-            Some("candidate") => code.daemon(name, campaign),
-            Some("observer") => code.daemon(name, observe),
-            Some("session") => code.daemon(name, keep_session),
-            _ => code.daemon(name, async move |node| cache(&node, &copy).await),
+            Some("locker") => code.node(name, lock),
+            Some("candidate") => code.node(name, campaign),
+            Some("observer") => code.node(name, observe),
+            Some("session") => code.node(name, keep_session),
+            _ => code.node(name, async move |node| cache(&node, &copy).await),
         }
     }
     code.finally(async move |node| {

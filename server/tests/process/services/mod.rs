@@ -21,7 +21,7 @@ use crate::harness::{Cluster, Member, Process, QUORATE, eventually};
 const LIMIT: Duration = Duration::from_secs(60);
 const LISTEN: &str = "--listen-dns=127.0.0.1:0";
 
-/// The address that the last process of a member has logged.
+/// The DNS address that a member logged at its latest start.
 fn dns_addr(member: &Member) -> SocketAddr {
     let log = member.log();
     let line = log

@@ -1,4 +1,4 @@
-//! DNS with 10,000 instances, beside CoreDNS on etcd and beside Consul.
+//! Compares DNS performance with Consul, and with CoreDNS backed by etcd, for 10,000 instances.
 
 mod delays;
 mod queries;
