@@ -33,18 +33,14 @@ jobs:
 
   new-seeds:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    strategy:
-      fail-fast: false
-      matrix:
-        focus: [everything, crashes, founding, members, backups, lifecycle, values, failover, repair, discovery, recipes]
+    timeout-minutes: 355
     steps:
       - uses: actions/checkout@v4
       - run: ci/setup
-      - run: ci/sim nightly 30 target/sim-nightly ${{ matrix.focus }}
+      - run: ci/sim nightly 280 target/sim-nightly
       # The summary, and the shrunk plan and the report of each failure.
       - if: always()
         uses: actions/upload-artifact@v4
         with:
-          name: seeds-${{ matrix.focus }}
+          name: seeds
           path: target/sim-nightly

@@ -242,6 +242,48 @@ points! {
     RepairFetched = "repair-fetched",
     /// A damaged file has got another name, but the directory is not synced.
     DamageSetAside = "damage-set-aside",
+
+    // Streams to followers, and confirmations.
+    /// A stream of append requests cannot be opened.
+    AppendStreamFails = "append-stream-fails",
+    /// A stream of append requests ends, because its next entries are purged.
+    AppendGap = "append-gap",
+    /// A stream of append requests is dropped, because an answer is overdue.
+    AppendUnanswered = "append-unanswered",
+    /// The Raft library has confirmed a read too early, so it waits for a later answer.
+    ReadLacksWitness = "read-lacks-witness",
+    /// The only member leads, but gets a read before it has applied an entry of its term.
+    SoleMemberBehind = "sole-member-behind",
+    /// A leader ends its transfer of leadership, because no other voter is left.
+    TransferImpossible = "transfer-impossible",
+
+    // Leases that are due or unknown.
+    /// A keep-alive waits, because its lease is due, but has not ended yet.
+    KeepAliveAwaitsExpiry = "keep-alive-awaits-expiry",
+    /// A keep-alive reaches a leader that has committed the grant, but not applied it.
+    LeaseAppliedLate = "lease-applied-late",
+    /// Raft refuses the expiry of a lease.
+    ExpiryRefused = "expiry-refused",
+
+    // Limits, and what keeps a member within them.
+    /// A write is refused because of the quota.
+    QuotaReached = "quota-reached",
+    /// A write is refused because the state would outgrow the memory.
+    MemoryLimitReached = "memory-limit-reached",
+    /// A member finds a NOSPACE alarm of its previous process, which was not applied at its start.
+    AlarmAppliedLate = "alarm-applied-late",
+    /// The leader starts an automatic compaction.
+    CompactionAutomatic = "compaction-automatic",
+    /// A checkpoint is started because of the size of the log.
+    CheckpointForLogSize = "checkpoint-for-log-size",
+    /// A checkpoint is removed as soon as it is complete, because there are two newer ones.
+    CheckpointOutdated = "checkpoint-outdated",
+
+    // The start of a member.
+    /// A member compares its origin with that of a caller, and they are not the same.
+    CallerOfOtherHistory = "caller-of-other-history",
+    /// The log waits for a second or more while the copy of the vote is created.
+    VoteCopiedSlowly = "vote-copied-slowly",
 }
 
 impl Point {

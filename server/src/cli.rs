@@ -89,7 +89,8 @@ pub struct Options {
     /// URLs to listen on for clients [default: http://localhost:2379]
     #[arg(long, value_name = "URLS", help_heading = MEMBER, value_parser = UrlList::parse)]
     pub listen_client_urls: Option<UrlList>,
-    /// More URLs to listen on for clients; like the others, they serve both gRPC and HTTP
+    /// More URLs to listen on for clients; they serve HTTP, and also gRPC unless that would get around client
+    /// certificates
     #[arg(long, value_name = "URLS", help_heading = MEMBER, value_parser = UrlList::parse)]
     pub listen_client_http_urls: Option<UrlList>,
     /// URLs announced to clients; required with --listen-client-urls [default:

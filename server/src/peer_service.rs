@@ -45,17 +45,21 @@ const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earli
 pub(crate) struct PeerService {
     admission: Arc<Admission>,
     cluster_id: u64,
+    /// The newest cluster version that this member supports.
+    version: Version,
     next_warning: Mutex<Instant>,
 }
 
 /// Creates the service. Until the member takes part in the cluster, it only answers introductions.
 pub(crate) fn service(
     cluster_id: u64,
+    version: Version,
     admission: Arc<Admission>,
 ) -> peer_server::PeerServer<PeerService> {
     let service = PeerService {
         admission,
         cluster_id,
+        version,
         next_warning: Mutex::new(Instant::START),
     };
     peer_server::PeerServer::new(service)
@@ -302,7 +306,7 @@ impl peer_server::Peer for PeerService {
         request: Request<peer::VersionRequest>,
     ) -> Result<Response<peer::VersionResponse>, Status> {
         self.check(&request)?;
-        let version = Version::LATEST.to_string();
+        let version = self.version.to_string();
         Ok(Response::new(peer::VersionResponse { version }))
     }
 

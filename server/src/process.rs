@@ -244,6 +244,7 @@ async fn run_member(
     let hooks = Hooks {
         observer: None,
         traffic: None,
+        audit: None,
         on_fatal: Arc::new(exit_immediately),
     };
     let backup = config.backup.as_ref();

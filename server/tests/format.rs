@@ -107,6 +107,7 @@ fn with_member<T>(data_dir: &Path, f: impl AsyncFnOnce(&Server) -> T) -> Result<
         let hooks = Hooks {
             observer: None,
             traffic: None,
+            audit: None,
             on_fatal: Arc::new(|reason| panic!("{reason}")),
         };
         let server = server::start(&config, disk, tuning, hooks).await?;

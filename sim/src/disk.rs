@@ -125,6 +125,11 @@ impl SimDisk {
         self.content.take_files()
     }
 
+    /// Whether the path of a file begins with this text.
+    pub fn has_file(&self, prefix: &str) -> bool {
+        self.content.names().iter().any(|it| it.starts_with(prefix))
+    }
+
     /// Returns a copy of the current files.
     pub fn copy(&self) -> Files {
         self.content.copy()
@@ -250,12 +255,12 @@ impl Disk for SimDisk {
         })
     }
 
-    fn sync_in<'a>(&'a self, _directory: &'a str) -> DiskFuture<'a, ()> {
+    fn sync_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, ()> {
         Box::pin(async move {
             self.power().await;
             let mark = self.content.begin_sync_names();
             self.sync_time().await;
-            self.content.finish_sync_names(mark)
+            self.content.finish_sync_names(directory, mark)
         })
     }
 

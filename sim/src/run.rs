@@ -169,7 +169,10 @@ mod simulated {
         // Members that were removed must stop. Lost ones may go on.
         let has_settled = || {
             let removed_stopped = plan.cluster.spares == 0 || cluster.runs_only(&core);
-            removed_stopped && !injector.has_second_cluster() && recorder.is_settled(&core)
+            removed_stopped
+                && cluster.has_final_version()
+                && !injector.has_second_cluster()
+                && recorder.is_settled(&core)
         };
         let mut pending = Vec::new();
         if !plan.schedule.lost.is_empty() {

@@ -113,6 +113,15 @@ fn unsent(reason: &str) -> Status {
     NotSent::mark(Status::unavailable(reason))
 }
 
+/// Whether the server has said that it has not handled the request and will not: its stream comes after
+/// the last one in a graceful GOAWAY (RFC 9113, section 8.7).
+fn is_turned_away(error: &hyper::Error) -> bool {
+    let cause = error.source().and_then(|it| it.downcast_ref::<h2::Error>());
+    cause.is_some_and(|it| {
+        it.is_go_away() && it.is_remote() && it.reason() == Some(h2::Reason::NO_ERROR)
+    })
+}
+
 struct Shared {
     endpoint: Endpoint,
     options: ChannelOptions,
@@ -180,6 +189,11 @@ impl Channel {
                         resends += 1;
                     }
                     Some(_) => return Err(unsent(&self.0.no_connection(failed.error()))),
+                    None if is_turned_away(failed.error()) => {
+                        return Err(unsent(
+                            &self.0.no_connection(&"the server is shutting down"),
+                        ));
+                    }
                     None => return Err(self.0.lost(failed.error())),
                 },
             }

@@ -10,6 +10,7 @@ pub(super) const HEAD_BYTES: usize = 9;
 pub(super) const DATA: u8 = 0;
 pub(super) const HEADERS: u8 = 1;
 pub(super) const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
 pub(super) const PING: u8 = 6;
 pub(super) const GOAWAY: u8 = 7;
 
@@ -20,6 +21,15 @@ pub(super) const END_STREAM: u8 = 1;
 
 /// Error code of a GOAWAY for clients that send too much.
 const ENHANCE_YOUR_CALM: u32 = 0xb;
+
+/// All that a server sends if it handles no stream: empty settings, and a GOAWAY with the last stream 0
+/// and no error.
+#[rustfmt::skip]
+pub(super) const NOTHING_HANDLED: [u8; 2 * HEAD_BYTES + 8] = [
+    0, 0, 0, SETTINGS, 0, 0, 0, 0, 0,
+    0, 0, 8, GOAWAY, 0, 0, 0, 0, 0,
+    0, 0, 0, 0, 0, 0, 0, 0,
+];
 
 /// Number of bytes of the [`PREFACE`] that have been received.
 #[derive(Debug, Default)]

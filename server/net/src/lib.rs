@@ -65,5 +65,7 @@ pub use steps::{Steps, WeakSteps};
 pub use upgrade::{Upgrade, UpgradedStream};
 
 #[cfg(madsim)]
-pub use links::{reset_connections, set_link_delay, set_link_held, set_link_refused};
+pub use links::{
+    OpenConnections, Side, reset_connections, set_link_delay, set_link_held, set_link_refused,
+};
 pub use net::Listener;

@@ -1,5 +1,5 @@
 //! Faults of simulated links, besides those of madsim: delays, links that hold data back, and
-//! connections that are reset or refused.
+//! connections that hang, end for one side, or are reset or refused.
 
 use std::{
     cell::RefCell,
@@ -8,7 +8,7 @@ use std::{
     net::IpAddr,
     sync::{
         Arc, Mutex, Weak,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     task::{Context, Waker},
     time::Duration,
@@ -67,9 +67,64 @@ pub fn set_link_refused(from: IpAddr, to: IpAddr, refused: bool) {
 pub fn reset_connections(a: IpAddr, b: IpAddr) {
     let ends = LINKS
         .with_borrow_mut(|links| links.ends_of(|end| end.link == (a, b) || end.link == (b, a)));
-    for end in ends {
-        end.is_reset.store(true, Ordering::Relaxed);
-        end.wake();
+    OpenConnections(ends).reset();
+}
+
+/// One side of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Side {
+    /// The one that has dialed.
+    Caller,
+    /// The one that has accepted.
+    Callee,
+}
+
+/// The connections from one address to another that were open at one moment.
+pub struct OpenConnections(Vec<Arc<End>>);
+
+impl OpenConnections {
+    /// Returns those that `caller` has dialed.
+    pub fn between(caller: IpAddr, callee: IpAddr) -> Self {
+        let link = |side| match side {
+            Side::Caller => (caller, callee),
+            Side::Callee => (callee, caller),
+        };
+        Self(LINKS.with_borrow(|links| links.ends_of(|end| end.link == link(end.side))))
+    }
+
+    fn ends(&self, side: Side) -> impl Iterator<Item = &Arc<End>> {
+        self.0.iter().filter(move |end| end.side == side)
+    }
+
+    /// Holds back what arrives at one side.
+    pub fn hold(&self, side: Side) {
+        for end in self.ends(side) {
+            end.holds.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Undoes one [`Self::hold`].
+    pub fn release(&self, side: Side) {
+        for end in self.ends(side) {
+            end.holds.fetch_sub(1, Ordering::Relaxed);
+            end.wake();
+        }
+    }
+
+    /// Resets them for one side. The other one still gets what was sent, and notices nothing before
+    /// [`Self::reset`].
+    pub fn reset_only(&self, side: Side) {
+        for end in &self.0 {
+            match end.side == side {
+                true => end.reset(),
+                false => end.is_left_alone.store(true, Ordering::Relaxed),
+            }
+        }
+    }
+
+    /// Resets them for both sides.
+    pub fn reset(&self) {
+        self.0.iter().for_each(|end| end.reset());
     }
 }
 
@@ -104,15 +159,23 @@ impl Links {
 pub(super) struct End {
     /// The link from this end to the other.
     pub(super) link: Link,
+    side: Side,
     is_reset: AtomicBool,
+    /// Whether the other end is gone, and this one is not to notice it.
+    is_left_alone: AtomicBool,
+    /// Number of faults that hold back what arrives here.
+    holds: AtomicU64,
     reader: Mutex<Option<Waker>>,
 }
 
 impl End {
-    pub(super) fn new(link: Link) -> Arc<Self> {
+    pub(super) fn new(link: Link, side: Side) -> Arc<Self> {
         let end = Arc::new(Self {
             link,
+            side,
             is_reset: AtomicBool::new(false),
+            is_left_alone: AtomicBool::new(false),
+            holds: AtomicU64::new(0),
             reader: Mutex::default(),
         });
         LINKS.with_borrow_mut(|links| {
@@ -120,6 +183,20 @@ impl End {
             links.ends.push(Arc::downgrade(&end));
         });
         end
+    }
+
+    /// Whether what arrives here is held back.
+    pub(super) fn is_held(&self) -> bool {
+        self.holds.load(Ordering::Relaxed) > 0 || is_held(back(self.link))
+    }
+
+    pub(super) fn is_left_alone(&self) -> bool {
+        self.is_left_alone.load(Ordering::Relaxed)
+    }
+
+    fn reset(&self) {
+        self.is_reset.store(true, Ordering::Relaxed);
+        self.wake();
     }
 
     pub(super) fn check_reset(&self) -> io::Result<()> {

@@ -41,7 +41,10 @@ const ADDRESS_KNOWN: Duration = Duration::from_secs(60);
 
 /// How the connections of a listener are secured.
 #[derive(Clone, Debug, Default)]
-pub struct Security(Option<Arc<Secured>>);
+pub struct Security {
+    secured: Option<Arc<Secured>>,
+    pub(super) refuses_plain_grpc: bool,
+}
 
 #[derive(Debug)]
 struct Secured {
@@ -63,13 +66,26 @@ impl Security {
     /// Accepts connections with TLS, and without TLS only if `accepts_plain` is set. `endpoint`
     /// names the port in the log.
     pub fn tls(tls: Arc<Tls>, accepts_plain: bool, endpoint: &'static str) -> Self {
-        Self(Some(Arc::new(Secured {
+        let secured = Secured {
             tls,
             accepts_plain,
             endpoint,
             refusals: Refusals::default(),
             known_addresses: Mutex::default(),
-        })))
+        };
+        Self {
+            secured: Some(Arc::new(secured)),
+            refuses_plain_grpc: false,
+        }
+    }
+
+    /// Sets whether connections without TLS get only pages.
+    #[must_use]
+    pub fn refusing_plain_grpc(self, refuses_plain_grpc: bool) -> Self {
+        Self {
+            refuses_plain_grpc,
+            ..self
+        }
     }
 
     /// Does the TLS handshake, if there is one. Returns `None` if the client was refused or has
@@ -79,7 +95,7 @@ impl Security {
         stream: S,
         remote: Option<SocketAddr>,
     ) -> Option<(Transport<S>, Option<CommonName>)> {
-        let Some(secured) = &self.0 else {
+        let Some(secured) = &self.secured else {
             return Some((Transport::Plain(stream), None));
         };
         match secured.accept(Peeked::new(stream), remote).await {
@@ -214,7 +230,7 @@ impl Secured {
 }
 
 /// Closes a connection so that the client can still read everything that was sent to it.
-async fn close<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) {
+pub(super) async fn close<S: AsyncRead + AsyncWrite + Unpin>(mut stream: S) {
     let drained = async {
         stream.shutdown().await?;
         let mut ignored = [0; 1024];

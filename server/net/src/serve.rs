@@ -9,7 +9,7 @@ use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{rt::TokioIo, server::conn::auto};
 use quorate_runtime::{BoxFuture, Signal, clock, task::Workers, turns::Turns};
 use tokio::{
-    io::{AsyncRead, AsyncWrite},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt as _},
     sync::mpsc,
 };
 use tracing::{debug, field::display, warn};
@@ -17,11 +17,12 @@ use tracing::{debug, field::display, warn};
 use super::{
     authority_fix::AuthorityFix,
     connections::{ConnectionLimit, Open},
+    frames,
     hyper_rt::{Executor, Timer},
     net::{Accepted, Listener},
     peeked::Peeked,
     ping_limiter::PingLimiter,
-    security::{CommonName, Security},
+    security::{CommonName, Security, close},
     services::{Origin, Services},
     transport::Transport,
     upgrade::Upgrade,
@@ -203,12 +204,10 @@ impl Connection {
             is_tls: matches!(stream, Transport::Tls(_)),
             remote,
         };
+        let refuses_grpc = self.options.security.refuses_plain_grpc && !origin.is_tls;
         let mut stream = Peeked::new(stream);
-        tokio::select! {
-            biased;
-            waited = self.wait_until_ready(&mut stream) => waited?,
-            // Only connections that were never served are dropped.
-            () = self.phases.stop.raised() => return Ok(()),
+        if !self.wait_until_ready(&mut stream).await? {
+            return Ok(());
         }
         let stream = AuthorityFix::new(stream);
         let stream = PingLimiter::new(stream, self.options.keep_alive_min_time);
@@ -218,7 +217,7 @@ impl Connection {
                 request.extensions_mut().insert(name.clone());
             }
             Upgrade::offer(&mut request, &self.cut, &self.open);
-            let answer = self.services.answer(request, origin);
+            let answer = self.services.answer(request, origin, refuses_grpc);
             answer.map(Ok::<_, Infallible>)
         });
         let mut connection =
@@ -256,15 +255,31 @@ impl Connection {
         }
     }
 
+    /// Returns whether the connection is to be served. If the port is stopped before it is ready, the
+    /// client learns that none of the calls that it may have sent was handled, so it can repeat them.
     async fn wait_until_ready(
         &self,
-        stream: &mut Peeked<impl AsyncRead + Unpin>,
-    ) -> io::Result<()> {
-        let ready = &self.phases.ready;
-        if !ready.is_raised() && stream.is_http2().await? {
-            ready.raised().await;
+        stream: &mut Peeked<impl AsyncRead + AsyncWrite + Unpin>,
+    ) -> io::Result<bool> {
+        let PortSignals { ready, stop } = &self.phases;
+        if ready.is_raised() {
+            return Ok(true);
         }
-        Ok(())
+        let too_late = async {
+            stop.raised().await;
+            clock::sleep(HANDSHAKE_TIME).await;
+        };
+        let is_http2 = tokio::select! {
+            biased;
+            is_http2 = stream.is_http2() => is_http2?,
+            () = too_late => return Ok(false),
+        };
+        if !is_http2 || stop.unless_raised(ready.raised()).await.is_some() {
+            return Ok(true);
+        }
+        stream.write_all(&frames::NOTHING_HANDLED).await?;
+        Box::pin(close(stream)).await;
+        Ok(false)
     }
 }
 

@@ -31,6 +31,9 @@ use super::{
 
 const GRPC_CONTENT_TYPE: &[u8] = b"application/grpc";
 
+const GRPC_REFUSED: &str = "this port serves no gRPC, because it cannot check client certificates; use \
+                            an https URL of --listen-client-urls";
+
 type Answer = BoxFuture<Response<Body>, Infallible>;
 
 /// What a port serves: gRPC services, and pages for all other requests.
@@ -105,10 +108,12 @@ impl Services {
         &self,
         request: Request<Incoming>,
         origin: Origin,
+        refuses_grpc: bool,
     ) -> impl Future<Output = Response<ResponseBody>> + Send + use<> {
         let current = self.successor.get().map_or(self, Box::as_ref);
         let mut request = request.map(RequestBody::received);
-        if is_grpc(&request) {
+        let is_grpc = is_grpc(&request);
+        if is_grpc && !refuses_grpc {
             return Either::Left(current.grpc.answer(request, origin));
         }
         request.extensions_mut().insert(origin);
@@ -119,7 +124,10 @@ impl Services {
             .clone()
             .oneshot(Request::from_parts(head, body));
         Either::Right(Box::pin(async move {
-            let Ok(response) = page.await;
+            let Ok(response) = match is_grpc {
+                true => Ok(Status::permission_denied(GRPC_REFUSED).into_http()),
+                false => page.await,
+            };
             if is_http2 && !response.status().is_success() {
                 unread.discard().await;
             }

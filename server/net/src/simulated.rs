@@ -27,7 +27,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{
     endpoint::Address,
-    links::{self, End},
+    links::{self, End, Side},
 };
 use crate::url::ListenAddr;
 
@@ -109,7 +109,7 @@ impl Accepted {
     }
 
     pub(super) fn into_stream(self) -> io::Result<Stream> {
-        SimStream::new(self.stream)
+        SimStream::new(self.stream, Side::Callee)
     }
 }
 
@@ -148,7 +148,7 @@ async fn dial(host_and_port: &str) -> io::Result<Stream> {
         if is_refused {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        let stream = SimStream::new(connected?)?;
+        let stream = SimStream::new(connected?, Side::Caller)?;
         // A dial needs both directions of the link.
         let link = stream.end.link;
         while links::is_held(link) || links::is_held(links::back(link)) {
@@ -178,9 +178,9 @@ pub(super) struct SimStream {
 }
 
 impl SimStream {
-    fn new(io: TcpStream) -> io::Result<Self> {
+    fn new(io: TcpStream, side: Side) -> io::Result<Self> {
         Ok(Self {
-            end: End::new((io.local_addr()?.ip(), io.peer_addr()?.ip())),
+            end: End::new((io.local_addr()?.ip(), io.peer_addr()?.ip()), side),
             io,
             unsent: false,
             gate: Gate::default(),
@@ -198,7 +198,7 @@ impl AsyncRead for SimStream {
         let this = &mut *self;
         this.end.check_reset()?;
         this.end.note_reader(cx);
-        if links::is_held(links::back(this.end.link)) {
+        if this.end.is_held() {
             return Poll::Pending;
         }
         if this.news.is_none() {
@@ -208,10 +208,11 @@ impl AsyncRead for SimStream {
                 return Poll::Ready(Ok(()));
             }
         }
-        this.news
-            .get_or_insert_default()
-            .poll(&mut this.io, cx)
-            .map(Ok)
+        let news = this.news.get_or_insert_default();
+        match this.end.is_left_alone() {
+            true => Poll::Pending,
+            false => news.poll(&mut this.io, cx).map(Ok),
+        }
     }
 }
 

@@ -33,7 +33,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use quorate_core::{command::MemberAttributes, members::Members};
+use quorate_core::{command::MemberAttributes, members::Members, probe};
 use quorate_proto::peer;
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
@@ -157,6 +157,7 @@ impl Admission {
         let own = self.provenance();
         let caller = claim.provenance.unwrap_or(Provenance::Missing);
         let relation = origin::judge(own, caller);
+        probe!(CallerOfOtherHistory if relation != Relation::Same);
         let is_excused = || claim.provenance.is_some() && self.may_know(claim.member_id);
         match (relation, own, caller) {
             (Relation::Same, Provenance::Known(_), Provenance::Missing) if !is_excused() => {

@@ -30,14 +30,16 @@ pub struct PortConfig {
 impl PortConfig {
     /// Whether other hosts can connect without a certificate.
     pub(crate) fn is_open_to_other_hosts(&self) -> bool {
-        let must_identify =
-            |tls: &TlsOptions| tls.client_cert_auth || tls.trusted_ca_file.is_some();
-        let needs_certificate = self.tls.as_ref().is_some_and(must_identify);
+        let needs_certificate = self.tls.as_ref().is_some_and(demands_certificate);
         self.listen.iter().any(|listen| {
             let is_public = listen.addr.tcp().is_some_and(|it| !it.ip().is_loopback());
             is_public && (listen.accepts_plain || !needs_certificate)
         })
     }
+}
+
+fn demands_certificate(tls: &TlsOptions) -> bool {
+    tls.client_cert_auth || tls.trusted_ca_file.is_some()
 }
 
 /// A listener. As in etcd, a single address can accept both http and https.
@@ -49,6 +51,8 @@ pub struct Listen {
     pub accepts_plain: bool,
     /// Whether connections with TLS are accepted.
     pub accepts_tls: bool,
+    /// Whether gRPC calls without TLS are refused, because they would get around client certificates.
+    pub refuses_plain_grpc: bool,
 }
 
 /// Reason why the TLS flags are invalid.
@@ -138,15 +142,18 @@ impl Ports {
         warn_of_plain_urls(&clients, client_urls, &mut warnings);
         warn_of_plain_urls(&peers, peer_urls, &mut warnings);
         check_for_duplicate_addresses(urls)?;
+        let needs_certificate = |it: &ListenUrl| !it.is_for_http && it.url.is_tls();
+        let is_guarded = demands_certificate(&clients) && client_urls.iter().any(needs_certificate);
+        warn_of_refused_grpc(client_urls, is_guarded, &mut warnings);
         let dials_tls = peers.has_certificate() || initial.has_tls();
         Ok(Self {
             clients: PortConfig {
-                listen: listeners(client_urls),
+                listen: listeners(client_urls, is_guarded),
                 tls: uses_tls.then_some(clients),
             },
-            metrics: listeners(&urls.listen_metrics),
+            metrics: listeners(&urls.listen_metrics, false),
             peers: PortConfig {
-                listen: listeners(peer_urls),
+                listen: listeners(peer_urls, false),
                 tls: dials_tls.then_some(peers),
             },
             warnings,
@@ -311,11 +318,29 @@ fn warn_of_plain_urls(tls: &TlsOptions, urls: &[ListenUrl], warnings: &mut Vec<S
     }
 }
 
+/// Whether gRPC is refused at a URL. `is_guarded` says whether one of `--listen-client-urls` demands
+/// client certificates. etcd serves no gRPC at `--listen-client-http-urls`, so operators do not expect
+/// that these get around the certificates.
+fn refuses_grpc(listen: &ListenUrl, is_guarded: bool) -> bool {
+    is_guarded && listen.is_for_http && !listen.url.is_tls()
+}
+
+fn warn_of_refused_grpc(urls: &[ListenUrl], is_guarded: bool, warnings: &mut Vec<String>) {
+    for ListenUrl { url, .. } in urls.iter().filter(|it| refuses_grpc(it, is_guarded)) {
+        warnings.push(format!(
+            "{url} refuses gRPC, which would get around the client certificates; gRPC clients must \
+             use --listen-client-urls. The JSON gateway needs no certificate there, unless it is \
+             turned off with --enable-grpc-gateway=false"
+        ));
+    }
+}
+
 /// Combines URLs with and without TLS for the same address into one listener.
-fn listeners(urls: &[ListenUrl]) -> Vec<Listen> {
+fn listeners(urls: &[ListenUrl], is_guarded: bool) -> Vec<Listen> {
     let mut listeners: Vec<Listen> = Vec::new();
-    for ListenUrl { url, addr } in urls {
-        let is_tls = url.is_tls();
+    for listen in urls {
+        let (addr, is_tls) = (&listen.addr, listen.url.is_tls());
+        let refuses_plain_grpc = refuses_grpc(listen, is_guarded);
         match listeners
             .iter_mut()
             .find(|known| known.addr == *addr && !is_any_port(addr))
@@ -323,11 +348,13 @@ fn listeners(urls: &[ListenUrl]) -> Vec<Listen> {
             Some(known) => {
                 known.accepts_tls |= is_tls;
                 known.accepts_plain |= !is_tls;
+                known.refuses_plain_grpc |= refuses_plain_grpc;
             }
             None => listeners.push(Listen {
                 addr: addr.clone(),
                 accepts_plain: !is_tls,
                 accepts_tls: is_tls,
+                refuses_plain_grpc,
             }),
         }
     }
@@ -347,7 +374,7 @@ fn check_for_duplicate_addresses(urls: &Urls) -> Result<(), ConfigError> {
         ("listen-metrics-urls", &urls.listen_metrics),
     ];
     let of_flag = |(flag, urls)| iter::zip(iter::repeat(flag), urls);
-    for (other, ListenUrl { url, addr }) in flags.into_iter().flat_map(of_flag) {
+    for (other, ListenUrl { url, addr, .. }) in flags.into_iter().flat_map(of_flag) {
         if is_any_port(addr) {
             continue;
         }

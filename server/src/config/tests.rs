@@ -28,6 +28,7 @@ fn listen(addr: &str, accepts_plain: bool, accepts_tls: bool) -> Listen {
         addr: ListenAddr::Tcp(addr.parse().unwrap()),
         accepts_plain,
         accepts_tls,
+        refuses_plain_grpc: false,
     }
 }
 
@@ -339,6 +340,7 @@ fn one_address_can_accept_both_http_and_https() {
         addr: ListenAddr::Unix("sock".into()),
         accepts_plain: true,
         accepts_tls: false,
+        refuses_plain_grpc: false,
     };
     let listening = [listen("127.0.0.1:1", true, true), socket];
     assert_eq!(config.clients.listen, listening);

@@ -7,6 +7,8 @@ use crate::cli::{DEFAULT_CLIENT_URL, Options, UrlList};
 
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
+const HTTP_FLAG: &str = "listen-client-http-urls";
+
 pub(super) struct Urls {
     pub(super) listen_client: Vec<ListenUrl>,
     pub(super) listen_peer: Vec<ListenUrl>,
@@ -19,6 +21,8 @@ pub(super) struct Urls {
 pub(super) struct ListenUrl {
     pub(super) url: Url,
     pub(super) addr: ListenAddr,
+    /// Whether it is one of `--listen-client-http-urls`.
+    pub(super) is_for_http: bool,
 }
 
 impl Urls {
@@ -35,9 +39,8 @@ impl Urls {
             "listen-client-urls",
             or_default(listen_client_given, DEFAULT_CLIENT_URL),
         )?;
-        // All client ports serve both gRPC and HTTP.
         listen_client.extend(listen_urls(
-            "listen-client-http-urls",
+            HTTP_FLAG,
             given(&options.listen_client_http_urls).unwrap_or_default(),
         )?);
         Ok(Self {
@@ -71,7 +74,11 @@ fn given(urls: &Option<UrlList>) -> Option<Vec<Url>> {
 
 fn listen_urls(flag: &'static str, urls: Vec<Url>) -> Result<Vec<ListenUrl>, ConfigError> {
     let with_addr = |url: Url| match url.listen_addr() {
-        Ok(addr) => Ok(ListenUrl { url, addr }),
+        Ok(addr) => Ok(ListenUrl {
+            url,
+            addr,
+            is_for_http: flag == HTTP_FLAG,
+        }),
         Err(error) => Err(ConfigError::Listen { flag, error }),
     };
     urls.into_iter().map(with_addr).collect()

@@ -144,6 +144,7 @@ impl Setup {
         let hooks = Hooks {
             observer: None,
             traffic: None,
+            audit: None,
             on_fatal: Arc::new(move |reason| threads.fail(reason)),
         };
         let server = server::start(&self.config, disk, self.tuning.clone(), hooks).await;

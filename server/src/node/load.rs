@@ -40,6 +40,12 @@ impl Node {
             "small-response-bytes",
             bytes(self.memory.taken_bytes()),
         ));
+        let growth = self.replica.log_growth();
+        let due_bytes = growth
+            .checkpoint_bytes()
+            .max(self.options.checkpoint_log_bytes);
+        let overdue_bytes = bytes(growth.bytes().saturating_sub(due_bytes));
+        load.push(unlimited("log-bytes-due-for-a-checkpoint", overdue_bytes));
         load.push(unlimited("damaged-values", self.values().usage().damaged));
         load
     }

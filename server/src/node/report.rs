@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::{Version, View, alarm::AlarmKind};
+use quorate_core::{View, alarm::AlarmKind};
 use quorate_doctor::{Answer, NoReport};
 use quorate_proto::{
     etcdserverpb::ResponseHeader,
@@ -87,7 +87,7 @@ impl Node {
         let election_ages = self.consensus.election_ages();
         let mut details = Details {
             version: QUORATE_VERSION.to_owned(),
-            cluster_version: Version::LATEST.to_string(),
+            cluster_version: self.options.version.to_string(),
             now_s: i64::try_from(clock::wall().as_secs()).unwrap_or(i64::MAX),
             keys: view.live_keys() as u64,
             compact_revision: view.compact_revision(),

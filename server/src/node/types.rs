@@ -94,6 +94,8 @@ pub struct NodeOptions {
     /// The cluster version is not raised to [`Version::VALUE_FILES`](quorate_core::Version::VALUE_FILES)
     /// before this log index.
     pub value_files_from_index: u64,
+    /// The newest cluster version that this member supports.
+    pub version: quorate_core::Version,
     /// Maximum number of keys that one step of physical compaction examines.
     pub compact_step_keys: usize,
     /// Maximum number of leases in one replicated batch of renewals or expiries.

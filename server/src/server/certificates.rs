@@ -218,6 +218,7 @@ async fn bind(
         addr,
         accepts_plain,
         accepts_tls,
+        refuses_plain_grpc,
     } in addresses
     {
         let listener = Listener::bind(addr.clone()).await;
@@ -226,7 +227,7 @@ async fn bind(
             Some(tls) => Security::tls(tls.clone(), *accepts_plain, endpoint),
             None => Security::default(),
         };
-        listeners.push((listener, security));
+        listeners.push((listener, security.refusing_plain_grpc(*refuses_plain_grpc)));
     }
     Ok(listeners)
 }

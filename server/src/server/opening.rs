@@ -58,7 +58,7 @@ pub(super) async fn open(
     let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
     let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
     standing.set_directory(&identity, admission.clone());
-    let services = peer_services(owner.cluster_id, &admission, standing);
+    let services = peer_services(owner.cluster_id, tuning, &admission, standing);
     let peer_port = gates.peers.serve(services);
     let mut founded = None;
     if let Some(takeover) = takeover {

@@ -2,12 +2,19 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use quorate_core::limits::{
-    CHECKPOINT_CHUNK_BYTES, COMPACT_STEP_KEYS, INLINE_COMMAND_KEYS_MAX, LEASE_BATCH_MAX,
-    WatchLimits,
+use quorate_core::{
+    Version,
+    limits::{
+        CHECKPOINT_CHUNK_BYTES, COMPACT_STEP_KEYS, INLINE_COMMAND_KEYS_MAX, LEASE_BATCH_MAX,
+        WatchLimits,
+    },
 };
 use quorate_net::ConnectionLimit;
-use quorate_replication::{peers::Routes, raft::Traffic, replica::Observer};
+use quorate_replication::{
+    peers::Routes,
+    raft::{Audit, Traffic},
+    replica::Observer,
+};
 use quorate_storage::{LogOptions, Owner, ValueOptions};
 
 use super::random_id;
@@ -52,6 +59,8 @@ pub struct Tuning {
     pub values: ValueOptions,
     /// See [`NodeOptions::value_files_from_index`].
     pub value_files_from_index: u64,
+    /// See [`NodeOptions::version`]. With an older one, the member stands in for an older release.
+    pub version: Version,
     /// See [`NodeOptions::state_memory_bytes_max`]. By default, it follows from `--memory-limit`.
     pub state_memory_bytes_max: Option<u64>,
     /// Limits of watchers.
@@ -87,6 +96,7 @@ impl Tuning {
             log: LogOptions::new(random_id()?),
             values: ValueOptions::default(),
             value_files_from_index: 0,
+            version: Version::LATEST,
             state_memory_bytes_max: None,
             watch: WatchLimits::default(),
             watch_fragment_bytes: None,
@@ -107,6 +117,8 @@ pub struct Hooks {
     pub observer: Option<Arc<dyn Observer>>,
     /// Observes Raft messages to and from other members.
     pub traffic: Option<Arc<dyn Traffic>>,
+    /// Observes how reads and keep-alives are confirmed.
+    pub audit: Option<Arc<dyn Audit>>,
     /// Called with the reason when the member cannot continue, for example because the log cannot
     /// be written or Raft has stopped. The server must then be terminated without delay.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,
@@ -118,6 +130,7 @@ pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> N
     NodeOptions {
         state_memory_bytes_max: tuning.state_memory_bytes_max.unwrap_or(state_bytes_max),
         value_files_from_index: tuning.value_files_from_index,
+        version: tuning.version,
         cluster_id: owner.cluster_id,
         member_id: owner.member_id,
         limits: RequestLimits {

@@ -89,8 +89,9 @@ pub(super) async fn start_node(
         checkpoint_chunk_bytes: tuning.checkpoint_chunk_bytes,
         founders: cluster.founders(peers.provenance()),
         remove_others: cluster.source == Source::Forced,
+        version: tuning.version,
     };
-    let tap = Tap::new(hooks.traffic.clone());
+    let tap = Tap::new(hooks.traffic.clone(), hooks.audit.clone());
     let consensus = Consensus::start(options, storage, replica.clone(), peers.clone(), tap).await?;
     let users = known_users(&replica, &consensus, instance).await?;
     let node = Node::start(

@@ -227,10 +227,11 @@ pub(super) fn monitoring_services(metrics: Arc<Metrics>) -> Services {
 
 pub(super) fn peer_services(
     cluster_id: u64,
+    tuning: &Tuning,
     admission: &Arc<Admission>,
     standing: Arc<Standing>,
 ) -> Services {
-    let service = peer_service::service(cluster_id, admission.clone());
+    let service = peer_service::service(cluster_id, tuning.version, admission.clone());
     let services = standing.services().with(service);
     Services::new(Arc::new(services), http::peer_pages(admission.clone()))
 }

@@ -16,7 +16,10 @@ use crate::{
     snapshots::mistakes::assert_restored_founder_stays_alone,
 };
 
-/// Environment variable with the path of the previous release.
+/// Environment variable with the path of the newest release.
+const NEWEST: &str = "QUORATE_NEWEST";
+
+/// Environment variable with the path of the release before it.
 const PREVIOUS: &str = "QUORATE_PREVIOUS";
 
 /// Environment variable with the path of a version that cannot change its members.
@@ -78,6 +81,51 @@ pub(crate) fn origin(member: &Member) -> Option<String> {
     let identity = identity.expect("readable");
     let line = identity.lines().find(|line| line.starts_with("origin "));
     line.map(str::to_owned)
+}
+
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn leadership_moves_between_this_version_and_the_newest_release() {
+    let newest = program(NEWEST);
+    run(async |directory| {
+        let mut cluster = Cluster::start_program(&newest, &directory, 3, FAST).await;
+        let writers = Writers::start(&cluster.clients(), 1, "w/");
+        // With such a timeout, only hand-overs and early elections find a leader in time.
+        for member in &mut cluster.members {
+            assert!(member.stop().await.success());
+            member.add_flags(&["--election-timeout=45000"]);
+            member.start();
+            member.serves().await;
+        }
+        for upgraded in 0..cluster.members.len() {
+            let member = &mut cluster.members[upgraded];
+            member.set_program(QUORATE.as_ref());
+            member.crash().await;
+            for leader in 0..cluster.members.len() {
+                writers.write(WRITES).await;
+                hand_over(&cluster, leader).await;
+                writers.write(WRITES).await;
+                cluster.members[leader].kill();
+                assert_ne!(cluster.leader().await, leader);
+                writers.write(WRITES).await;
+                cluster.members[leader].start();
+                cluster.members[leader].serves().await;
+            }
+        }
+        let acknowledged = writers.stop().await;
+        cluster.wait_until_caught_up().await;
+        for member in &cluster.members {
+            assert_kept(&acknowledged, member).await;
+        }
+    });
+}
+
+async fn hand_over(cluster: &Cluster, to: usize) {
+    cluster.wait_until_caught_up().await;
+    let (from, id) = (cluster.leader().await, cluster.members[to].id().await);
+    let moved = cluster.members[from].client().move_leader(id).await;
+    moved.expect("the leader hands over");
+    assert_eq!(cluster.leader().await, to);
 }
 
 #[test]

@@ -100,6 +100,8 @@ impl Case {
         Plan {
             programs: None,
             seed: 1,
+            reaches: None,
+            finds: None,
             cluster: Cluster {
                 spares: 0,
                 members: MEMBERS,
@@ -108,6 +110,7 @@ impl Case {
                 link_us: self.link_us,
                 fsync_us: self.fsync_us,
                 clock_ppm: vec![0; MEMBERS as usize],
+                release: None,
             },
             knobs: Limits {
                 // So that checkpoints are written while the metrics are read.
@@ -139,6 +142,7 @@ impl Case {
             window_bytes: 64 << 10,
             switch_percent: 20,
             retry_percent: 0,
+            backoff_ms: None,
             stay_percent: 0,
             watchers: 0,
             slow_watch_percent: 0,

@@ -31,6 +31,8 @@ const LAST_WORDS: usize = 20;
 pub(super) struct Case {
     source: Source,
     mutant: Option<Mutant>,
+    /// Replaces the seed in a file.
+    other_seed: Option<u64>,
 }
 
 #[derive(Clone)]
@@ -49,6 +51,18 @@ pub(super) struct Report {
 }
 
 impl Report {
+    /// Whether the run has reached the point of the code with this name.
+    pub(super) fn has_reached(&self, point: &str) -> bool {
+        let reached = self.reached.as_ref();
+        reached.is_some_and(|it| it.contains_key(&format!("point/{point}")))
+    }
+
+    /// Returns the hash of the trace, if the run has passed.
+    pub(super) fn trace_hash(&self) -> Option<&str> {
+        let mut parts = self.text.split("  ");
+        parts.find_map(|part| part.strip_prefix("trace "))
+    }
+
     /// Returns the cause of the failure, if the run has failed.
     pub(super) fn cause(&self) -> Option<String> {
         (!self.is_ok).then(|| cause(&self.text))
@@ -80,18 +94,35 @@ pub(super) fn reports(
 impl Case {
     pub(super) fn of_seed(seed: u64, focus: Focus, mutant: Option<Mutant>) -> Self {
         let source = Source::Seed(seed, focus);
-        Self { source, mutant }
+        Self {
+            source,
+            mutant,
+            other_seed: None,
+        }
     }
 
     pub(super) fn of_file(path: impl Into<PathBuf>, mutant: Option<Mutant>) -> Self {
         let source = Source::File(path.into());
-        Self { source, mutant }
+        Self {
+            source,
+            mutant,
+            other_seed: None,
+        }
+    }
+
+    /// The same file with another seed.
+    pub(super) fn with_seed(self, other_seed: Option<u64>) -> Self {
+        Self { other_seed, ..self }
     }
 
     pub(super) fn plan(&self) -> Result<Plan> {
         match &self.source {
             Source::Seed(seed, focus) => Ok(Plan::generate(*seed, *focus)),
-            Source::File(path) => read(path),
+            Source::File(path) => {
+                let plan: Plan = read(path)?;
+                let seed = self.other_seed.unwrap_or(plan.seed);
+                Ok(Plan { seed, ..plan })
+            }
         }
     }
 
@@ -99,7 +130,10 @@ impl Case {
     pub(super) fn title(&self) -> String {
         match &self.source {
             Source::Seed(seed, _) => format!("seed {seed}"),
-            Source::File(path) => path.display().to_string(),
+            Source::File(path) => match self.other_seed {
+                None => path.display().to_string(),
+                Some(seed) => format!("{} with seed {seed}", path.display()),
+            },
         }
     }
 
@@ -115,7 +149,8 @@ impl Case {
                 name.unwrap_or_default().to_string_lossy().into_owned()
             }
         };
-        out.join(name + ".toml")
+        let seed = self.other_seed.map(|seed| format!("-seed-{seed}"));
+        out.join(name + &seed.unwrap_or_default() + ".toml")
     }
 
     fn arguments(&self) -> Vec<String> {
@@ -127,6 +162,9 @@ impl Case {
             && focus != Focus::Everything
         {
             arguments.extend(["--focus".into(), flag_value(focus)]);
+        }
+        if let Some(seed) = self.other_seed {
+            arguments.extend(["--with-seed".into(), seed.to_string()]);
         }
         if let Some(mutant) = self.mutant {
             arguments.extend(["--mutant".into(), mutant.name.into()]);
@@ -210,7 +248,7 @@ impl Case {
         })
     }
 
-    fn failed(
+    pub(super) fn failed(
         &self,
         plan: &Plan,
         reason: &str,
@@ -236,7 +274,7 @@ impl Case {
 }
 
 /// Returns the name of a value on the command line.
-fn flag_value(focus: Focus) -> String {
+pub(super) fn flag_value(focus: Focus) -> String {
     let value = focus.to_possible_value();
     let value = value.expect("no value is hidden from the command line");
     value.get_name().to_owned()

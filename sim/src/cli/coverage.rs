@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::probe::Point;
 
+use super::case::Report;
 use crate::{
     history::{History, Outcome, Text, What},
     plan::Plan,
@@ -79,11 +80,35 @@ impl Coverage {
         }
     }
 
-    /// Returns one line with the number of points reached and the names of the others.
-    pub(super) fn points(&self) -> String {
+    /// Adds a run, if it has a history.
+    pub(super) fn extend(&mut self, report: &Report) {
+        if let Some(reached) = &report.reached {
+            self.add(reached.clone());
+        }
+    }
+
+    /// Returns the points that no run has reached.
+    pub(super) fn missing(&self) -> Vec<&'static str> {
         let names = Point::ALL.iter().map(|point| point.name());
         let is_missing = |name: &&str| !self.reached.contains_key(&format!("point/{name}"));
-        let missing: Vec<&str> = names.filter(is_missing).collect();
+        names.filter(is_missing).collect()
+    }
+
+    /// Returns one line with the shares of the operations by result.
+    pub(super) fn operations(&self) -> String {
+        let counts = ["-ok", "-refused", "-unknown"].map(|result| {
+            let is_counted = |name: &str| name.starts_with("operation/") && name.ends_with(result);
+            let counted = self.reached.iter().filter(|(name, _)| is_counted(name));
+            counted.map(|(_, (_, times))| times).sum::<u64>()
+        });
+        let all = counts.iter().sum::<u64>();
+        let [ok, refused, unknown] = counts.map(|count| 100 * count / all.max(1));
+        format!("{all} operations: {ok} % ok, {refused} % refused, {unknown} % unknown")
+    }
+
+    /// Returns one line with the number of points reached and the names of the others.
+    pub(super) fn points(&self) -> String {
+        let missing = self.missing();
         let (all, reached) = (Point::ALL.len(), Point::ALL.len() - missing.len());
         match missing.as_slice() {
             [] => format!("{reached} of {all} points reached"),
@@ -105,7 +130,7 @@ impl Coverage {
             .keys()
             .filter(|name| !name.starts_with("point/"));
         let names: Vec<String> = points.chain(others.cloned()).collect();
-        let mut text = String::new();
+        let mut text = format!("\n{}\n", self.operations());
         for (sort, heading) in [
             ("point/", "point of the code"),
             ("fault/", "kind of fault"),
@@ -153,6 +178,7 @@ mod tests {
             "| `put-unknown` | 2 | 2 |",
             "| `key-put-again` | 2 | 6 |",
             "| `txn-fails` | 0 | 0 |",
+            "4 operations: 50 % ok, 0 % refused, 50 % unknown",
         ] {
             assert!(tables.contains(row), "{tables}");
         }

@@ -15,6 +15,9 @@ pub(super) struct DeterminismArgs {
     /// The seeds, both ends included.
     #[arg(long, value_name = "A..B", value_parser = seeds)]
     seeds: RangeInclusive<u64>,
+    /// Which faults to generate.
+    #[arg(long, value_enum, default_value_t)]
+    focus: Focus,
     /// Also record the messages between members.
     #[arg(long)]
     messages: bool,
@@ -33,7 +36,7 @@ pub(super) fn determinism(args: &DeterminismArgs) -> Result<bool> {
             if trace.exists() {
                 fs::remove_file(&trace).map_err(at_path(&trace))?;
             }
-            let case = Case::of_seed(seed, Focus::Everything, None);
+            let case = Case::of_seed(seed, args.focus, None);
             let mut arguments = case.child_arguments(trace.parent().unwrap_or(&out));
             arguments.extend(["--trace".into(), trace.display().to_string()]);
             arguments.extend(args.messages.then(|| "--messages".into()));

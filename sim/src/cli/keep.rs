@@ -27,6 +27,12 @@ pub(super) struct KeepArgs {
     /// The situation that the plan creates, and what must hold. Markdown.
     #[arg(long, value_name = "TEXT", value_parser = why)]
     why: String,
+    /// A point of core/src/probe.rs that the plan must reach in each replay.
+    #[arg(long, value_name = "POINT")]
+    reaches: Option<String>,
+    /// A planted bug that the plan must find in each replay with --bugs.
+    #[arg(long, value_name = "BUG")]
+    finds: Option<String>,
     /// Directory of the kept plans.
     #[arg(long, value_name = "DIR", default_value = "ci/seeds")]
     into: PathBuf,
@@ -51,7 +57,10 @@ fn why(text: &str) -> Result<String, String> {
 
 /// Saves a plan, and returns its new path. Fails if the name is already in use.
 pub(super) fn keep(args: &KeepArgs) -> Result<PathBuf> {
-    let plan: Plan = read(&args.plan)?;
+    let mut plan: Plan = read(&args.plan)?;
+    plan.reaches = args.reaches.clone().or(plan.reaches);
+    plan.finds = args.finds.clone().or(plan.finds);
+    plan.check()?;
     let directory = args.into.join(&args.id);
     if directory.exists() {
         return Err(format!("{} exists already", directory.display()).into());
@@ -102,6 +111,8 @@ mod tests {
                 plan: file.clone(),
                 id: id.into(),
                 why: why.into(),
+                reaches: None,
+                finds: None,
                 into: directory.clone(),
             })
         };
@@ -136,8 +147,19 @@ mod tests {
         let told = fs::read_to_string(root.join("docs/found-by-simulation.md")).unwrap();
         let plans = plans(&root.join("ci/seeds")).unwrap();
         assert!(plans.len() >= 5);
+        let bugs = fs::read_to_string(root.join("tests/mutations.txt")).unwrap();
         for path in plans {
-            read::<Plan>(&path).unwrap();
+            let Plan { reaches, finds, .. } = read(&path).unwrap();
+            let shown = path.display();
+            assert!(
+                reaches.is_some() || finds.is_some(),
+                "{shown} needs `reaches` or `finds`"
+            );
+            let is_known = finds.is_none_or(|bug| bugs.contains(&format!("\n* {bug} (")));
+            assert!(
+                is_known,
+                "{shown} finds a bug that tests/mutations.txt does not have"
+            );
             assert!(path.ends_with(PLAN), "{}", path.display());
             let name = path.parent().and_then(Path::file_name).unwrap();
             let why = format!("ci/seeds/{}/{WHY}", name.display());

@@ -12,6 +12,7 @@ mod determinism;
 mod keep;
 mod mutants;
 mod nightly;
+mod replay;
 mod report;
 mod run;
 mod shrink;
@@ -39,7 +40,6 @@ use crate::{
     oracles,
     plan::{Focus, Plan, SEED_MAX},
 };
-use case::Case;
 use children::Processes;
 pub(crate) use user::simulate;
 
@@ -73,13 +73,8 @@ enum Command {
     /// Keep a failed plan and an explanation as a regression test.
     Keep(keep::KeepArgs),
     /// Run all plans in a directory: DIRECTORY/NAME/plan.toml, as in ci/seeds, and
-    /// DIRECTORY/*.toml.
-    Replay {
-        /// The directory.
-        directory: PathBuf,
-        #[command(flatten)]
-        settings: Settings,
-    },
+    /// DIRECTORY/*.toml. Checks that each one reaches what it names.
+    Replay(replay::ReplayArgs),
     /// Make a failing plan as small as possible while the same oracle rejects it.
     Shrink(shrink::ShrinkArgs),
     /// Simulate faults that alert rules must detect, and write test files for promtool; see ci/alerts.
@@ -151,7 +146,9 @@ impl Command {
 /// Returns whether everything is correct.
 fn dispatch(command: Command) -> Result<bool> {
     let ready = match command {
-        Command::Mutants(_) => crate::mutants::require_bugs(),
+        Command::Mutants(_) | Command::Replay(replay::ReplayArgs { bugs: true, .. }) => {
+            crate::mutants::require_bugs()
+        }
         _ => crate::mutants::activate(command.mutant()),
     };
     ready.map_err(|error| format!("cannot start a process: {error}"))?;
@@ -169,14 +166,7 @@ fn dispatch(command: Command) -> Result<bool> {
             say(format!("replay: cargo sim run --plan {}", plan.display()));
             Ok(true)
         }
-        Command::Replay {
-            directory,
-            settings,
-        } => {
-            let plans = keep::plans(&directory)?.into_iter();
-            let cases: Vec<Case> = plans.map(|plan| Case::of_file(plan, None)).collect();
-            Ok(run::run_all(&cases, &settings)?.0)
-        }
+        Command::Replay(args) => replay::replay(&args),
         Command::Shrink(args) => shrink::command(args),
         Command::Check { trace } => check(&trace),
         Command::Report(args) => report::report(args),
@@ -233,7 +223,7 @@ mod tests {
         let out = std::env::temp_dir().join(name);
         let command = Cli::parse_from(["sim", "replay", "x", "--out", out.to_str().unwrap()]);
         match command.command {
-            Command::Replay { settings, .. } => settings,
+            Command::Replay(args) => args.settings,
             _ => unreachable!("the command is `replay`"),
         }
     }
@@ -249,6 +239,8 @@ mod tests {
         assert!(parses("sim run --seed 7"));
         assert!(parses("sim run --seeds 1..200 --focus crashes"));
         assert!(parses("sim run --plan x.toml --trace x.trace"));
+        assert!(parses("sim run --plan x.toml --with-seed 7"));
+        assert!(!parses("sim run --seed 7 --with-seed 8"));
         assert!(!parses("sim run"));
         assert!(!parses("sim run --seed 7 --seeds 1..2"));
         assert!(!parses("sim run --seed 7 --plan x.toml"));

@@ -21,6 +21,9 @@ pub(super) struct RunArgs {
     /// Which faults to generate.
     #[arg(long, value_enum, default_value_t, conflicts_with = "plan")]
     focus: Focus,
+    /// Run the saved plan with this seed instead of its own.
+    #[arg(long, value_name = "SEED", value_parser = seed(), conflicts_with_all = ["seed", "seeds"])]
+    with_seed: Option<u64>,
     /// A bug to plant.
     #[arg(long, value_name = "NAME", value_parser = crate::mutants::parse)]
     pub(super) mutant: Option<Mutant>,
@@ -65,7 +68,7 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
         return Ok(all_ok);
     }
     let case = match (&args.source.plan, args.source.seed) {
-        (Some(path), _) => Case::of_file(path, args.mutant),
+        (Some(path), _) => Case::of_file(path, args.mutant).with_seed(args.with_seed),
         (None, seed) => of_seed(seed.expect("clap requires exactly one source")),
     };
     let plan = case.plan()?;
@@ -93,7 +96,7 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
 
 /// Runs all `cases`, and prints one line for each, more for those that fail. Returns whether all
 /// are correct, and their coverage.
-pub(super) fn run_all(cases: &[Case], settings: &Settings) -> Result<(bool, Coverage)> {
+fn run_all(cases: &[Case], settings: &Settings) -> Result<(bool, Coverage)> {
     let begin = Instant::now();
     let mut coverage = Coverage::default();
     let mut failed = 0;

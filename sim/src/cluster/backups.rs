@@ -178,6 +178,7 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
     let hooks = Hooks {
         observer: None,
         traffic: None,
+        audit: None,
         on_fatal: Arc::new(|reason| panic!("a restored member fails: {reason}")),
     };
     let server = server::start(

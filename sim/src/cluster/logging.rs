@@ -11,6 +11,7 @@ use tracing::{
     Event, Level, Metadata, Subscriber,
     field::{Field, Visit},
     level_filters::LevelFilter,
+    subscriber::set_global_default,
 };
 use tracing_subscriber::{
     Layer,
@@ -38,14 +39,18 @@ pub fn start(recorder: &Recorder) {
     if RECORDER.set(recorder.clone()).is_err() {
         return;
     }
-    let lines = Lines.with_filter(FilterFn::new(is_recorded));
-    let lines = lines.with_filter(LevelFilter::WARN);
+    let filter = FilterFn::new(is_recorded).with_max_level_hint(LevelFilter::WARN);
     let printed = std::env::var(PRINT).ok();
     let printed = printed.and_then(|filter| filter.parse::<Targets>().ok());
-    let print = printed.map(|printed| tracing_subscriber::fmt::layer().with_filter(printed));
-    let subscriber = registry().with(lines).with(print);
     // If a global subscriber exists already, for example in a test, messages are not recorded.
-    let _ = tracing::subscriber::set_global_default(subscriber);
+    let _ = match printed {
+        // With the filter above all layers, no spans are made. They would cost a twentieth of a run.
+        None => set_global_default(registry().with(Lines).with(filter)),
+        Some(printed) => {
+            let print = tracing_subscriber::fmt::layer().with_filter(printed);
+            set_global_default(registry().with(Lines.with_filter(filter)).with(print))
+        }
+    };
 }
 
 /// Registers the node of a member.

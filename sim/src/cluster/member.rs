@@ -14,11 +14,14 @@ use quorate_replication::raft::Traffic;
 use quorate_runtime::Signal;
 use quorate_server::{
     node::Node,
-    server::{self, Hooks, StartError, Tuning},
+    server::{self, Hooks, Server, StartError, Tuning},
 };
 
 use super::{
-    Flags, Lineage, Start, holdings, logging,
+    Flags, Lineage, Start,
+    confirmations::MemberAudit,
+    gauges::Gauges,
+    holdings, logging,
     observer::ApplyObserver,
     options::{ip, tuning},
     scrapes,
@@ -27,7 +30,8 @@ use super::{
 use crate::{
     disk::SimDisk,
     history::{ProcessEvent, What},
-    plan::Plan,
+    plan::{Plan, Release},
+    recorder::Recorder,
 };
 
 mod clocks;
@@ -103,6 +107,7 @@ impl Member {
             setup: Mutex::new(Setup {
                 lineage: lineage.clone(),
                 flags: is_founder.then(|| Flags::new(Start::New(founders))),
+                release: plan.cluster.release.unwrap_or(Release::NEWEST),
             }),
             plan: plan.clone(),
             tuning: tuning(plan, number),
@@ -324,7 +329,11 @@ impl Life {
 
     /// Runs one process until it stops or is killed.
     async fn run(self: Arc<Self>) {
-        let Setup { lineage, flags } = self.setup().clone();
+        let Setup {
+            lineage,
+            flags,
+            release,
+        } = self.setup().clone();
         let Some(flags) = flags else {
             return;
         };
@@ -332,15 +341,19 @@ impl Life {
         let recorder = &lineage.recorder;
         let start = self.state().starts;
         self.disk.power_on();
-        recorder.push(What::Started {
-            member: self.number,
-        });
+        recorder.starts(self.number);
+        let gauges = Arc::new(Gauges::new(self.number, &self.plan, recorder));
+        gauges.starts(release.0, &self.disk);
         if let Some(index) = self.disk.newest_checkpoint() {
             recorder.starts_from(self.number, index);
         }
         let disk = Arc::new(self.disk.clone());
-        let hooks = self.hooks(start, &lineage);
-        let server = match server::start(&config, disk, self.tuning.clone(), hooks).await {
+        let hooks = self.hooks(start, &lineage, gauges.clone());
+        let tuning = Tuning {
+            version: release.0,
+            ..self.tuning.clone()
+        };
+        let server = match server::start(&config, disk, tuning, hooks).await {
             Ok(server) => server,
             Err(error) => {
                 self.state().was_not_joined = matches!(error, StartError::Join(_));
@@ -355,6 +368,12 @@ impl Life {
         if let Some(index) = self.disk.newest_checkpoint() {
             recorder.starts_from(self.number, index);
         }
+        server.node().with_state(|state| gauges.loaded(state));
+        self.serve(server, start, recorder).await;
+    }
+
+    /// Watches the server of a process until it stops.
+    async fn serve(&self, server: Server, start: u64, recorder: &Recorder) {
         let node = server.node().clone();
         let stop = Signal::new();
         {
@@ -390,10 +409,11 @@ impl Life {
         }
     }
 
-    fn hooks(self: &Arc<Self>, start: u64, lineage: &Arc<Lineage>) -> Hooks {
+    fn hooks(self: &Arc<Self>, start: u64, lineage: &Arc<Lineage>, gauges: Arc<Gauges>) -> Hooks {
         let observer = ApplyObserver {
             member: self.number,
             lineage: lineage.clone(),
+            gauges,
         };
         let traffic = MemberTraffic {
             member: self.number,
@@ -405,6 +425,10 @@ impl Life {
         Hooks {
             observer: Some(Arc::new(observer)),
             traffic: is_traced.then(|| Arc::new(traffic) as Arc<dyn Traffic>),
+            audit: Some(Arc::new(MemberAudit::new(
+                self.number,
+                lineage.recorder.clone(),
+            ))),
             on_fatal: Arc::new(move |reason| life.halt(start, &reason)),
         }
     }

@@ -1,6 +1,8 @@
 //! The cluster under test. Each member has its own simulated node, disk and clock.
 
 mod backups;
+mod confirmations;
+mod gauges;
 mod holdings;
 mod lineage;
 pub mod logging;
@@ -112,6 +114,17 @@ impl Cluster {
             .current_members()
             .filter(|(_, member)| member.server().is_some());
         running.all(|(number, _)| members.contains(&number))
+    }
+
+    /// Whether all members run, and the cluster has the version that all of them support. True in plans
+    /// without releases.
+    pub fn has_final_version(&self) -> bool {
+        let supported = self.members.iter().map(|it| it.release().0).min();
+        let has_it = |member: &Member| {
+            let server = member.server();
+            server.is_some_and(|it| it.with_state(|state| state.cluster_version()) == supported)
+        };
+        self.plan.cluster.release.is_none() || self.members.iter().all(has_it)
     }
 
     /// Whether all queues of these members are empty.

@@ -9,7 +9,7 @@ use quorate_core::{
 };
 use quorate_replication::replica::{Observer, Replica};
 
-use super::{Lineage, options};
+use super::{Lineage, gauges::Gauges, options};
 use crate::history::{self, Told, What, without_password, without_prev};
 
 /// Computing the state hash reads all revisions of all keys. With up to this many revisions, it is
@@ -20,6 +20,7 @@ const REVISIONS_HASHED_EACH: u64 = 64;
 pub(super) struct ApplyObserver {
     pub(super) member: u64,
     pub(super) lineage: Arc<Lineage>,
+    pub(super) gauges: Arc<Gauges>,
 }
 
 impl Observer for ApplyObserver {
@@ -66,10 +67,14 @@ impl Observer for ApplyObserver {
                 told: Told::Differs { index, text },
             });
         }
+        if applied.result.is_ok() {
+            self.gauges.applied(entry, state);
+        }
         self.record_state(state);
     }
 
     fn restored(&self, state: &StateMachine) {
+        self.gauges.loaded(state);
         self.lineage
             .recorder
             .installed(self.member, state.applied_index());

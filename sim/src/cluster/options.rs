@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::limits::WatchLimits;
+use quorate_core::{Version, limits::WatchLimits};
 use quorate_net::ConnectionLimit;
 use quorate_server::{config::Config, server::Tuning};
 use quorate_storage::{LogOptions, ValueOptions};
@@ -139,7 +139,6 @@ fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {
         format!("--initial-advertise-peer-urls={}", peer_url(number)),
         format!("--heartbeat-interval={}", cluster.heartbeat_ms),
         format!("--election-timeout={}", cluster.election_ms),
-        format!("--snapshot-count={}", plan.knobs.snapshot_entries),
         // Clients of the simulation send keepalive pings at short intervals.
         "--grpc-keepalive-min-time=1ms".to_owned(),
         "--metrics=extensive".to_owned(),
@@ -149,6 +148,12 @@ fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {
         // A false alarm would stop all writes.
         "--corrupt-check-time=3s".to_owned(),
     ];
+    if plan.knobs.checkpoint_log_bytes.is_none() {
+        flags.push(format!("--snapshot-count={}", plan.knobs.snapshot_entries));
+    }
+    if let Some(retention_ms) = plan.knobs.retention_ms {
+        flags.push(format!("--auto-compaction-retention={retention_ms}ms"));
+    }
     if let Some(bytes) = plan.knobs.quota_bytes {
         flags.push(format!("--quota-backend-bytes={bytes}"));
     }
@@ -198,7 +203,7 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
     let knobs = &plan.knobs;
     let size = |limit: u64| usize::try_from(limit).unwrap_or(usize::MAX);
     Tuning {
-        checkpoint_log_bytes: u64::MAX,
+        checkpoint_log_bytes: knobs.checkpoint_log_bytes.unwrap_or(u64::MAX),
         catchup_entries: Some(knobs.snapshot_keep_entries),
         append_entries_max: knobs.append_entries,
         checkpoint_chunk_bytes: size(knobs.checkpoint_chunk_bytes),
@@ -217,8 +222,8 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
             ..ValueOptions::default()
         },
         value_files_from_index: knobs.value_files_from_index,
-        // The memory in a plan limits only responses.
-        state_memory_bytes_max: Some(u64::MAX),
+        version: Version::LATEST,
+        state_memory_bytes_max: Some(knobs.state_memory_bytes.unwrap_or(u64::MAX)),
         watch: WatchLimits {
             replay_revisions_max: size(knobs.watch_replay_revisions),
             buffer_bytes_max: size(knobs.watch_buffer_bytes),

@@ -78,7 +78,7 @@ impl Injector {
     pub(super) fn jump_wall_clock(&self, target: Target, wall_ms: i64) {
         let number = self.resolve(target);
         self.recorder
-            .note(format!("wall clock of n{number} jumps by {wall_ms} ms"));
+            .harmless(format!("wall clock of n{number} jumps by {wall_ms} ms"));
         self.cluster.member(number).jump_wall_clock(wall_ms);
     }
 

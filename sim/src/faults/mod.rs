@@ -1,5 +1,6 @@
 //! Injects the faults of a plan at their times, and ends them again.
 
+mod connections;
 mod directories;
 mod disks;
 mod leaders;
@@ -13,6 +14,7 @@ mod nodes;
 mod operations;
 mod points;
 mod repairs;
+mod upgrades;
 mod values;
 
 use std::{
@@ -99,6 +101,9 @@ impl Injector {
     /// passed.
     pub async fn run(&self) {
         let (plan, mut faults) = (&self.plan, Vec::new());
+        if plan.cluster.release.is_some() {
+            madsim::task::spawn(self.clone().upgrade_refused_members());
+        }
         for (number, timed) in (1..).zip(&plan.schedule.faults) {
             sleep_until_ms(timed.at_ms).await;
             let (injector, fault) = (self.clone(), timed.fault.clone());
@@ -125,23 +130,6 @@ impl Injector {
             Fault::Pause { target, .. } => self.pause(target, time).await,
             Fault::Suspend { target, .. } => self.suspend(target, time).await,
 
-            Fault::Isolate {
-                target,
-                clients,
-                until_behind,
-                ..
-            } => self.isolate(target, clients, until_behind, time).await,
-            Fault::Split { group, .. } => self.split(&group, time).await,
-            Fault::Ring { order, .. } => self.ring(&order, time).await,
-            Fault::OneWay { from, to, .. } => self.one_way(from, to, time).await,
-            Fault::Hold { from, to, .. } => self.hold(from, to, time).await,
-            Fault::Delay {
-                from, to, delay_ms, ..
-            } => self.delay(number, (from, to), delay_ms, time).await,
-            Fault::SlowLink {
-                target, delay_ms, ..
-            } => self.slow_link(number, target, delay_ms, time).await,
-            Fault::Cut { target, clients } => self.cut(target, clients),
             Fault::ClockRate { target, ppm } => self.change_clock_rate(target, ppm),
             Fault::ClockJump { target, wall_ms } => self.jump_wall_clock(target, wall_ms),
             Fault::ClockSkip { target, by_ms } => self.skip_clock(target, by_ms),
@@ -193,6 +181,12 @@ impl Injector {
             } => self.slow_leader(number, fsync_us, time, checked).await,
             Fault::SlowDisks { fsync_us, .. } => self.slow_disks(number, fsync_us, time).await,
             Fault::DamageLog { target, .. } => self.damage_log(target, time).await,
+            Fault::Install {
+                target,
+                release,
+                kills,
+                ..
+            } => self.install(target, release, kills, time).await,
 
             Fault::BadReads {
                 target,
@@ -223,6 +217,48 @@ impl Injector {
             Fault::Operate { step } => self.operate(step).await,
             Fault::ChangeMember { target, change } => self.change_member(target, change).await,
             Fault::ReplaceMember { target, by } => self.replace_member(target, by).await,
+            other => self.inject_into_network(number, other, time).await,
+        }
+    }
+
+    async fn inject_into_network(&self, number: u64, fault: Fault, time: Duration) {
+        match fault {
+            Fault::Isolate {
+                target,
+                clients,
+                until_behind,
+                ..
+            } => self.isolate(target, clients, until_behind, time).await,
+            Fault::Split { group, .. } => self.split(&group, time).await,
+            Fault::Ring { order, .. } => self.ring(&order, time).await,
+            Fault::OneWay { from, to, .. } => self.one_way(from, to, time).await,
+            Fault::Hold { from, to, .. } => self.hold(from, to, time).await,
+            Fault::Delay {
+                from, to, delay_ms, ..
+            } => self.delay(number, (from, to), delay_ms, time).await,
+            Fault::SlowLink {
+                target, delay_ms, ..
+            } => self.slow_link(number, target, delay_ms, time).await,
+            Fault::Cut { target, clients } => self.cut(target, clients),
+            Fault::HoldConnection {
+                caller,
+                callee,
+                side,
+                ..
+            } => {
+                self.hold_connection(self.ends(caller, callee, side), time)
+                    .await
+            }
+            Fault::EndConnection {
+                caller,
+                callee,
+                side,
+                ..
+            } => {
+                self.end_connection(self.ends(caller, callee, side), time)
+                    .await
+            }
+            Fault::RefusePeers { target, .. } => self.refuse_peers(target, time).await,
             other => unreachable!("no code injects {}", other.kind()),
         }
     }

@@ -97,7 +97,7 @@ impl Injector {
         };
         let heir = heir.member_id();
         let text = format!("n{from} is asked to hand over to n{to}");
-        self.ask(from, text, async move |server| {
+        self.ask(from, Incident::Note(text), async move |server| {
             let _ = server.transfer_leader(heir).await;
         });
         sleep(TRANSFER_TIME).await;
@@ -106,7 +106,7 @@ impl Injector {
     pub(super) fn defragment(&self, target: Target) {
         let number = self.resolve(target);
         let text = format!("n{number} is asked to defragment");
-        self.ask(number, text, async move |server| {
+        self.ask(number, Incident::Harmless(text), async move |server| {
             let _ = server.defragment().await;
         });
     }
@@ -116,7 +116,7 @@ impl Injector {
         let at = self.resolve(target);
         let (adds, name) = (fault.is_multiple_of(2), format!("role-{}", fault / 2));
         let what = if adds { "added" } else { "removed" };
-        self.recorder.note(format!("{name} is {what} at n{at}"));
+        self.recorder.harmless(format!("{name} is {what} at n{at}"));
         let mut operator = operator.lock().await;
         operator.go_to(at);
         let change = match adds {
@@ -169,7 +169,7 @@ impl Injector {
     }
 
     /// Runs `what` with a member's server, if it is running, and does not wait for the end.
-    fn ask<F>(&self, number: u64, text: String, what: impl FnOnce(Arc<Node>) -> F)
+    fn ask<F>(&self, number: u64, incident: Incident, what: impl FnOnce(Arc<Node>) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
     {
@@ -177,7 +177,7 @@ impl Injector {
         let Some(server) = member.server() else {
             return;
         };
-        self.recorder.note(text);
+        self.recorder.fault(incident);
         // Look the node up again: a handle from before a restart cannot spawn on the restarted
         // node.
         let node = Handle::current().get_node(member.node());

@@ -89,6 +89,10 @@ pub enum Incident {
     },
     /// These links have their usual latency again.
     DelayEnds(SlowLinks),
+    /// Single connections or a port fail.
+    ConnectionFails(ConnectionFault),
+    /// This fault is over.
+    ConnectionMended(ConnectionFault),
     /// The operator raises an alarm.
     AlarmRaised {
         /// The kind of alarm.
@@ -117,6 +121,8 @@ pub enum Incident {
         /// The term of its entry.
         term: u64,
     },
+    /// An event that must not disturb the members, so that it excuses nothing.
+    Harmless(String),
     /// An event without a duration that no oracle needs to tell from others, such as a request to
     /// defragment. Texts in a trace that no other variant has are read as this one.
     Note(String),
@@ -203,6 +209,31 @@ pub enum Partition {
     Other(String),
 }
 
+/// How connections between members fail.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionFault {
+    /// One side receives nothing.
+    Hangs {
+        /// The member that has dialed.
+        caller: u64,
+        /// The member that has accepted.
+        callee: u64,
+        /// One of the two.
+        at: u64,
+    },
+    /// They end for one side.
+    Ends {
+        /// The member that has dialed.
+        caller: u64,
+        /// The member that has accepted.
+        callee: u64,
+        /// One of the two.
+        at: u64,
+    },
+    /// The peer port of this member refuses new ones.
+    Refuses(u64),
+}
+
 /// Links that are slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlowLinks {
@@ -218,6 +249,18 @@ pub enum SlowLinks {
 }
 
 impl Incident {
+    /// Whether this can excuse what members do afterwards. What they do by themselves cannot.
+    pub fn is_cause(&self) -> bool {
+        !matches!(
+            self,
+            Self::Process {
+                event: ProcessEvent::Halts(_),
+                ..
+            } | Self::ChangeRefused { .. }
+                | Self::Harmless(_)
+        )
+    }
+
     /// Whether this begins a fault that lasts until [its end](Self::ends), or for good.
     pub fn lasts(&self) -> bool {
         match self {
@@ -231,6 +274,7 @@ impl Incident {
             | Self::CutForGood { .. }
             | Self::Held { .. }
             | Self::Delayed { .. }
+            | Self::ConnectionFails(_)
             | Self::AlarmRaised { .. } => true,
             _ => false,
         }
@@ -254,6 +298,7 @@ impl Incident {
             (&Self::Refused { member }, end) => *end == Self::Accepted { member },
             (Self::Cut(partition), Self::Mended(same)) => partition == same,
             (&Self::Held { from, to }, end) => *end == Self::Released { from, to },
+            (Self::ConnectionFails(fault), Self::ConnectionMended(same)) => fault == same,
             (Self::Delayed { links, .. }, Self::DelayEnds(same)) => links == same,
             (&Self::AlarmRaised { alarm, member }, end) => {
                 *end == Self::AlarmDisarmed { alarm, member }

@@ -19,7 +19,7 @@ mod validate;
 
 pub mod text;
 
-pub use incident::{DiskFault, Incident, Partition, ProcessEvent, SlowLinks};
+pub use incident::{ConnectionFault, DiskFault, Incident, Partition, ProcessEvent, SlowLinks};
 pub use lineages::{Beginning, FIRST_LINEAGE, Lineage, Procedure, etcd_write};
 pub use node::NodeEvent;
 pub use op::{Body, Range, Request, Response, without_password, without_prev};
@@ -100,6 +100,23 @@ impl History {
     pub fn incidents(&self) -> impl Iterator<Item = (u64, &Incident)> {
         self.records.iter().filter_map(|record| match &record.what {
             What::Fault(incident) => Some((record.at_ns, incident)),
+            _ => None,
+        })
+    }
+
+    /// The reports of members, each with the index of its record, its time and its member.
+    pub fn reports(&self) -> impl Iterator<Item = (usize, u64, u64, &Told)> {
+        let records = self.records.iter().enumerate();
+        records.filter_map(|(index, record)| match &record.what {
+            What::Told { member, told } => Some((index, record.at_ns, *member, told)),
+            _ => None,
+        })
+    }
+
+    /// The time and the revision of each automatic compaction, once for each member that applied it.
+    pub fn automatic_compactions(&self) -> impl Iterator<Item = (u64, i64)> {
+        self.reports().filter_map(|(_, at_ns, _, told)| match told {
+            Told::Compacts { revision, .. } => Some((at_ns, *revision)),
             _ => None,
         })
     }

@@ -278,6 +278,10 @@ pub mod reason {
     pub const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
     /// The requested revision does not exist yet.
     pub const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
+    /// A NOSPACE alarm is raised, or the write would exceed a limit.
+    pub const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
+    /// Part of the reason why a member halts whose release is too old for the cluster.
+    pub const TOO_OLD: &str = "server version is lower than determined cluster version";
     /// The user lacks the permission.
     pub const DENIED: &str = "etcdserver: permission denied";
     /// The request has no token.

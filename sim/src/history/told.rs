@@ -1,5 +1,7 @@
 //! Reports of members on their internal state.
 
+use quorate_core::Version;
+
 /// A report of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Told {
@@ -25,6 +27,44 @@ pub enum Told {
     },
     /// The length of one of its queues, at the end of a run.
     Fill(Fill),
+    /// As the leader, it treats a read or a keep-alive as confirmed. Equal reports of a process are
+    /// recorded once.
+    Confirms {
+        /// Number of voters that have shown since it began that they are in the leader's term.
+        witnesses: u64,
+        /// Number of all voters.
+        voters: u64,
+    },
+    /// As a follower, it treats a read as confirmed by the leader's answer. Recorded in the same way.
+    Relies {
+        /// Whether it has asked the leader after the read began.
+        is_later: bool,
+    },
+    /// It applies a compaction that no client has asked for.
+    Compacts {
+        /// The oldest revision that stays.
+        revision: i64,
+        /// The retention of the plan, in milliseconds, if it has one.
+        retention_ms: Option<u64>,
+    },
+    /// Its state has grown, and the next write may exceed a limit of the plan.
+    Occupies {
+        /// Size of the state.
+        bytes: u64,
+        /// The limit.
+        limit: u64,
+        /// By how much the writes that are under way can exceed it.
+        excess_max: u64,
+    },
+    /// Its process begins, with simple tokens that expire after this many seconds.
+    Expires(u64),
+    /// Its process begins, with a release that supports this cluster version. This and the next two are
+    /// recorded only in plans with releases.
+    Supports(Version),
+    /// Its state has this cluster version.
+    Adopts(Version),
+    /// Its directory has files that need this cluster version.
+    Stores(Version),
     /// It logged a warning or an error.
     Logs {
         /// Severity of the message.

@@ -8,12 +8,17 @@
 //! * A revision is refused as a future one only if it was not known before.
 //! * A streamed read of the current revision fails as compacted only if a compaction was requested
 //!   above the revision that was known when the read began.
+//! * Members compact by themselves only if the plan has a retention, and keep the revisions of that time.
+//!   Such a compaction counts as requested.
 //!
 //! Serializable reads only have to satisfy the second rule, because a lagging member may accept or
 //! refuse other revisions than its peers.
 
-use super::{Finding, seconds};
-use crate::history::{History, Operation, Outcome, Request, reason};
+use super::{Finding, clocks::Clocks, ledger::Ledger, seconds};
+use crate::history::{History, Operation, Outcome, Request, Told, reason};
+
+/// Members sample the revision ten times in the time of the retention, so they may keep a tenth less.
+const KEPT_TENTHS: u64 = 9;
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
     let operations = history.operations();
@@ -25,6 +30,9 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             _ => None,
         })
         .collect();
+    check_retention(history)?;
+    let requested = compactions.iter().map(|(it, up_to)| (it.invoke_ns, *up_to));
+    let begun: Vec<_> = requested.chain(history.automatic_compactions()).collect();
     let told = told(&operations);
     for read in &operations {
         let Request::Range(range) = read.request else {
@@ -37,14 +45,14 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             {
                 let newest = newest(read, &told).filter(|_| read.is_linearizable());
                 let begun_at = newest.map_or(0, |newest| newest.1);
-                check_compacted(read, begun_at, at_ns, &compactions)?;
+                check_compacted(read, begun_at, at_ns, &begun)?;
             }
             _ if revision == 0 => {}
             Some((_, _, Outcome::Ok(_))) if read.is_linearizable() => {
                 check_answered(read, revision, &compactions)?;
             }
             Some((at_ns, _, Outcome::Failed(text))) if text.contains(reason::COMPACTED) => {
-                check_compacted(read, revision, at_ns, &compactions)?;
+                check_compacted(read, revision, at_ns, &begun)?;
             }
             Some((_, _, Outcome::Failed(text)))
                 if text.contains(reason::FUTURE) && read.is_linearizable() =>
@@ -52,6 +60,37 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
                 check_future(read, revision, &told)?;
             }
             _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn check_retention(history: &History) -> Result<(), Finding> {
+    if history.automatic_compactions().next().is_none() {
+        return Ok(());
+    }
+    let (ledger, clocks) = (Ledger::of(history)?, Clocks::of(history));
+    for (record, at_ns, member, told) in history.reports() {
+        let Told::Compacts {
+            revision,
+            retention_ms,
+        } = *told
+        else {
+            continue;
+        };
+        let Some(retention_ms) = retention_ms else {
+            return Finding::err(format!("n{member} compacts without a retention"), [record]);
+        };
+        // Until this revision was written, the one before it was the present.
+        let age_ns = ledger
+            .get(revision)
+            .map(|it| clocks.fastest_ns(it.seen_ns, at_ns));
+        if let Some(age_ns) = age_ns.filter(|it| it * 10 < retention_ms * 1_000_000 * KEPT_TENTHS) {
+            let text = format!(
+                "the revisions before {revision} were compacted after {}, but the retention is {retention_ms} ms",
+                seconds(age_ns)
+            );
+            return Finding::err(text, [record]);
         }
     }
     Ok(())
@@ -80,10 +119,10 @@ fn check_compacted(
     read: &Operation<'_>,
     revision: i64,
     at_ns: u64,
-    compactions: &[(&Operation<'_>, i64)],
+    compactions: &[(u64, i64)],
 ) -> Result<(), Finding> {
     let mut compactions = compactions.iter();
-    if compactions.any(|(compaction, up_to)| *up_to > revision && compaction.invoke_ns <= at_ns) {
+    if compactions.any(|(begun_ns, up_to)| *up_to > revision && *begun_ns <= at_ns) {
         return Ok(());
     }
     let text = format!(

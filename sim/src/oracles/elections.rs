@@ -4,6 +4,7 @@
 //!
 //! * A proxy resets connections with the leader, or refuses those of a minority.
 //! * All disks are equally slow.
+//! * What is [no cause](Incident::is_cause) of anything, such as a member that halts by itself.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +25,9 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     let (mut faults, mut newest) = (Faults::default(), None);
     for (record, entry) in history.records().iter().enumerate() {
         match &entry.what {
-            What::Fault(incident) => faults.note(incident, entry.at_ns, members),
+            What::Fault(incident) if incident.is_cause() => {
+                faults.note(incident, entry.at_ns, members)
+            }
             What::Members { .. } => faults.last_ns = entry.at_ns,
             &What::Leader { member, term } => {
                 let Some((old_term, old_record)) = newest else {

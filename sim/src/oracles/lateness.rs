@@ -6,7 +6,7 @@
 //! lifetime of a lease counts until a leader reports the entry in its log, or else until it is applied.
 //!
 //! While leases exist, the log grows continuously, because leaders append time stamps. A gap in the
-//! log therefore shows that nothing could be committed. The lifetime of a lease is measured only
+//! log therefore shows that nothing was committed. The lifetime of a lease is measured only
 //! between consecutive entries of the same term without such a gap, by the clock of that term's
 //! leader.
 //!
@@ -16,10 +16,18 @@
 //!
 //! Slow disks can do the same. A leader does not know a lease before it has applied the grant, and it
 //! appends nothing while a majority takes longer than the election timeout to answer. Its reports show both.
+//!
+//! Gaps and reports are the server's own behaviour, so they excuse only times of [trouble](Troubles).
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
-use super::{Finding, clocks::Clocks, ledger::Ledger, seconds};
+use super::{
+    Finding,
+    clocks::Clocks,
+    ledger::{Ledger, LogEntry},
+    seconds,
+    troubles::Troubles,
+};
 use crate::{
     history::{DiskFault, History, Incident, LeaseChange, ProcessEvent, Record, Told, What},
     plan::AlarmName,
@@ -61,6 +69,7 @@ pub(super) struct Life {
 pub(super) struct Lateness<'a> {
     ledger: &'a Ledger<'a>,
     clocks: &'a Clocks,
+    troubles: &'a Troubles,
     /// The leader of each term, and when it was first seen.
     leaders: BTreeMap<u64, (u64, u64)>,
     hindered: Vec<Hindered>,
@@ -69,7 +78,12 @@ pub(super) struct Lateness<'a> {
 }
 
 impl<'a> Lateness<'a> {
-    pub(super) fn of(history: &History, ledger: &'a Ledger<'a>, clocks: &'a Clocks) -> Self {
+    pub(super) fn of(
+        history: &History,
+        ledger: &'a Ledger<'a>,
+        clocks: &'a Clocks,
+        troubles: &'a Troubles,
+    ) -> Self {
         let leader = |record: &Record| match record.what {
             What::Leader { member, term } => Some((term, (member, record.at_ns))),
             _ => None,
@@ -80,6 +94,7 @@ impl<'a> Lateness<'a> {
         Self {
             ledger,
             clocks,
+            troubles,
             leaders: records.rev().filter_map(leader).collect(),
             hindered,
             reports,
@@ -99,10 +114,8 @@ impl<'a> Lateness<'a> {
         let (mut lived_ns, mut allowed_ns) = (0, life.ttl_ns + LATE_NS);
         let mut slack_ns = 0;
         let mut settled = false;
-        let known_ns = life
-            .renewed_ns
-            .max(self.unknown_until_ns(life).unwrap_or(0));
-        let ended_ns = self.appended_ns(life).unwrap_or(life.ended_ns);
+        let known_ns = self.unknown_until_ns(life).unwrap_or(0);
+        let appended_ns = self.appended_ns(life).unwrap_or(life.ended_ns);
         for pair in log[first.saturating_sub(1)..].windows(2) {
             let [before, entry] = pair else { break };
             // A leader that resigns replicates the extra time that it granted as a renewal, and the
@@ -121,17 +134,8 @@ impl<'a> Lateness<'a> {
                 if !settled {
                     slack_ns = life.ttl_ns / 2;
                 }
-            } else if before.at_ns >= known_ns
-                && !self.is_hindered(before.at_ns, entry.at_ns)
-                && !self.is_replaced(entry.term, entry.at_ns)
-                // A leader that is not recorded was in office only briefly, so its time is ignored.
-                && let Some((leader, _)) = self.leaders.get(&entry.term)
-            {
-                let counted_ns = self.clocks.counted_ns(*leader, before.at_ns, entry.at_ns);
-                if counted_ns <= SILENCE_MAX_NS {
-                    let until_ns = ended_ns.clamp(before.at_ns, entry.at_ns);
-                    lived_ns += self.clocks.counted_ns(*leader, before.at_ns, until_ns);
-                }
+            } else {
+                lived_ns += self.lived_ns(life, [before, entry], known_ns..appended_ns);
             }
             if entry.at_ns >= life.ended_ns {
                 break;
@@ -150,6 +154,34 @@ impl<'a> Lateness<'a> {
             seconds(lived_ns - allowed_ns - slack_ns),
         );
         Finding::err(text, [life.end])
+    }
+
+    /// How much of the time between two entries of a term counts. `in_charge_ns` is the time in which
+    /// the leader knew the lease, and had not appended its end.
+    fn lived_ns(
+        &self,
+        life: &Life,
+        [before, entry]: [&LogEntry<'_>; 2],
+        in_charge_ns: Range<u64>,
+    ) -> u64 {
+        let (from_ns, to_ns) = (before.at_ns, entry.at_ns);
+        // A leader that is not recorded was in office only briefly, so its time is ignored.
+        let Some((leader, _)) = self.leaders.get(&entry.term) else {
+            return 0;
+        };
+        let counted_ns = |from_ns, to_ns| self.clocks.counted_ns(*leader, from_ns, to_ns);
+        if self.is_replaced(entry.term, to_ns) {
+            0
+        } else if !self.troubles.overlap(from_ns, to_ns) {
+            counted_ns(life.renewed_ns.clamp(from_ns, to_ns), to_ns)
+        } else if from_ns < life.renewed_ns.max(in_charge_ns.start)
+            || self.is_hindered(from_ns, to_ns)
+            || counted_ns(from_ns, to_ns) > SILENCE_MAX_NS
+        {
+            0
+        } else {
+            counted_ns(from_ns, in_charge_ns.end.clamp(from_ns, to_ns))
+        }
     }
 
     /// The term and index of the entry with this record.

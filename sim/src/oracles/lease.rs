@@ -31,6 +31,7 @@ use super::{
     model::State,
     remaining::check_remaining,
     seconds,
+    troubles::Troubles,
 };
 use crate::history::{Body, History, LeaseChange, Operation, Outcome, Request, Text, reason};
 
@@ -44,8 +45,9 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     let ledger = Ledger::of(history)?;
     let clocks = Clocks::of(history);
     check_keys(&ledger)?;
-    let leases = Lease::all(&operations, &ledger);
-    let lateness = Lateness::of(history, &ledger, &clocks);
+    let troubles = Troubles::of(history);
+    let leases = Lease::all(&operations, &ledger, &troubles);
+    let lateness = Lateness::of(history, &ledger, &clocks, &troubles);
     let knows_renewals = !history.has_programs();
     for lease in leases.values() {
         if let Some(life) = lease.life().filter(|_| knows_renewals) {
@@ -97,7 +99,11 @@ struct End {
 }
 
 impl<'a> Lease<'a> {
-    fn all(operations: &'a [Operation<'a>], ledger: &Ledger<'_>) -> BTreeMap<i64, Self> {
+    fn all(
+        operations: &'a [Operation<'a>],
+        ledger: &Ledger<'_>,
+        troubles: &Troubles,
+    ) -> BTreeMap<i64, Self> {
         let mut leases: BTreeMap<i64, Self> = BTreeMap::new();
         for operation in operations {
             if let Request::LeaseGrant { lease, .. } = operation.request {
@@ -107,7 +113,7 @@ impl<'a> Lease<'a> {
                 });
             }
             if let Some(lease) = named(operation.request).and_then(|id| leases.get_mut(&id)) {
-                lease.note(operation);
+                lease.note(operation, troubles);
             }
         }
         for entry in &ledger.log {
@@ -128,7 +134,7 @@ impl<'a> Lease<'a> {
         leases
     }
 
-    fn note(&mut self, operation: &'a Operation<'a>) {
+    fn note(&mut self, operation: &'a Operation<'a>, troubles: &Troubles) {
         let records = operation.records();
         let from_ns = operation.invoke_ns;
         match (operation.request, operation.body()) {
@@ -157,9 +163,11 @@ impl<'a> Lease<'a> {
             let until_ns = operation.end.map_or(from_ns, |(at_ns, _, _)| at_ns);
             self.last_renewal_ns = self.last_renewal_ns.max(until_ns);
         }
-        // A failed request may still have reached the leader.
+        // A failed request may still reach the leader, but only a fault can hold it up for long.
+        let end_ns = operation.end.map_or(u64::MAX, |(at_ns, _, _)| at_ns);
         self.unknown_renewal |= matches!(operation.request, Request::LeaseKeepAlive(_))
-            && !matches!(operation.end, Some((_, _, Outcome::Ok(_))));
+            && !matches!(operation.end, Some((_, _, Outcome::Ok(_))))
+            && troubles.overlap(from_ns, end_ns);
         if let (Some(granted_ns), Some((by_ns, _, outcome))) = (self.granted_ns, operation.end)
             && from_ns > granted_ns
             && says_gone(outcome)

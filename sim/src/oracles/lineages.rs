@@ -9,7 +9,7 @@
 //!   and still lists it.
 //! * Tokens of an earlier lineage are refused without delay. [`auth`](super::auth) checks that they
 //!   are refused at all.
-//! * No change of the members waits for an upgrade: all simulated members have the same version.
+//! * No change of the members waits for an upgrade: plans with such changes have only one release.
 
 use std::collections::BTreeSet;
 

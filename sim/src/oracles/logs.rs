@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::auth::AuthRequest;
 
-use self::Cause::{FailedSync, FailedWrite, FullDisk, PowerLoss, Rot, Stall, ValueDamage};
+use self::Cause::{FailedSync, FailedWrite, FullDisk, Limit, PowerLoss, Rot, Stall, ValueDamage};
 use super::{Finding, seconds};
 use crate::history::{
     DiskFault, History, Incident, Outcome, ProcessEvent, Record, Request, Severity, Told, What,
@@ -19,7 +19,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 34] = [
+const EXPECTED: [Expected; 36] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_server::peer_service",
@@ -122,7 +122,18 @@ const EXPECTED: [Expected; 34] = [
     warning(
         "quorate_server::node::space",
         "NOSPACE alarm raised",
-        Reason::Any(&[FullDisk]),
+        Reason::Any(&[FullDisk, Limit]),
+    ),
+    warning(
+        "quorate_server::node::space",
+        "the keys and small values would outgrow",
+        Reason::Any(&[Limit]),
+    ),
+    // The leader was replaced, or has lost its majority.
+    warning(
+        "quorate_server::node::upkeep::auto_compaction",
+        "automatic compaction failed",
+        Reason::Trouble,
     ),
     error("quorate_storage::space", "write ", Reason::Own(&[FullDisk])),
     error(
@@ -215,6 +226,8 @@ enum Cause {
     FullDisk,
     Rot,
     ValueDamage,
+    /// The state is near a limit of the plan.
+    Limit,
 }
 
 impl Cause {
@@ -295,6 +308,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             .records()
             .iter()
             .any(|entry| enables_auth(&entry.what)),
+        has_begun: false,
         last_fault_ns: 0,
         causes: Vec::new(),
         logins: BTreeMap::new(),
@@ -319,6 +333,8 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
 struct Past {
     /// Whether members have failed permanently, so that others may log consequences at any time.
     lasts: bool,
+    /// Whether there has been a fault. Before the first one, no member is lost.
+    has_begun: bool,
     /// Whether the run has members of other lineages.
     has_lineages: bool,
     /// Whether authentication is enabled at some time.
@@ -334,8 +350,13 @@ struct Past {
 impl Past {
     fn note(&mut self, entry: &Record) {
         match &entry.what {
-            What::Fault(incident) => {
+            What::Told {
+                member,
+                told: Told::Occupies { .. },
+            } => self.causes.push((*member, Limit)),
+            What::Fault(incident) if incident.is_cause() => {
                 self.last_fault_ns = entry.at_ns;
+                self.has_begun = true;
                 self.causes.extend(Cause::of(incident));
             }
             What::Invoke {
@@ -355,14 +376,16 @@ impl Past {
     /// Checks that the message is in the table and that its reason applies.
     fn explain(&self, member: u64, told: &Told, at_ns: u64) -> Result<(), &'static str> {
         // After a crash at a point, its task runs until it waits next. A real process would be gone.
-        if matches!(told, Told::Logs { text, .. } if text.ends_with("opened before the crash")) {
+        if matches!(told, Told::Logs { text, .. } if text.ends_with("opened before the crash"))
+            && self.causes.contains(&(member, PowerLoss))
+        {
             return Ok(());
         }
         let row = EXPECTED.iter().find(|row| row.is_about(told));
         let row = row.ok_or("is not in the table of expected messages")?;
         let mut causes = self.causes.iter();
         let is_there = match row.reason {
-            Reason::Trouble if self.lasts => true,
+            Reason::Trouble if self.lasts && self.has_begun => true,
             Reason::Trouble => at_ns <= self.last_fault_ns + ECHO_NS,
             Reason::Own(kinds) => causes.any(|(at, kind)| *at == member && kinds.contains(kind)),
             Reason::Any(kinds) => causes.any(|(_, kind)| kinds.contains(kind)),

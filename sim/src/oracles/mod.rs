@@ -8,6 +8,7 @@ mod auth;
 mod backups;
 mod clocks;
 mod compaction;
+mod confirmations;
 mod convergence;
 mod dns;
 mod durability;
@@ -34,7 +35,10 @@ mod recipes;
 mod remaining;
 mod replica_equality;
 mod service;
+mod space;
 mod stall;
+mod troubles;
+mod versions;
 mod watch;
 
 use std::fmt;
@@ -58,7 +62,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 24] = [
+pub const ORACLES: [Oracle; 27] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -110,6 +114,12 @@ pub const ORACLES: [Oracle; 24] = [
         promise: "Operations appear to take effect one at a time, each at some point between \
                   its request and its response.",
         check: Check::Each(linearizability::check),
+    },
+    Oracle {
+        name: "confirmations",
+        promise: "A read or a keep-alive is confirmed by a majority that has been in the leader's term \
+                  since it began.",
+        check: Check::Each(confirmations::check),
     },
     Oracle {
         name: "compaction",
@@ -164,6 +174,17 @@ pub const ORACLES: [Oracle; 24] = [
         name: "programs",
         promise: "The assertions, invariants and final checks of programs hold.",
         check: Check::Each(programs::check),
+    },
+    Oracle {
+        name: "space",
+        promise: "The state stays within its limits, and writes are refused only if space is short.",
+        check: Check::Each(space::check),
+    },
+    Oracle {
+        name: "versions",
+        promise: "The cluster version is the newest one that all members support, and no member works \
+                  with a newer one than its own.",
+        check: Check::Each(versions::check),
     },
     Oracle {
         name: "logs",

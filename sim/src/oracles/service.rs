@@ -56,6 +56,7 @@ fn power_losses(history: &History) -> Option<Vec<(u64, u64)>> {
     let mut down = None;
     for entry in history.records() {
         let (member, event) = match &entry.what {
+            What::Fault(incident) if !incident.is_cause() => continue,
             What::Fault(Incident::Process { member, event }) => (*member, event),
             What::Fault(_) => return None,
             What::Quiet { .. } => break,

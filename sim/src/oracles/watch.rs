@@ -352,6 +352,7 @@ impl Compactions {
                 Request::Compact(revision) => Some((operation.invoke_ns, *revision)),
                 _ => None,
             })
+            .chain(history.automatic_compactions())
             .collect();
         Self { asked }
     }

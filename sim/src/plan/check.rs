@@ -3,6 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::probe::Point;
+
 use super::{Fault, MemberStep, Plan, SEED_MAX, Target, TimedFault};
 
 /// Why a plan is invalid.
@@ -16,6 +18,15 @@ impl Plan {
         let wrong = self.wrong_number().or_else(|| self.wrong_members());
         if let Some(reason) = wrong.or_else(|| self.wrong_programs()) {
             return Err(Invalid(reason.into()));
+        }
+        if let Some(name) = self
+            .reaches
+            .as_ref()
+            .filter(|it| Point::named(it).is_none())
+        {
+            return Err(Invalid(format!(
+                "`{name}` is not a point of core/src/probe.rs"
+            )));
         }
         let mut spans = vec![
             ("cluster.link_us", self.cluster.link_us),
@@ -74,6 +85,8 @@ impl Plan {
             && auth.root_percent + auth.nobody_percent > 100
         {
             Some("auth.root_percent and auth.nobody_percent are more than 100 together")
+        } else if self.knobs.retention_ms == Some(0) {
+            Some("knobs.retention_ms is 0")
         } else if schedule.quiet_ms == 0 {
             Some("schedule.quiet_ms is 0")
         } else if !schedule.faults.is_sorted_by_key(|timed| timed.at_ms) {
@@ -96,6 +109,10 @@ impl Plan {
             Some("cluster.spares and damaged members are not supported together")
         } else if self.has_procedures() && !lost.is_empty() {
             Some("schedule.lost cannot be combined with `operate`")
+        } else if self.cluster.release.is_some()
+            && (self.cluster.spares > 0 || self.has_procedures())
+        {
+            Some("cluster.release cannot be combined with spares or `operate`")
         } else if !lost.is_sorted_by(|one, next| one < next)
             || !lost.iter().all(|member| (1..=members).contains(member))
         {
@@ -141,6 +158,8 @@ impl Plan {
             && !self.keeps_all_copies()
         {
             Some("needs three members, none of which is replaced, lost or damaged otherwise")
+        } else if matches!(fault, Fault::Install { .. }) && self.cluster.release.is_none() {
+            Some("needs cluster.release")
         } else if !fault.suits_procedures() && self.has_procedures() {
             Some("cannot be combined with `operate`")
         } else if let Fault::Node { node, fault, .. } = fault {

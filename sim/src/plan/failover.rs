@@ -1,5 +1,5 @@
 //! Plans that show when a leader is replaced, and when it is not. Their faults come one after the other,
-//! so that none excuses another.
+//! so that none excuses another. The other half of the focus is in [`connections`](super::connections).
 
 use super::{Fault, Plan, Span, Stream, Target};
 
@@ -12,6 +12,9 @@ const RECOVERY_MS: u64 = 3_500;
 
 impl Plan {
     pub(super) fn add_failovers(&mut self) {
+        if self.stream("overlap").chance(50) {
+            return self.add_overlapping_failovers();
+        }
         let stream = &mut self.stream("failover");
         self.cluster.heartbeat_ms = stream.pick(&[100, 200]);
         self.cluster.election_ms = stream.between(2_000, 3_000);

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthStep, CrashAt, NodeFault, Span, Step, Target};
+use super::{AuthStep, CrashAt, NodeFault, Release, Span, Step, Target};
 
 mod properties;
 
@@ -416,6 +416,59 @@ pub enum Fault {
         /// The procedure.
         step: Step,
     },
+    /// One direction of the open connections from one member to another is held back. New connections,
+    /// and those that the other member has dialed, work.
+    HoldConnection {
+        /// The member that has dialed.
+        caller: Target,
+        /// The member that has accepted.
+        callee: Target,
+        /// The side that receives nothing.
+        side: Side,
+        /// Duration, in milliseconds.
+        for_ms: u64,
+    },
+    /// The open connections from one member to another end for one side. The other side still gets what
+    /// was sent, and notices nothing.
+    EndConnection {
+        /// The member that has dialed.
+        caller: Target,
+        /// The member that has accepted.
+        callee: Target,
+        /// The side for which they end.
+        side: Side,
+        /// Time until they end for the other side, too, in milliseconds.
+        for_ms: u64,
+    },
+    /// The peer port of a member refuses new connections. The member can still dial out.
+    RefusePeers {
+        /// The member.
+        target: Target,
+        /// Duration, in milliseconds.
+        for_ms: u64,
+    },
+    /// A member is stopped, and starts again with a newer or an older release. If it is too old for the
+    /// cluster, it must halt; the operator then installs the newest one.
+    Install {
+        /// The member.
+        target: Target,
+        /// The release.
+        release: Release,
+        /// Whether the process is killed instead of stopped gracefully.
+        kills: bool,
+        /// How long it stays down, in milliseconds.
+        down_ms: u64,
+    },
+}
+
+/// One side of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Side {
+    /// The member that has dialed.
+    Caller,
+    /// The member that has accepted.
+    Callee,
 }
 
 /// A change of the members of the cluster.

@@ -46,7 +46,8 @@ pub enum Focus {
     Lifecycle,
     /// Value files that are damaged, lost, slow and cleaned, during other faults.
     Values,
-    /// Faults that must not cause an election, and then leaders that must be replaced quickly.
+    /// Faults that must not cause an election, leaders that must be replaced quickly, and leaders that
+    /// are replaced without noticing it.
     Failover,
     /// Logs and checkpoints that are damaged on several members, during other faults.
     Repair,
@@ -54,6 +55,11 @@ pub enum Focus {
     Discovery,
     /// The sessions, locks, elections and caches of the client library, during other faults.
     Recipes,
+    /// Members of an older release that are upgraded and rolled back, during other faults.
+    Upgrades,
+    /// Checkpoints by the size of the log, automatic compaction, quotas and limits of the memory, during
+    /// other faults.
+    Production,
 }
 
 impl Plan {
@@ -66,6 +72,8 @@ impl Plan {
         };
         let mut plan = Self {
             seed,
+            reaches: None,
+            finds: None,
             cluster: cluster(&mut stream(seed, "cluster"), focus),
             knobs: Limits::generate(&mut stream(seed, "knobs")),
             workload: Workload::generate(&mut stream(seed, "workload")),
@@ -89,6 +97,8 @@ impl Plan {
             Focus::Repair => plan.add_log_damage(),
             Focus::Discovery => plan.add_discovery(),
             Focus::Recipes => plan.add_recipes(),
+            Focus::Upgrades => plan.add_upgrades(),
+            Focus::Production => plan.add_production(),
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -115,6 +125,7 @@ impl Plan {
             self.add_suspensions();
             self.add_successions();
             self.add_minorities();
+            self.add_connection_faults();
         }
         if !is_deposed {
             restarts.add_to(self);
@@ -216,7 +227,12 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
     let mut fsync_max = fsync_min * stream.pick(&[1, 4, 20]);
     let mut spares = 0;
     match focus {
-        Focus::Everything | Focus::Backups | Focus::Values | Focus::Recipes => {}
+        Focus::Everything
+        | Focus::Backups
+        | Focus::Values
+        | Focus::Recipes
+        | Focus::Upgrades
+        | Focus::Production => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
         Focus::Failover | Focus::Repair | Focus::Discovery => members = stream.pick(&[3, 3, 5]),
@@ -240,6 +256,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
         heartbeat_ms,
         election_ms: drawn_ms.max(ELECTION_STEPS * step_ms),
         clock_ppm,
+        release: None,
         link_us,
         fsync_us: Span(fsync_min, fsync_max),
     }
@@ -248,6 +265,8 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
+
+    use clap::ValueEnum as _;
 
     use crate::plan::{Fault, Focus, Plan};
 
@@ -260,19 +279,7 @@ mod tests {
 
     #[test]
     fn generated_plans_are_valid_and_repeatable() {
-        for focus in [
-            Focus::Everything,
-            Focus::Crashes,
-            Focus::Founding,
-            Focus::Members,
-            Focus::Backups,
-            Focus::Lifecycle,
-            Focus::Values,
-            Focus::Failover,
-            Focus::Repair,
-            Focus::Discovery,
-            Focus::Recipes,
-        ] {
+        for &focus in Focus::value_variants() {
             for seed in 0..500 {
                 let plan = Plan::generate(seed, focus);
                 assert_eq!(plan.check(), Ok(()), "seed {seed}");
@@ -291,7 +298,7 @@ mod tests {
                 .into_iter()
                 .for_each(|kind| *plans_with.entry(kind).or_default() += 1);
         }
-        assert_eq!(plans_with.len(), 31, "{plans_with:?}");
+        assert_eq!(plans_with.len(), 34, "{plans_with:?}");
         for (kind, plans) in plans_with {
             assert!((30..270).contains(&plans), "{kind} in {plans} plans of 300");
         }

@@ -71,6 +71,15 @@ pub struct Limits {
     /// Quota for the size of the data, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub quota_bytes: Option<u64>,
+    /// Limit of the state's memory, in bytes. `memory_bytes` limits only responses.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state_memory_bytes: Option<u64>,
+    /// Growth of the log that triggers a checkpoint, in bytes. With it, `snapshot_entries` has no effect.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checkpoint_log_bytes: Option<u64>,
+    /// Age at which revisions are compacted automatically, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention_ms: Option<u64>,
 }
 
 /// The server's defaults. Only the checkpoints differ: the server writes them by the size of the
@@ -108,6 +117,9 @@ impl Default for Limits {
             value_files_from_index: 0,
             memory_bytes: None,
             quota_bytes: None,
+            state_memory_bytes: None,
+            checkpoint_log_bytes: None,
+            retention_ms: None,
         }
     }
 }
@@ -144,6 +156,9 @@ impl Limits {
             watch_prompt_events: stream.magnitude(1, 100) - 1,
             memory_bytes: Some(stream.magnitude(1 << 20, 64 << 20)),
             quota_bytes: None,
+            state_memory_bytes: None,
+            checkpoint_log_bytes: None,
+            retention_ms: None,
             value_threshold: stream.pick(&[0, 0, 16, 64, 512]),
             value_file_bytes: stream.magnitude(1 << 10, 1 << 20),
             scrub_interval_ms: stream.magnitude(500, 60_000),

@@ -239,7 +239,7 @@ pub(super) fn target(stream: &mut Stream, members: u64) -> Target {
 }
 
 /// Returns the two ends of a link, which are never the same member.
-fn link(stream: &mut Stream, members: u64) -> (Target, Target) {
+pub(super) fn link(stream: &mut Stream, members: u64) -> (Target, Target) {
     let from = stream.between(1, members);
     let to = (from + stream.between(0, members - 2)) % members + 1;
     stream.pick(&[

@@ -7,6 +7,7 @@
 mod auth;
 mod backups;
 mod check;
+mod connections;
 mod crash_at;
 mod failover;
 mod fault;
@@ -15,6 +16,7 @@ mod knobs;
 mod lifecycle;
 mod loss;
 mod mix;
+mod production;
 mod programs;
 mod repair;
 mod scenario;
@@ -22,6 +24,7 @@ mod series;
 mod stream;
 mod takeover;
 mod target;
+mod upgrades;
 mod values;
 mod workload;
 
@@ -34,7 +37,7 @@ pub use backups::Backups;
 pub use check::Invalid;
 pub use crash_at::CrashAt;
 pub(crate) use fault::last_over_ms;
-pub use fault::{AlarmName, Fault, MemberStep, TimedFault, ring_gaps};
+pub use fault::{AlarmName, Fault, MemberStep, Side, TimedFault, ring_gaps};
 pub use generate::Focus;
 pub use knobs::Limits;
 pub use lifecycle::{Founder, Step};
@@ -45,6 +48,7 @@ pub use stream::{Span, Stream};
 pub use takeover::{EtcdChange, Switch, Takeover};
 pub use target::Target;
 pub use text::ReadError;
+pub use upgrades::Release;
 pub use workload::{Large, Weights, Workload};
 
 /// Maximum seed. TOML's integers are signed.
@@ -56,6 +60,12 @@ pub const SEED_MAX: u64 = i64::MAX as u64;
 pub struct Plan {
     /// Seed of every random stream of the run; at most [`SEED_MAX`].
     pub seed: u64,
+    /// The point of the code that a kept plan must reach.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reaches: Option<String>,
+    /// The planted bug that a kept plan must find.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finds: Option<String>,
     /// The members and the links between them.
     pub cluster: Cluster,
     /// The server's limits.
@@ -94,6 +104,9 @@ pub struct Cluster {
     pub fsync_us: Span,
     /// Deviation of each member's clock from true time, in parts per million.
     pub clock_ppm: Vec<i64>,
+    /// The release with which all members begin, if it is not the newest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<Release>,
 }
 
 /// The duration of a run, and its faults.

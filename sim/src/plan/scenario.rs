@@ -36,6 +36,8 @@ impl Scenario {
         }
         let mut plan = Plan {
             seed,
+            reaches: None,
+            finds: None,
             cluster: self.cluster(),
             // A member begins by filling segments with zeros.
             knobs: Limits {
@@ -78,6 +80,7 @@ impl Scenario {
             link_us: Span(200, 2_000),
             fsync_us: Span(500, 5_000),
             clock_ppm: (0..self.members).map(|_| 0).collect(),
+            release: None,
         }
     }
 }

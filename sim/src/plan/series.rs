@@ -169,7 +169,7 @@ impl Restarts {
             plan.workload.think_us = Span(3_000, 15_000);
         }
         let members = plan.cluster.members;
-        let mut turns = (1..=members).cycle();
+        let (mut turns, mut hasty) = ((1..=members).cycle(), plan.stream("hasty-restarts"));
         let pause_ms = Span(calm_ms + 300, calm_ms + 3_000);
         let first_ms = WARM_UP_MS + self.stream.within(pause_ms);
         plan.repeat(&mut self.stream, first_ms, pause_ms, |stream, at_ms| {
@@ -182,7 +182,14 @@ impl Restarts {
                 true => Fault::Crash { target, down_ms },
                 false => Fault::Restart { target, down_ms },
             };
-            vec![fault.at(at_ms)]
+            let is_graceful = matches!(fault, Fault::Restart { .. });
+            let mut faults = vec![fault.at(at_ms)];
+            if is_graceful && matches!(target, Target::Member(_)) && hasty.chance(40) {
+                // The member is stopped again, often before it is ready.
+                let again_ms = at_ms + down_ms + hasty.between(110, 350);
+                faults.push(Fault::Restart { target, down_ms: 1 }.at(again_ms));
+            }
+            faults
         });
     }
 }
@@ -276,7 +283,7 @@ impl Plan {
     /// Adds situations from `at_ms` on, with pauses within `pause_ms` between them, until one would
     /// not be over when the clients stop. `next` returns the faults of a situation that begins at
     /// the given time.
-    fn repeat(
+    pub(super) fn repeat(
         &mut self,
         stream: &mut Stream,
         mut at_ms: u64,

@@ -38,6 +38,10 @@ pub struct Workload {
     /// How often, in percent, a client stays with a member after a failed request.
     #[serde(default)]
     pub stay_percent: u64,
+    /// Maximum pause of a client that is refused again and again, in milliseconds. With it, clients also
+    /// leave out machines that were never started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backoff_ms: Option<u64>,
     /// Number of clients that watch keys, and resume broken watches.
     pub watchers: u64,
     /// How often, in percent, a watcher is slow to read its events.
@@ -165,6 +169,7 @@ impl Workload {
             lease_abandon_percent: stream.pick(&[0, 10, 30]),
             lease_revoke_percent: stream.pick(&[0, 10, 30]),
             weights: Weights::generate(stream),
+            backoff_ms: None,
             contenders: 0,
             large: None,
             greedy_gap_ms: None,
@@ -178,6 +183,7 @@ impl Workload {
         };
         workload.large = Some(large).filter(|_| stream.chance(15));
         workload.greedy_gap_ms = Some(Span(50, 500)).filter(|_| stream.chance(25));
+        workload.backoff_ms = Some(stream.pick(&[200, 500, 1_000]));
         workload
     }
 }

@@ -13,7 +13,7 @@ use self::messages::Call;
 pub use self::messages::CallMessage;
 use crate::{
     alerts::Scrape,
-    history::{Beginning, FIRST_LINEAGE, History, Incident, LeaseChange, ProcessEvent, What},
+    history::{Beginning, FIRST_LINEAGE, History, Incident, LeaseChange, ProcessEvent, Told, What},
     run::Recording,
 };
 
@@ -55,6 +55,8 @@ struct Known {
     is_closed: bool,
     /// The members that have belonged to it.
     members: BTreeSet<u64>,
+    /// Those that have been started.
+    started: BTreeSet<u64>,
     /// Announces each new entry.
     commits: Arc<Changes>,
     /// What each entry did, by log index. Contains the entries that some member has applied.
@@ -123,6 +125,22 @@ impl Recorder {
     /// Whether a member belongs to this lineage, or did earlier.
     pub fn has_had(&self, member: u64) -> bool {
         self.known(|known| known.members.contains(&member))
+    }
+
+    /// Records that a process of a member begins.
+    pub fn starts(&self, member: u64) {
+        self.known(|known| known.started.insert(member));
+        self.push(What::Started { member });
+    }
+
+    /// Whether a member has ever been started in this lineage.
+    pub fn has_started(&self, member: u64) -> bool {
+        self.known(|known| known.started.contains(&member))
+    }
+
+    /// Records a report of a member.
+    pub fn told(&self, member: u64, told: Told) {
+        self.push(What::Told { member, told });
     }
 
     /// Records the first state of this lineage, which has these leases.
@@ -263,6 +281,11 @@ impl Recorder {
     /// Records an [`Incident::Note`].
     pub fn note(&self, text: impl Into<String>) {
         self.fault(Incident::Note(text.into()));
+    }
+
+    /// Records an [`Incident::Harmless`].
+    pub fn harmless(&self, text: String) {
+        self.fault(Incident::Harmless(text));
     }
 
     /// Records that all faults are over, except those of members outside of `core`.

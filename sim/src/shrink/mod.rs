@@ -124,6 +124,8 @@ impl<E, F: FnMut(&[Plan]) -> Result<Option<usize>, E>> Shrinker<'_, F> {
 fn fingerprint(plan: &Plan) -> u64 {
     let Plan {
         seed: _,
+        reaches: _,
+        finds: _,
         cluster,
         knobs,
         workload,

@@ -68,7 +68,7 @@ impl Clients {
         let operator = Session::new(plan, number, 1, users.root(), recorder.clone());
         Arc::new(Self {
             users,
-            operator: Arc::new(Mutex::new(operator)),
+            operator: Arc::new(Mutex::new(operator.without_backoff())),
             working,
         })
     }

@@ -26,6 +26,9 @@ const BACKOFF_MAX: Duration = Duration::from_millis(300);
 /// How long a member may be silent before the client pings it.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_millis(1_000);
 
+/// Pause after the second refusal in a row. It doubles with each further one.
+const REFUSAL_PAUSE_MIN: Duration = Duration::from_millis(40);
+
 /// Number of lease ids reserved for each client, which makes them unique.
 const LEASES_PER_CLIENT: i64 = 1_000_000;
 
@@ -43,6 +46,10 @@ pub struct Session {
     newest: i64,
     leases: i64,
     login: Login,
+    /// See [`Workload::backoff_ms`](crate::plan::Workload::backoff_ms).
+    backoff: Option<Duration>,
+    /// Number of requests in a row that members have refused.
+    refusals: u32,
 }
 
 impl Session {
@@ -87,12 +94,22 @@ impl Session {
             newest: 0,
             leases: 0,
             login,
+            backoff: plan.workload.backoff_ms.map(Duration::from_millis),
+            refusals: 0,
         }
     }
 
     /// Lets the library choose the member, and repeat requests by the rules of etcd's clients.
     pub(super) fn fail_over(&mut self) {
         self.fails_over = true;
+    }
+
+    /// Never pauses after refusals, and goes to all machines: the operator's steps have their times.
+    pub(super) fn without_backoff(self) -> Self {
+        Self {
+            backoff: None,
+            ..self
+        }
     }
 
     /// Changes the user to `root`, if the plan has users.
@@ -133,7 +150,9 @@ impl Session {
 
     /// Switches to the next member, unless the library chooses it.
     pub fn go_on(&mut self) {
-        self.member = self.member % self.members + 1;
+        let mut others = (self.member..self.member + self.members).map(|it| it % self.members + 1);
+        let is_wanted = |it: &u64| self.backoff.is_none() || self.recorder.has_started(*it);
+        self.member = others.find(is_wanted).unwrap_or(self.member);
     }
 
     /// Returns the library with the current member, timeout and token.
@@ -154,12 +173,26 @@ impl Session {
     /// Sends a request, waits for its outcome, and records both. Logs in first if the previous
     /// request was refused because of its token.
     pub async fn execute(&mut self, request: Request) -> Outcome {
+        self.back_off().await;
         self.log_in_if_due().await;
         let (_, outcome, _) = self.send(request).await;
+        match &outcome {
+            Outcome::Ok(_) => self.refusals = 0,
+            Outcome::Failed(text) if text.starts_with("etcdserver: ") => self.refusals += 1,
+            Outcome::Failed(_) | Outcome::Unknown(_) => {}
+        }
         if let Outcome::Failed(text) | Outcome::Unknown(text) = &outcome {
             self.hear_refusal(text);
         }
         outcome
+    }
+
+    /// Waits if the last requests were refused. Many more of them would test nothing new.
+    async fn back_off(&self) {
+        if let (Some(backoff), Some(doublings)) = (self.backoff, self.refusals.checked_sub(2)) {
+            let pause = REFUSAL_PAUSE_MIN.saturating_mul(2_u32.saturating_pow(doublings));
+            madsim::time::sleep(pause.min(backoff)).await;
+        }
     }
 
     /// Notes that a member ended a stream without an error. The reason may be an invalid token.

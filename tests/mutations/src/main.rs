@@ -39,6 +39,7 @@ const SUITES: &[(&str, &str)] = &[
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),
     ("layout", "-p quorate-storage --lib layout::"),
     ("model", "-p quorate-model"),
+    ("syncs", "-p quorate-server --test process syncs::"),
 ];
 
 fn main() -> ExitCode {

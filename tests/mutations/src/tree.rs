@@ -11,13 +11,20 @@ use super::list::Mutations;
 /// Directories at the root that are not copied.
 const NOT_COPIED: &[&str] = &["target", ".git"];
 
-/// The file to which [`SWITCH`] is appended.
-const CORE: &str = "core/src/lib.rs";
+/// The files to which [`SWITCH`] is appended: the core, and crates that do not depend on it.
+const WITH_SWITCH: &[&str] = &[
+    "core/src/lib.rs",
+    "server/net/src/lib.rs",
+    "server/runtime/src/lib.rs",
+];
 
 /// The crates of the copy have another profile than those of the tree. Otherwise Cargo would confuse
-/// them, because both share a target directory. They are also built faster without line numbers.
+/// them, because both share a target directory. They run thousands of seeds, so they are optimized.
 const MANIFEST: &str = "Cargo.toml";
-const PROFILE: [&str; 2] = [r#"debug = "line-tables-only","#, "debug = false,"];
+const PROFILE: [&str; 2] = [
+    r#"opt-level = 1, debug = "line-tables-only","#,
+    "opt-level = 2, debug = false,",
+];
 
 /// Selects the active bug by an environment variable.
 const SWITCH: &str = r#"
@@ -49,7 +56,7 @@ pub(super) fn write(root: &Path, copy: &Path, mutations: &Mutations) -> io::Resu
             let changed = change.apply(&String::from_utf8_lossy(&content));
             content = changed.map_err(io::Error::other)?.into_bytes();
         }
-        if path == Path::new(CORE) {
+        if WITH_SWITCH.iter().any(|it| path == Path::new(it)) {
             content.extend(SWITCH.bytes());
         }
         if path == Path::new(MANIFEST) {

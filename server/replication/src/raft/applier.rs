@@ -7,12 +7,13 @@ use openraft::{
     LogIdOptionExt as _, OptionalSend,
     storage::{EntryResponder, RaftLogStorage as _, RaftStateMachine},
 };
-use quorate_core::probe;
+use quorate_core::{Command, Version, codec::DecodeError, probe};
 use quorate_runtime::clock;
-use quorate_storage::Checkpoints;
+use quorate_storage::{Checkpoints, Storage};
 
 use super::{
     checkpoint_builder::CheckpointBuilder,
+    config::ConsensusOptions,
     convert,
     decoded::{self, DecodedEntry},
     log_store::LogStore,
@@ -59,6 +60,7 @@ pub(super) struct Applier {
     checkpoints: Checkpoints,
     snapshots: Receiver,
     checkpoint_chunk_bytes: usize,
+    version: Version,
     /// As Raft sees it. The state can be [ahead](Self::is_ahead).
     last_applied: Option<LogId>,
     membership: StoredMembership,
@@ -68,21 +70,25 @@ impl Applier {
     /// `replica` must have been restored from the newest checkpoint, if there is one.
     pub(super) async fn new(
         replica: Arc<Replica>,
-        peers: Arc<Peers>,
-        checkpoints: Checkpoints,
-        snapshots: Receiver,
-        checkpoint_chunk_bytes: usize,
+        peers: &Arc<Peers>,
+        storage: &Storage,
+        snapshots: &Receiver,
+        options: &ConsensusOptions,
     ) -> io::Result<Self> {
+        let needed = replica.with_state(|state| state.cluster_version());
+        check_version(needed, options.version)?;
+        let checkpoints = storage.checkpoints.clone();
         let meta = match checkpoints.latest() {
             None => SnapshotMeta::default(),
             Some(latest) => StoredSnapshot::open(&checkpoints, latest).await?.meta()?,
         };
         Ok(Self {
             replica,
-            peers,
+            peers: peers.clone(),
             checkpoints,
-            snapshots,
-            checkpoint_chunk_bytes,
+            snapshots: snapshots.clone(),
+            checkpoint_chunk_bytes: options.checkpoint_chunk_bytes,
+            version: options.version,
             last_applied: meta.last_log_id,
             membership: meta.last_membership,
         })
@@ -130,6 +136,7 @@ impl Applier {
             _ if self.is_ahead() => {}
             None => self.replica.skip(index, term),
             Some(proposal) => {
+                check_version(needed_version(&proposal.entry.command), self.version)?;
                 if self.replica.values.is_congested() {
                     Box::pin(self.wait_for_disk()).await?;
                 }
@@ -158,6 +165,7 @@ impl Applier {
         self.replica.metrics.set_restoring(true);
         let (position, bytes) = (snapshot.read().position(), snapshot.content().bytes);
         let machine = snapshot.into_state(&self.replica.values).await?;
+        check_version(machine.cluster_version(), self.version)?;
         let index = machine.applied_index();
         debug_assert_eq!(
             position.entry_index(),
@@ -169,6 +177,23 @@ impl Applier {
         self.replica.replace(machine, bytes);
         self.replica.metrics.set_restoring(false);
         Ok(())
+    }
+}
+
+/// The oldest version that can apply a command; `None` if all can.
+fn needed_version(command: &Command) -> Option<Version> {
+    match command {
+        Command::ClusterVersion { version } => Some(*version),
+        other => other.since(),
+    }
+}
+
+/// Refuses what only a newer release can read. Decoding does this for [`Version::LATEST`], so this
+/// fails only in a member that stands in for an older release.
+fn check_version(needed: Option<Version>, supported: Version) -> io::Result<()> {
+    match needed.filter(|needed| *needed > supported) {
+        Some(needed) => Err(io::Error::other(DecodeError::ClusterVersion(needed))),
+        None => Ok(()),
     }
 }
 

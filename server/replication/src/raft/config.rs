@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
-use quorate_core::members::Member;
+use quorate_core::{Version, members::Member};
 
 /// Maximum time for the transfer and installation of a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -48,6 +48,8 @@ pub struct ConsensusOptions {
     pub founders: Vec<Member>,
     /// `--force-new-cluster`: continue without the other members.
     pub remove_others: bool,
+    /// The newest cluster version whose entries and checkpoints this member accepts.
+    pub version: Version,
 }
 
 /// Returns openraft's configuration.
@@ -120,6 +122,7 @@ mod tests {
                 checkpoint_chunk_bytes: 1,
                 founders: Vec::new(),
                 remove_others: false,
+                version: Version::LATEST,
             };
             let config = config(&options).expect("valid");
             // Answers to heartbeats must count even if they take longer than a heartbeat interval.

@@ -28,6 +28,7 @@ use super::{
     snapshot::{receive::Receiver, send::Transfers},
     traffic::{Tap, TracedService},
     types::{Callback, EncodedProposal, TypeConfig},
+    witnesses::Witnesses,
 };
 use crate::{peers::Peers, replica::Replica, values::repair};
 
@@ -46,6 +47,8 @@ pub struct Consensus {
     pub(super) leaders: LeaderWatch,
     pub(super) log_store: LogStore,
     pub(super) disks: Disks,
+    pub(super) witnesses: Witnesses,
+    pub(super) tap: Tap,
     /// The last term in which this member has started to transfer its leadership.
     pub(super) transferred_term: Arc<AtomicU64>,
 }
@@ -83,22 +86,18 @@ impl Consensus {
             // The replay may need a repair already.
             task::spawn(repair::run(storage.values.clone(), peers.clone()));
             let snapshots = Receiver::new(storage.state_files());
-            let mut applier = Applier::new(
-                replica,
-                peers.clone(),
-                storage.checkpoints.clone(),
-                snapshots.clone(),
-                options.checkpoint_chunk_bytes,
-            )
-            .await?;
+            let applier = Applier::new(replica, &peers, storage, &snapshots, &options);
+            let mut applier = applier.await?;
             applier.replay(log_store.clone()).await?;
             let transfers = Transfers::new(storage.state_files());
             let acknowledged = Acknowledged::shown_by(log_store.saved_vote());
             let (disks, metrics) = (Disks::default(), peers.metrics().clone());
+            let witnesses = Witnesses::default();
             let network = Network {
                 peers: peers.clone(),
                 disks: disks.clone(),
                 acknowledged: acknowledged.clone(),
+                witnesses: witnesses.clone(),
                 log_store: log_store.clone(),
                 transfers: transfers.clone(),
                 tap: tap.clone(),
@@ -126,10 +125,12 @@ impl Consensus {
                 leaders,
                 log_store,
                 disks,
+                witnesses,
+                tap,
                 raft,
                 transferred_term: Arc::default(),
             };
-            consensus.spawn_tasks(options.heartbeat_interval, peers, tap);
+            consensus.spawn_tasks(options.heartbeat_interval, peers);
             if is_founder {
                 let _ = consensus.raft.trigger().elect(false).await;
             }
@@ -138,7 +139,7 @@ impl Consensus {
     }
 
     /// Starts the tasks that run until Raft stops.
-    fn spawn_tasks(&self, heartbeat_interval: Duration, peers: Arc<Peers>, tap: Tap) {
+    fn spawn_tasks(&self, heartbeat_interval: Duration, peers: Arc<Peers>) {
         task::spawn(self.leaders.clone().run());
         task::spawn(heartbeat::send(self.clone(), heartbeat_interval));
         task::spawn(self.clone().compare_disks());
@@ -146,7 +147,6 @@ impl Consensus {
             consensus: self.clone(),
             contact: self.service.contact.clone(),
             peers,
-            tap,
         };
         task::spawn(failover.run());
     }

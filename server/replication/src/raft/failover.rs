@@ -28,7 +28,7 @@ use super::{
     consensus::Consensus,
     contact::LeaderContact,
     convert,
-    traffic::{Tap, TracedPeer},
+    traffic::TracedPeer,
     types::{LogId, TypeConfig, Vote},
 };
 use crate::peers::Peers;
@@ -47,7 +47,6 @@ pub(super) struct Failover {
     pub(super) consensus: Consensus,
     pub(super) contact: LeaderContact,
     pub(super) peers: Arc<Peers>,
-    pub(super) tap: Tap,
 }
 
 /// The order of candidates. The one with the longest log can get every vote.
@@ -152,7 +151,7 @@ impl Failover {
             leader_is_gone: true,
             ..convert::vote_request_to_wire(&request)
         };
-        let voter = TracedPeer::new(self.peers.clone(), member_id, self.tap.clone());
+        let voter = TracedPeer::new(self.peers.clone(), member_id, self.consensus.tap.clone());
         let answer = clock::timeout(self.patience(), voter.pre_vote(request)).await;
         let answer = answer.ok()?.ok()?;
         let rank = Rank {

@@ -21,7 +21,7 @@ use tokio::sync::oneshot;
 
 use super::{
     convert,
-    types::{Entry, LogId, TypeConfig, Vote},
+    types::{Entry, LogId, Payload, TypeConfig, Vote},
 };
 
 #[cfg(test)]
@@ -185,17 +185,18 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     /// Used for replication. openraft sometimes resumes a stream at entries that have been purged
-    /// since, and does not check whether it gets what it requested. In this case, this returns the
-    /// first remaining entry, and `network` ends the stream to the follower because of the gap.
+    /// since, and this method has no way to say so. It then returns a [stand-in](Payload::purged), at
+    /// which `network` ends the stream to the follower.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let entries = self.read(start, end, READ_BYTES_MAX).await?;
-        let first = self
-            .with_state(|state| state.purged)
-            .map_or(0, |purged| purged.index + 1);
-        if entries.is_empty() && start < first {
-            return self.read(first, first + 1, READ_BYTES_MAX).await;
+        let is_read = entries.first().is_some_and(|it| it.log_id.index == start);
+        match self.with_state(|state| state.purged) {
+            Some(purged) if !is_read && start <= purged.index => Ok(vec![Entry {
+                log_id: convert::log_id(convert::term_of(&purged), start),
+                payload: Payload::purged(),
+            }]),
+            _ => Ok(entries),
         }
-        Ok(entries)
     }
 
     /// Used to apply entries. Reads the log in parts, because a large log may not fit into memory.

@@ -12,7 +12,7 @@
 //! * `leadership`: the current leader. `contact`: the time of the last contact with it.
 //!   `transfer`: makes another member the leader. `failover`: replaces one whose process is gone.
 //!   `disks`: finds out whether the disk of this member is too slow for a leader.
-//! * `read_index`: what must be applied before a linearizable read.
+//! * `read_index`: what must be applied before a linearizable read. `witnesses`: who has confirmed it.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
 //! * `heartbeat`: sends heartbeats. `config`: openraft's configuration.
@@ -45,6 +45,7 @@ mod traffic;
 mod transfer;
 mod types;
 mod unapplied;
+mod witnesses;
 
 pub use config::ConsensusOptions;
 pub use consensus::{Consensus, NotAccepted};
@@ -55,7 +56,9 @@ pub use members::{LastChange, NotChanged};
 pub use read_index::{ReadIndex, ReadIndexError};
 pub use snapshot::Fetcher;
 pub use state::RaftState;
-pub use traffic::{Message, Tap, TracedService, Traffic};
+pub use traffic::{
+    Audit, Audited, Basis, Confirmation, Message, Moment, Tap, TracedService, Traffic,
+};
 
 /// Target of openraft's log messages.
 pub const LOG_TARGET: &str = "openraft";

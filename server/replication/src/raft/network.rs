@@ -26,6 +26,7 @@ use super::{
     },
     traffic::{Tap, TracedPeer},
     types::{TypeConfig, Vote},
+    witnesses::Witnesses,
 };
 use crate::peers::{PeerMetrics, Peers};
 
@@ -40,6 +41,7 @@ pub(super) struct Network {
     pub(super) transfers: Transfers,
     pub(super) tap: Tap,
     pub(super) acknowledged: Acknowledged,
+    pub(super) witnesses: Witnesses,
     pub(super) disks: Disks,
     pub(super) log_store: LogStore,
     /// An append request that is not answered within this time fails its stream.
@@ -54,6 +56,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             peer_id: target,
             metrics: self.peers.metrics().of(target),
             acknowledged: self.acknowledged.clone(),
+            witnesses: self.witnesses.clone(),
             disks: self.disks.clone(),
             log_store: self.log_store.clone(),
             peer: TracedPeer::new(self.peers.clone(), target, self.tap.clone()),
@@ -77,6 +80,7 @@ pub(super) struct Link {
     peer_id: u64,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
+    witnesses: Witnesses,
     disks: Disks,
     log_store: LogStore,
     peer: TracedPeer,

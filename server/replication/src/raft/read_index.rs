@@ -2,17 +2,23 @@
 //! Practice", §6.4).
 //!
 //! The leader's commit index covers all acknowledged writes if no newer leader was elected before the
-//! read began. This is certain if a majority has still been in the leader's term since then. Usually,
-//! heartbeats show this. But a follower sends its term with its request, so none are needed if both
-//! members together are a majority, as in a cluster of three.
+//! read began. This is certain if a majority has still been in the leader's term since then. A member
+//! shows this in one of two ways:
+//!
+//! * It answers a request that was sent after the read began; see [`witnesses`](super::witnesses).
+//! * It asks for the read index itself, with its term. So no heartbeat is needed if both members
+//!   together are a majority, as in a cluster of three.
 
-use openraft::{ReadPolicy, errors::RaftError};
-use quorate_runtime::BoxFuture;
+use openraft::{ReadPolicy, async_runtime::watch::WatchReceiver as _, errors::RaftError};
+use quorate_core::probe;
+use quorate_runtime::{BoxFuture, clock};
 
 use super::{
     consensus::Consensus,
     convert,
+    traffic::Basis,
     types::{LogId, Membership},
+    witnesses::Round,
 };
 
 /// Log position that must be applied before a linearizable read.
@@ -41,17 +47,36 @@ impl Consensus {
             if self.leaders.is_stopped() {
                 return Err(ReadIndexError::Stopped);
             }
+            let round = self.witnesses.begin_round();
+            // This sends the heartbeats.
             match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
                 Ok(linearizer) => {
                     // Its term is that of the confirmed leader.
                     let log_id = linearizer.read_log_id().log_id();
                     let (term, index) = (convert::term_of(log_id), convert::entry_index(log_id));
+                    self.wait_for_witnesses(term, round).await?;
                     Ok(ReadIndex { term, index })
                 }
                 Err(RaftError::APIError(_)) => Err(ReadIndexError::NotLeader),
                 Err(RaftError::Fatal(_)) => Err(ReadIndexError::Stopped),
             }
         })
+    }
+
+    /// Waits until a majority has been in `term` since `round` began.
+    async fn wait_for_witnesses(&self, term: u64, round: Round) -> Result<(), ReadIndexError> {
+        let is_witness = |id| id == self.member_id() || self.witnesses.has(id, term, round);
+        let are_enough = || {
+            let metrics = self.leaders.server_metrics.borrow_watched();
+            is_majority(metrics.membership_config.membership(), is_witness)
+        };
+        if are_enough() {
+            return Ok(());
+        }
+        probe!(ReadLacksWitness);
+        let enough = self.while_led_by(self.member_id(), self.witnesses.until(are_enough));
+        let enough = Box::pin(clock::timeout(self.election_timeout(), enough)).await;
+        enough.ok().flatten().ok_or(ReadIndexError::NotLeader)
     }
 
     /// Returns the term of the durable vote. This member has not helped to elect a leader of a later
@@ -69,18 +94,33 @@ impl Consensus {
             if self.leaders.is_stopped() {
                 return None;
             }
-            let index = self.raft.with_raft_state(move |state| {
+            let audited = self.begin_audit();
+            let confirmed = self.raft.with_raft_state(move |state| {
                 let leads = state.server_state.is_leader();
                 let leader = Leader {
                     term: leads.then_some(state.vote_ref().leader_id.term)?,
                     committed: *state.local_committed()?,
                     members: state.membership_state.effective().membership(),
                 };
-                leader.read_index(both, term)
+                Some((leader.term, leader.read_index(both, term)?))
             });
-            index.await.ok()?
+            let (led_term, index) = confirmed.await.ok()??;
+            let basis = Basis::Leads {
+                term: led_term,
+                asker: Some((follower, term)),
+            };
+            self.end_audit(audited, basis);
+            Some(index)
         })
     }
+}
+
+/// Whether the members that count are a majority of the voters.
+fn is_majority(members: &Membership, counts: impl Fn(u64) -> bool) -> bool {
+    members.get_joint_config().iter().all(|voters| {
+        let votes = voters.iter().filter(|id| counts(**id)).count();
+        votes > voters.len() / 2
+    })
 }
 
 /// The state of a leader at one moment.
@@ -95,10 +135,7 @@ impl Leader<'_> {
     fn read_index(&self, both: [u64; 2], follower_term: u64) -> Option<u64> {
         // A new leader may not know yet what its predecessors have committed.
         let is_current = convert::term_of(&self.committed) == self.term;
-        let is_majority = self.members.get_joint_config().iter().all(|voters| {
-            let votes = voters.iter().filter(|id| both.contains(id)).count();
-            votes > voters.len() / 2
-        });
+        let is_majority = is_majority(self.members, |id| both.contains(&id));
         let is_confirmed = is_current && is_majority && follower_term == self.term;
         is_confirmed.then(|| convert::entry_index(&self.committed))
     }

@@ -51,6 +51,7 @@ impl Consensus {
         if self.sole_voter_term() != Some(term) {
             return;
         }
+        probe!(TransferImpossible);
         tracing::info!(term, "no voter is left to take over; starting an election");
         // A leader steps down only by voting for another member. Wasting a vote is always safe.
         let longer_log = convert::log_id(term + 1, 0);

@@ -67,6 +67,17 @@ pub(super) struct Payload {
     pub(super) proposal: Option<EncodedProposal>,
 }
 
+impl Payload {
+    /// Stands in for that of an entry that is purged, and must never be sent. No proposal is empty.
+    pub(super) fn purged() -> Self {
+        Self::normal(EncodedProposal(Bytes::new()))
+    }
+
+    pub(super) fn is_purged(&self) -> bool {
+        self.proposal.as_ref().is_some_and(|it| it.0.is_empty())
+    }
+}
+
 impl fmt::Display for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.membership, &self.proposal) {

@@ -53,6 +53,7 @@ impl Member {
         let hooks = Hooks {
             observer: None,
             traffic: None,
+            audit: None,
             on_fatal: Arc::new(|reason| panic!("the member has to stop: {reason}")),
         };
         let tuning = Tuning::production().expect("random numbers");

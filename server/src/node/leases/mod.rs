@@ -5,7 +5,7 @@ mod upkeep;
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use quorate_core::kv::LeaseId;
+use quorate_core::{kv::LeaseId, probe};
 use quorate_proto::peer;
 use quorate_replication::{
     peers::Peers,
@@ -105,7 +105,9 @@ impl Leases {
                     // The lease has expired, but its keys remain readable until the expiry is
                     // replicated, which may fail. Like etcd, do not report the lease as gone before
                     // that.
-                    LeaseAnswer::Gone if self.replica.with_state(|state| state.has_lease(id)) => {}
+                    LeaseAnswer::Gone if self.replica.with_state(|state| state.has_lease(id)) => {
+                        probe!(KeepAliveAwaitsExpiry);
+                    }
                     // The lease may have been granted by an entry that this member has not applied
                     // yet: a leader with a slow disk may be the last member to apply what it has
                     // committed.
@@ -113,6 +115,7 @@ impl Leases {
                         if self.reads.barrier().await.is_err() {
                             return LeaseAnswer::Unavailable;
                         }
+                        probe!(LeaseAppliedLate if self.replica.with_state(|it| it.has_lease(id)));
                         is_newest = true;
                         continue;
                     }

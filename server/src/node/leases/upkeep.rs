@@ -93,7 +93,10 @@ impl LeaseUpkeep {
                 "other members refuse a larger batch"
             );
             let (replica, failed) = (self.replica.clone(), ids.clone());
-            let refused = move |_| replica.leases.expiries_failed(term, &failed);
+            let refused = move |_| {
+                probe!(ExpiryRefused);
+                replica.leases.expiries_failed(term, &failed);
+            };
             let command = Command::LeaseExpire { term, ids };
             self.log.propose(term, &command, refused).await;
         }

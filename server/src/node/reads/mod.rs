@@ -12,7 +12,7 @@ use quorate_core::probe;
 use quorate_proto::peer::ReadIndexRequest;
 use quorate_replication::{
     peers::Peers,
-    raft::{Consensus, ReadIndex},
+    raft::{Basis, Consensus, ReadIndex},
     replica::Replica,
 };
 use quorate_runtime::{Signal, clock, stages};
@@ -37,8 +37,8 @@ type Reader = oneshot::Sender<Round>;
 struct Round {
     /// Index that must be applied before a linearizable read.
     index: u64,
-    /// Term in which this member leads. `None` if it has asked another leader.
-    led_term: Option<u64>,
+    /// Whether this member leads, or has asked another one.
+    basis: Basis,
 }
 
 /// Reads that wait for the next round.
@@ -105,16 +105,25 @@ impl Reads {
     /// Returns the index that must be applied before a linearizable read that began before this
     /// call.
     pub(super) async fn index(&self) -> Result<u64, NodeError> {
-        self.next_round().await.map(|round| round.index)
+        let audited = self.consensus.begin_audit();
+        let Round { index, basis } = self.next_round().await?;
+        self.consensus.end_audit(audited, basis);
+        Ok(index)
     }
 
     /// Returns the term in which this member leads. A majority has confirmed this after the call
     /// began.
     pub(super) async fn confirm_leadership(&self) -> Option<u64> {
-        match self.consensus.sole_voter_term() {
-            Some(term) => Some(term),
-            None => self.next_round().await.ok()?.led_term,
-        }
+        let audited = self.consensus.begin_audit();
+        let basis = match self.consensus.sole_voter_term() {
+            Some(term) => Basis::leads(term),
+            None => self.next_round().await.ok()?.basis,
+        };
+        let Basis::Leads { term, .. } = basis else {
+            return None;
+        };
+        self.consensus.end_audit(audited, basis);
+        Some(term)
     }
 
     /// Waits for a round that begins after this call.
@@ -137,6 +146,9 @@ impl Reads {
     /// See [`Node::read_barrier`](super::Node::read_barrier).
     pub(super) async fn barrier(&self) -> Result<(), NodeError> {
         if self.is_newest() && !self.stopping.is_raised() {
+            // No term matters if there is no other voter.
+            self.consensus
+                .end_audit(self.consensus.begin_audit(), Basis::leads(0));
             return Ok(());
         }
         let begun = clock::now();
@@ -170,6 +182,7 @@ impl Reads {
             return false;
         };
         self.replica.with_state(|state| {
+            probe!(SoleMemberBehind if state.applied_term() < term);
             state.applied_term() == term && state.applied_index() >= members_changed
         })
     }
@@ -229,11 +242,12 @@ impl Reads {
         let leader = self.consensus.leadership().leader?;
         if leader == self.consensus.member_id() {
             let ReadIndex { term, index } = self.consensus.read_index().await.ok()?;
-            let led_term = Some(term);
-            return Some(Round { index, led_term });
+            let basis = Basis::leads(term);
+            return Some(Round { index, basis });
         }
         let mut rpc = self.peers.get(leader)?.rpc();
         let limit = self.consensus.election_timeout() * ROUND_ELECTIONS;
+        let sent = self.consensus.moment();
         let request = ReadIndexRequest {
             member_id: self.consensus.member_id(),
             term: self.consensus.saved_term(),
@@ -242,7 +256,7 @@ impl Reads {
         let response = self.consensus.while_led_by(leader, answer).await?;
         Some(Round {
             index: response.ok()?.ok()?.into_inner().index,
-            led_term: None,
+            basis: Basis::Asked { sent },
         })
     }
 }

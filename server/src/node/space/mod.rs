@@ -22,6 +22,7 @@ use quorate_core::{
     Command, Error,
     alarm::{Alarm, AlarmAction, AlarmKind},
     auth::Author,
+    probe,
 };
 use quorate_replication::replica::Replica;
 use quorate_runtime::{Changes, Signal, clock};
@@ -111,10 +112,12 @@ impl SpaceGuard {
     /// Checks the available space until the server stops.
     pub(super) async fn run(self: Arc<Self>) {
         let mut own = OwnAlarm::default();
+        let was_raised = self.is_raised();
         while !self.stopping.is_raised() {
             clock::sleep(SPACE_TICK).await;
             if !own.is_settled {
                 self.look_for_own_alarm(&mut own).await;
+                probe!(AlarmAppliedLate if own.is_settled && self.is_raised() && !was_raised);
             }
             if let Some(action) = self.look_at_space(&mut own) {
                 self.set_own_alarm(action, &mut own).await;
@@ -223,8 +226,10 @@ impl SpaceGuard {
     /// See [`Node::check_quota`](super::Node::check_quota).
     pub(super) async fn check_quota(&self, cost: u64) -> Result<(), NodeError> {
         let full = if !self.quota.has_room(self.replica.size_bytes(), cost) {
+            probe!(QuotaReached);
             &self.quota
         } else if !self.memory.has_room(self.replica.memory_bytes(), cost) {
+            probe!(MemoryLimitReached);
             &self.memory
         } else {
             return Ok(());

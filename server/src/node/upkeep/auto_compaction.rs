@@ -3,7 +3,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use quorate_core::Command;
+use quorate_core::{Command, probe};
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{clock, task};
 
@@ -65,6 +65,7 @@ impl AutoCompaction {
             let Some((revision, term)) = due.zip(self.consensus.leading_term()) else {
                 continue;
             };
+            probe!(CompactionAutomatic);
             tracing::info!(revision, "starting automatic compaction");
             let command = Command::Compact { revision };
             match self.log.apply(term, &command).await {

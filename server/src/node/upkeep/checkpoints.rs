@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_core::probe;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock};
 use quorate_storage::LargeValues;
@@ -74,6 +75,7 @@ impl Checkpoints {
         if frees_space && growth.written_index() >= applied_index {
             self.consensus.retire_older_checkpoint().await;
         } else if frees_space || damaged || (growth.bytes() >= bytes_max || many) && !in_use {
+            probe!(CheckpointForLogSize if growth.bytes() >= bytes_max);
             if growth.bytes() >= bytes_max || frees_space {
                 self.trim_index.fetch_min(applied_index, Relaxed);
             }

@@ -22,6 +22,8 @@ pub(in crate::node) struct ClusterVersion {
     log: Arc<LeaderLog>,
     /// See [`NodeOptions::value_files_from_index`](crate::node::NodeOptions::value_files_from_index).
     value_files_from_index: u64,
+    /// The newest version that this member supports.
+    own: Version,
 }
 
 impl ClusterVersion {
@@ -32,6 +34,7 @@ impl ClusterVersion {
             peers: setup.peers.clone(),
             log,
             value_files_from_index: setup.options.value_files_from_index,
+            own: setup.options.version,
         }
     }
 
@@ -45,8 +48,8 @@ impl ClusterVersion {
             .replica
             .with_state(|state| (state.applied_term(), state.cluster_version()));
         let newest = match self.replica.applied_index.get() < self.value_files_from_index {
-            true => Version::MEMBER_DIRECTORY,
-            false => Version::LATEST,
+            true => self.own.min(Version::MEMBER_DIRECTORY),
+            false => self.own,
         };
         if applied_term != term || known >= Some(newest) {
             return;
@@ -68,7 +71,7 @@ impl ClusterVersion {
         let answers = join_all(others.map(|id| self.version_of(id)));
         let answers = clock::timeout(ANSWER_TIMEOUT, answers).await.ok()?;
         let answers = answers.into_iter().collect::<Option<Vec<_>>>()?;
-        answers.into_iter().chain([Version::LATEST]).min()
+        answers.into_iter().chain([self.own]).min()
     }
 
     async fn version_of(&self, member_id: u64) -> Option<Version> {

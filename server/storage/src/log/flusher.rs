@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_runtime::disk::Disk;
+use quorate_core::probe;
+use quorate_runtime::{clock, disk::Disk};
 use tokio::sync::{mpsc, oneshot};
 
 use super::{
@@ -82,7 +83,9 @@ async fn flush(
     let copying = std::mem::take(&mut batch.copying);
     let closes = batch.complete();
     for done in copying {
+        let began = clock::now();
         done(queue.pace.measure(writer.copy_vote()).await);
+        probe!(VoteCopiedSlowly if began.elapsed().as_secs() > 0);
     }
     Ok(closes)
 }

@@ -72,6 +72,7 @@ impl InProcess {
             let hooks = Hooks {
                 observer,
                 traffic: None,
+                audit: None,
                 on_fatal: Arc::new(|reason| panic!("{reason}")),
             };
             let server = server::start(&config, disk, tuning, hooks).await;

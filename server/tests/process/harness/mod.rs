@@ -17,6 +17,7 @@ mod in_process;
 mod peers;
 mod ports;
 mod process;
+mod proxy;
 mod scenario;
 mod writers;
 
@@ -27,6 +28,7 @@ pub(crate) use in_process::InProcess;
 pub(crate) use peers::{Peers, peers, programs};
 pub(crate) use ports::Port;
 pub(crate) use process::Process;
+pub(crate) use proxy::Proxy;
 pub(crate) use scenario::{eventually, in_directory, run, runtime};
 pub(crate) use writers::{Acknowledged, Writers, assert_kept};
 

@@ -1,6 +1,7 @@
 //! TLS on both ports. Most tests also run with etcd if it is available.
 
 mod certs;
+mod http_urls;
 pub(crate) mod kinds;
 mod listeners;
 mod matrix;

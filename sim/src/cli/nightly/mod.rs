@@ -4,18 +4,20 @@ mod summary;
 
 use std::{
     collections::BTreeSet,
-    fs,
+    fs, iter,
     path::{Path, PathBuf},
     process::{self, Command},
+    slice,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
-use clap::Args;
+use clap::{Args, ValueEnum as _};
 
 use super::{
     Result, Settings, at_path,
-    case::{Case, Report, reports},
+    case::{Case, Report, flag_value, reports},
     children::Processes,
+    replay::ReplayArgs,
     report, say,
     shrink::{self, minutes},
     write,
@@ -37,11 +39,23 @@ const SHRUNK: usize = 5;
 /// when the time is up.
 const RUNS_PER_JOB: u64 = 8;
 
+/// One in this many seeds of each focus runs twice, and must give the same trace.
+const REPEATED_EACH: u64 = 20;
+
+/// The directory of the plans that `--all` replays.
+const KEPT_PLANS: &str = "ci/seeds";
+
 #[derive(Args)]
 pub(super) struct NightlyArgs {
     /// How many minutes to run. Shrinking takes additional time.
     #[arg(long, default_value = "60", value_parser = minutes)]
     minutes: Duration,
+    /// Stop after this many seeds, if there is time left.
+    #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
+    runs: u64,
+    /// Run the kept plans and all focuses in turn, and fail if no run reaches some point of the code.
+    #[arg(long, conflicts_with_all = ["focus", "mutant"])]
+    all: bool,
     /// Directory of the report. Default: target/sim-nightly/FIRST_SEED.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
@@ -78,27 +92,20 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<bool> {
         jobs: args.processes.jobs(),
         ..Night::default()
     };
+    if args.all {
+        let kept = ReplayArgs::of(
+            KEPT_PLANS.into(),
+            Settings {
+                out: out.join("kept"),
+                ..settings.clone()
+            },
+        );
+        night.kept_plans_pass = Some(kept.run(&mut night.coverage)?);
+    }
     let begin = Instant::now();
-    while begin.elapsed() < args.minutes {
-        let first = first_seed + night.runs();
-        let seeds = first..first + RUNS_PER_JOB * night.jobs as u64;
-        let case = |seed| Case::of_seed(seed, args.focus, args.mutant);
-        let cases: Vec<Case> = seeds.clone().map(case).collect();
-        for (seed, report) in seeds.zip(reports(&cases, &settings)?) {
-            let report = report?;
-            if report.is_ok {
-                night.add_ok(&report.text);
-            } else {
-                let directory = out.join("failures").join(format!("seed-{seed}"));
-                let directory = Some(directory).filter(|_| night.failures.len() < KEPT);
-                let failed = keep(seed, &report, directory, args, &settings)?;
-                say(&failed.reason);
-                night.failures.push(failed);
-            }
-            if let Some(reached) = report.reached {
-                night.coverage.add(reached);
-            }
-        }
+    while begin.elapsed() < args.minutes && night.runs() < args.runs {
+        let count = (RUNS_PER_JOB * night.jobs as u64).min(args.runs - night.runs());
+        run_batch(count, &mut night, args, &out, &settings)?;
         night.elapsed = begin.elapsed();
     }
     let summary = out.join("summary.md");
@@ -111,7 +118,59 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<bool> {
     // Ignore errors: these are only temporary files.
     let _ = fs::remove_dir_all(&settings.out);
     say(night.summary().trim_end());
-    Ok(night.failures.is_empty())
+    Ok(night.is_ok())
+}
+
+/// Runs the next seeds, and some of them a second time.
+fn run_batch(
+    count: u64,
+    night: &mut Night,
+    args: &NightlyArgs,
+    out: &Path,
+    settings: &Settings,
+) -> Result<()> {
+    let focuses = match args.all {
+        true => Focus::value_variants(),
+        false => slice::from_ref(&args.focus),
+    };
+    let (first_seed, kinds) = (night.first_seed, focuses.len() as u64);
+    let case = |run: u64| {
+        Case::of_seed(
+            first_seed + run,
+            focuses[(run % kinds) as usize],
+            args.mutant,
+        )
+    };
+    let is_repeated = |run: u64| (run / kinds).is_multiple_of(REPEATED_EACH);
+    let runs = night.runs()..night.runs() + count;
+    let twice = |run| iter::repeat_n(case(run), 1 + usize::from(is_repeated(run)));
+    let cases: Vec<Case> = runs.clone().flat_map(twice).collect();
+    let mut reports = reports(&cases, settings)?;
+    let mut next = || reports.next().expect("there is a report for each case");
+    for run in runs {
+        let (case, seed, mut report) = (case(run), first_seed + run, next()?);
+        night.coverage.extend(&report);
+        if is_repeated(run) {
+            night.repeated += 1;
+            if next()?.trace_hash() != report.trace_hash() {
+                let focus = flag_value(focuses[(run % kinds) as usize]);
+                let reason = format!(
+                    "two runs differ\n  compare: cargo sim determinism --seeds {seed} --focus {focus}"
+                );
+                report = case.failed(&case.plan()?, &reason, None, &settings.out)?;
+            }
+        }
+        if report.is_ok {
+            night.add_ok(&report.text);
+        } else {
+            let directory = out.join("failures").join(format!("seed-{seed}"));
+            let directory = Some(directory).filter(|_| night.failures.len() < KEPT);
+            let failed = keep((seed, &case), &report, directory, args, settings)?;
+            say(format!("{}  ({})", failed.reason, case.command()));
+            night.failures.push(failed);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the current Git commit.
@@ -126,13 +185,13 @@ fn commit() -> Option<String> {
 
 /// Moves the files of a failed run to `directory`. Removes them if there is none.
 fn keep(
-    seed: u64,
+    (seed, case): (u64, &Case),
     report: &Report,
     directory: Option<PathBuf>,
     args: &NightlyArgs,
     settings: &Settings,
 ) -> Result<Failed> {
-    let plan = Case::of_seed(seed, args.focus, args.mutant).path_in(&settings.out);
+    let plan = case.path_in(&settings.out);
     let trace = plan.with_extension("trace");
     let mut commands = Vec::new();
     if let Some(directory) = &directory {

@@ -20,6 +20,10 @@ pub(super) struct Night {
     pub(super) jobs: usize,
     /// Number of successful runs.
     pub(super) ok: u64,
+    /// Number of seeds that have run twice.
+    pub(super) repeated: u64,
+    /// Set if the kept plans and all focuses have run, which together must reach all points.
+    pub(super) kept_plans_pass: Option<bool>,
     /// Sums of the statistics that successful runs print.
     pub(super) statistics: Vec<(String, f64)>,
     pub(super) coverage: Coverage,
@@ -45,6 +49,11 @@ pub(super) struct Failed {
 impl Night {
     pub(super) fn runs(&self) -> u64 {
         self.ok + self.failures.len() as u64
+    }
+
+    pub(super) fn is_ok(&self) -> bool {
+        let is_complete = |pass| pass && self.coverage.missing().is_empty();
+        self.failures.is_empty() && self.kept_plans_pass.is_none_or(is_complete)
     }
 
     /// Adds a successful run with its output: `seed 2  ok  1501 ops (…), 1555 watch events  trace …`.
@@ -96,10 +105,16 @@ impl Night {
         let rate = runs as f64 / minutes.max(1e-3);
         let commit = self.commit.as_deref().unwrap_or("unknown");
         let (jobs, ok, failed) = (self.jobs, self.ok, self.failures.len());
-        format!(
+        let repeated = self.repeated;
+        let head = format!(
             "* commit: {commit}\n* seeds: {seeds}\n* runs: {runs} in {minutes:.1} minutes, {rate:.0} \
-             per minute, {jobs} at once\n* {ok} ok, {failed} failed\n"
-        )
+             per minute, {jobs} at once\n* {ok} ok, {failed} failed\n* seeds that ran twice: {repeated}\n"
+        );
+        let Some(pass) = self.kept_plans_pass else {
+            return head;
+        };
+        let kept = if pass { "ok" } else { "FAILED" };
+        format!("{head}* kept plans: {kept}\n* {}\n", self.coverage.points())
     }
 
     /// Returns a table row for each cause, the most frequent one first.
@@ -175,12 +190,29 @@ mod tests {
         assert_eq!(
             text,
             "# Simulated runs\n\n* commit: abc\n* seeds: 1000..1001\n* runs: 2 in 1.5 minutes, 1 per \
-             minute, 2 at once\n* 2 ok, 0 failed\n\n## Statistics of successful runs\n\n\
+             minute, 2 at once\n* 2 ok, 0 failed\n* seeds that ran twice: 0\n\n## Statistics of successful runs\n\n\
              | figure | sum |\n|---|---|\n| ops | 1600 |\n| watch events | 3110 |\n| faults | 96 |\n\
              | s simulated | 63 |\n"
         );
         let text = Night::default().summary();
         assert!(text.contains("* seeds: none, from 0 on\n"), "{text}");
+    }
+
+    #[test]
+    fn a_night_of_all_focuses_fails_if_a_point_is_not_reached() {
+        let mut night = Night::default();
+        assert!(night.is_ok());
+        night.kept_plans_pass = Some(true);
+        assert!(!night.is_ok());
+        let points = quorate_core::probe::Point::ALL.iter();
+        night.coverage.add(
+            points
+                .map(|it| (format!("point/{}", it.name()), 1))
+                .collect(),
+        );
+        assert!(night.is_ok());
+        night.kept_plans_pass = Some(false);
+        assert!(!night.is_ok());
     }
 
     #[test]

@@ -6,7 +6,10 @@ use madsim::runtime::Handle;
 use quorate_core::members::Members;
 
 use super::Member;
-use crate::cluster::{Flags, Lineage, Start, member_number};
+use crate::{
+    cluster::{Flags, Lineage, Start, member_number},
+    plan::Release,
+};
 
 /// How the processes of a member are started.
 #[derive(Clone)]
@@ -14,12 +17,23 @@ pub(super) struct Setup {
     pub(super) lineage: Arc<Lineage>,
     /// `None` until the member is added to the cluster.
     pub(super) flags: Option<Flags>,
+    pub(super) release: Release,
 }
 
 impl Member {
     /// The lineage to which the member belongs.
     pub fn lineage(&self) -> Arc<Lineage> {
         self.life.setup().lineage.clone()
+    }
+
+    /// The release of its next process.
+    pub fn release(&self) -> Release {
+        self.life.setup().release
+    }
+
+    /// Sets the release of its next process.
+    pub fn install(&self, release: Release) {
+        self.life.setup().release = release;
     }
 
     /// Its flags, unless it was never started.

@@ -4,7 +4,7 @@ use quorate_text::parse::{Parsed, number};
 
 use super::{Text, pattern::text_form};
 use crate::{
-    history::{DiskFault, Incident, Partition, ProcessEvent, SlowLinks},
+    history::{ConnectionFault, DiskFault, Incident, Partition, ProcessEvent, SlowLinks},
     plan::AlarmName,
 };
 
@@ -36,6 +36,9 @@ text_form!(Incident(write, read) {
     Accepted { member } = "a proxy accepts the leader's connections with n{}",
     Held { from, to } = "what n{} sends to n{} hangs",
     Released { from, to } = "what n{} sends to n{} hangs no more",
+    ConnectionFails(fault) = "connections fail: {}",
+    ConnectionMended(fault) = "connections work again: {}",
+    Harmless(text) = "harmless: {}",
     DelayEnds(links) = "no delay {}",
     Delayed { delay_ms, links } = "{} ms delay {}",
     AlarmRaised { alarm, member } = "alarm {} of n{} is raised",
@@ -88,6 +91,12 @@ text_form!(DiskFault {
     ReadsFail(percent) = "reads are slow, and {} percent fail",
     ValuesRot(count) = "bits flip in {} values",
     LosesFile(file) = "the file {} is lost",
+});
+
+text_form!(ConnectionFault {
+    Hangs { caller, callee, at } = "those of n{} to n{} hang at n{}",
+    Ends { caller, callee, at } = "those of n{} to n{} end at n{}",
+    Refuses(member) = "n{} refuses peers",
 });
 
 text_form!(SlowLinks {
@@ -172,6 +181,10 @@ n2 n1 n3 cut off from all but their neighbours: mended
 nothing arrives from n1 at n2
 what n1 sends to n2 hangs
 what n1 sends to n2 hangs no more
+connections fail: those of n1 to n2 hang at n1
+connections fail: those of n1 to n2 end at n2
+connections work again: n1 refuses peers
+harmless: n1 is asked to defragment
 40 ms delay from n1 to n2
 no delay around n1
 alarm CORRUPT of n1 is raised

@@ -1,5 +1,6 @@
 //! The text form of reports of members.
 
+use quorate_core::Version;
 use quorate_text::parse::{Parsed, number};
 
 use super::{Text, pattern::text_form};
@@ -11,6 +12,14 @@ text_form!(Told {
     Repeats { proposal, taken_term, applied_term, is_applied }
         = "repeats {} taken={} applied={} done={}",
     Fill(fill) = "holds {}",
+    Confirms { witnesses, voters } = "confirms witnesses={} voters={}",
+    Relies { is_later } = "relies on the leader asked_later={}",
+    Compacts { revision, retention_ms } = "compacts {} retention_ms={}",
+    Occupies { bytes, limit, excess_max } = "occupies {} limit={} excess_max={}",
+    Expires(ttl_s) = "expires tokens ttl_s={}",
+    Supports(version) = "supports {}",
+    Adopts(version) = "adopts {}",
+    Stores(version) = "stores {}",
     Logs { severity, target, text } = "{} {} {}",
 });
 
@@ -34,5 +43,16 @@ impl Text for (u64, u64) {
     fn parse(text: &str) -> Parsed<Self> {
         let (term, last) = text.split_once(':').ok_or("TERM:LAST_INDEX expected")?;
         Ok((number(term)?, number(last)?))
+    }
+}
+
+impl Text for Version {
+    fn text(&self) -> String {
+        self.to_string()
+    }
+
+    fn parse(text: &str) -> Parsed<Self> {
+        text.parse()
+            .map_err(|_| "a version like 3.5.4 expected".into())
     }
 }

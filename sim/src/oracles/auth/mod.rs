@@ -31,8 +31,8 @@ use self::{
     rights::{Needed, all_keys},
     timeline::Timeline,
 };
-use super::Finding;
-use crate::history::{Body, History, Operation, Outcome, Request, What, reason};
+use super::{Finding, clocks::Clocks, troubles::Troubles};
+use crate::history::{Body, History, Operation, Outcome, Request, Told, What, reason};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
     let tells = |what: &What| matches!(what, What::Committed { .. } | What::AuthChanged { .. });
@@ -46,6 +46,9 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         log: Log::of(history, &operations),
         timeline,
         progress: Progress::of_members(history),
+        troubles: Troubles::of(history),
+        clocks: Clocks::of(history),
+        token_ttl_ns: token_ttl_s(history).saturating_mul(1_000_000_000),
     };
     for operation in &operations {
         match operation.end {
@@ -60,9 +63,19 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     passwords::check(history, &operations)
 }
 
+fn token_ttl_s(history: &History) -> u64 {
+    let ttl_s = history.reports().find_map(|(.., told)| match told {
+        Told::Expires(ttl_s) => Some(*ttl_s),
+        _ => None,
+    });
+    ttl_s.unwrap_or(0)
+}
+
 /// The token returned by a login.
 struct Token<'a> {
     user: &'a str,
+    /// When the login began, nanoseconds.
+    asked_ns: u64,
     kind: Kind,
 }
 
@@ -94,11 +107,19 @@ fn tokens<'a>(operations: &[Operation<'a>], timeline: &Timeline) -> BTreeMap<u64
                 most: revision(timeline.newest(end_ns)),
             },
         };
-        tokens.insert(operation.id, Token { user, kind });
+        tokens.insert(
+            operation.id,
+            Token {
+                user,
+                asked_ns: operation.invoke_ns,
+                kind,
+            },
+        );
     }
     for login in operations.iter().filter_map(|operation| operation.login) {
         tokens.entry(login).or_insert(Token {
             user: "a client with an invalid token of an earlier history",
+            asked_ns: 0,
             kind: Kind::Foreign,
         });
     }
@@ -111,6 +132,10 @@ struct Judge<'a> {
     log: Log,
     timeline: Timeline,
     progress: Progress,
+    troubles: Troubles,
+    clocks: Clocks,
+    /// Time to live of simple tokens in nanoseconds; 0 if it is not known.
+    token_ttl_ns: u64,
 }
 
 /// A range of auth states that an operation may have seen.
@@ -119,6 +144,18 @@ type Stages = RangeInclusive<usize>;
 impl Judge<'_> {
     fn token(&self, login: Option<u64>) -> Option<&Token<'_>> {
         login.and_then(|login| self.tokens.get(&login))
+    }
+
+    /// Whether a member may have lost a token by this time. A simple one ends with a change of its user,
+    /// with its time, or with a restart or a snapshot of the member, which need a fault. The others depend
+    /// on the wall clock.
+    fn may_have_ended(&self, token: &Token<'_>, at_ns: u64) -> bool {
+        let Kind::Simple { before, .. } = token.kind else {
+            return true;
+        };
+        before <= self.timeline.get(self.timeline.newest(at_ns)).index
+            || self.clocks.fastest_ns(token.asked_ns, at_ns) >= self.token_ttl_ns
+            || self.troubles.overlap(token.asked_ns, at_ns)
     }
 
     /// Whether a request with `token` is allowed at this stage.
@@ -271,7 +308,9 @@ impl Judge<'_> {
             reason::DENIED => self.may_be_denied(&met, token, &lenient(operation.request)),
             // A member that has not yet applied the activation of authentication ignores tokens.
             reason::NO_TOKEN => is_on(&met) && (token.is_none() || is_off(&ever)),
-            reason::BAD_TOKEN => is_on(&ever) && token.is_some(),
+            reason::BAD_TOKEN => {
+                is_on(&ever) && token.is_some_and(|it| self.may_have_ended(it, end_ns))
+            }
             reason::OLD_TOKEN => match token.map(|token| &token.kind) {
                 None => false,
                 Some(Kind::Simple { .. } | Kind::Foreign) => is_on(&ever),

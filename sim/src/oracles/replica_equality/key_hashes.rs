@@ -6,7 +6,7 @@
 //!   compaction, with an earlier compact revision.
 //! * That hash is available until a number of later compactions have happened.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::response::HashKv;
 
@@ -26,7 +26,10 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         if let Some((at_ns, _, Outcome::Failed(text))) = operation.end
             && text.contains(reason::COMPACTED)
         {
-            check_refusal(operation, *revision, at_ns, &operations)?;
+            let is_later = |it: &(u64, i64)| it.0 <= at_ns && it.1 > *revision;
+            let automatic = history.automatic_compactions().filter(is_later);
+            let automatic: BTreeSet<i64> = automatic.map(|(_, up_to)| up_to).collect();
+            check_refusal(operation, *revision, at_ns, &operations, automatic.len())?;
         }
         let Some(&Body::HashKv(HashKv {
             hash,
@@ -64,6 +67,7 @@ fn check_refusal(
     revision: i64,
     at_ns: u64,
     operations: &[Operation<'_>],
+    later_automatic: usize,
 ) -> Result<(), Finding> {
     let compactions = || {
         operations
@@ -79,7 +83,7 @@ fn check_refusal(
         .filter(|(compaction, up_to)| *up_to > revision && compaction.invoke_ns <= at_ns);
     let own = compactions()
         .find(|(compaction, up_to)| *up_to == revision && compaction.acknowledged().is_some());
-    let Some((own, _)) = own.filter(|_| later.count() < COMPACTIONS) else {
+    let Some((own, _)) = own.filter(|_| later.count() + later_automatic < COMPACTIONS) else {
         return Ok(());
     };
     let text = format!(

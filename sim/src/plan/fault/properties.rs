@@ -7,7 +7,6 @@ impl Fault {
     /// Returns the name of the kind in a plan, the duration in milliseconds (0 if there is nothing
     /// to end) and the affected members.
     fn properties(&self) -> (&'static str, u64, Vec<Target>) {
-        let numbered = |members: &[u64]| members.iter().copied().map(Target::Member).collect();
         match *self {
             Self::Crash { target, down_ms } => ("crash", down_ms, vec![target]),
             Self::Kill {
@@ -16,17 +15,6 @@ impl Fault {
             Self::Restart { target, down_ms } => ("restart", down_ms, vec![target]),
             Self::PowerFailure { down_ms } => ("power-failure", down_ms, Vec::new()),
             Self::CrashAt(ref crash) => ("crash-at", crash.lasts_ms(), vec![crash.target]),
-            Self::Isolate { target, for_ms, .. } => ("isolate", for_ms, vec![target]),
-            Self::Split { ref group, for_ms } => ("split", for_ms, numbered(group)),
-            Self::OneWay { from, to, for_ms } => ("one-way", for_ms, vec![from, to]),
-            Self::Ring { ref order, for_ms } => ("ring", for_ms, numbered(order)),
-            Self::Hold { from, to, for_ms } => ("hold", for_ms, vec![from, to]),
-            Self::Cut { target, .. } => ("cut", 0, vec![target]),
-            Self::ForgeReset { target, refused_ms } => ("forge-reset", refused_ms, vec![target]),
-            Self::SlowLink { target, for_ms, .. } => ("slow-link", for_ms, vec![target]),
-            Self::Delay {
-                from, to, for_ms, ..
-            } => ("delay", for_ms, vec![from, to]),
             Self::ClockRate { target, .. } => ("clock-rate", 0, vec![target]),
             Self::ClockJump { target, .. } => ("clock-jump", 0, vec![target]),
             Self::ClockSkip { target, .. } => ("clock-skip", 0, vec![target]),
@@ -73,6 +61,42 @@ impl Fault {
             Self::Restore { .. } => ("restore", 0, Vec::new()),
             Self::Node { fault, for_ms, .. } => (fault.kind(), for_ms, Vec::new()),
             Self::Operate { ref step } => step.properties(),
+            Self::Install {
+                target, down_ms, ..
+            } => ("install", down_ms, vec![target]),
+            _ => self.network_properties(),
+        }
+    }
+
+    /// The same for a fault of the network.
+    fn network_properties(&self) -> (&'static str, u64, Vec<Target>) {
+        let numbered = |members: &[u64]| members.iter().copied().map(Target::Member).collect();
+        match *self {
+            Self::Isolate { target, for_ms, .. } => ("isolate", for_ms, vec![target]),
+            Self::Split { ref group, for_ms } => ("split", for_ms, numbered(group)),
+            Self::OneWay { from, to, for_ms } => ("one-way", for_ms, vec![from, to]),
+            Self::Ring { ref order, for_ms } => ("ring", for_ms, numbered(order)),
+            Self::Hold { from, to, for_ms } => ("hold", for_ms, vec![from, to]),
+            Self::Cut { target, .. } => ("cut", 0, vec![target]),
+            Self::ForgeReset { target, refused_ms } => ("forge-reset", refused_ms, vec![target]),
+            Self::SlowLink { target, for_ms, .. } => ("slow-link", for_ms, vec![target]),
+            Self::Delay {
+                from, to, for_ms, ..
+            } => ("delay", for_ms, vec![from, to]),
+            Self::HoldConnection {
+                caller,
+                callee,
+                for_ms,
+                ..
+            } => ("hold-connection", for_ms, vec![caller, callee]),
+            Self::EndConnection {
+                caller,
+                callee,
+                for_ms,
+                ..
+            } => ("end-connection", for_ms, vec![caller, callee]),
+            Self::RefusePeers { target, for_ms } => ("refuse-peers", for_ms, vec![target]),
+            _ => unreachable!("{self:?} has no properties"),
         }
     }
 

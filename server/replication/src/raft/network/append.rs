@@ -15,8 +15,9 @@ use openraft::{
     base::{BoxFuture, BoxStream},
     errors::{RPCError, Unreachable},
     network::{NetStreamAppend, RPCOption},
-    raft::{AppendEntriesRequest, StreamAppendResult},
+    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
 };
+use quorate_core::probe;
 use quorate_proto::peer;
 use quorate_runtime::clock::{self, Instant};
 use quorate_storage::Progress;
@@ -26,7 +27,13 @@ use tonic::Status;
 use super::{Link, RETRY_INTERVAL, RpcError, malformed, timed_out, unreachable, within};
 use crate::{
     peers::PeerMetrics,
-    raft::{convert, disks::Disks, progress::Acknowledged, types::TypeConfig},
+    raft::{
+        convert,
+        disks::Disks,
+        progress::Acknowledged,
+        types::TypeConfig,
+        witnesses::{Round, Witnesses},
+    },
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -70,7 +77,7 @@ impl Heartbeats {
     }
 
     /// If this is cancelled, the stream is dropped. Otherwise, a late answer would count for the next
-    /// heartbeat, and confirm reads that began after it was sent.
+    /// heartbeat.
     async fn send(&self, link: &Link, heartbeat: Append) -> AppendAnswer {
         let idle = self.idle().take().filter(HeartbeatStream::is_usable);
         let mut stream = match idle {
@@ -95,6 +102,7 @@ impl Heartbeats {
 struct Request {
     sent_at: Instant,
     term: u64,
+    round: Round,
     is_heartbeat: bool,
 }
 
@@ -108,10 +116,11 @@ impl Unanswered {
         self.0.lock().expect("no holder of this lock panics")
     }
 
-    fn sent(&self, request: &Append) {
+    fn sent(&self, request: &Append, round: Round) {
         self.lock().push_back(Request {
             sent_at: clock::now(),
             term: request.vote.leader_id.term,
+            round,
             is_heartbeat: request.entries.is_empty(),
         });
     }
@@ -159,15 +168,17 @@ impl Link {
         let gap = Arc::new(AtomicBool::new(false));
         let found = gap.clone();
         let whole = input.take_while(move |request| {
-            let has_gap = convert::has_gap(request);
+            let is_purged = request.entries.iter().any(|it| it.payload.is_purged());
+            let has_gap = is_purged || convert::has_gap(request);
+            probe!(AppendGap if has_gap);
             found.fetch_or(has_gap, Ordering::Relaxed);
             std::future::ready(!has_gap)
         });
         let (log_store, metrics) = (self.log_store.clone(), self.metrics.clone());
-        let disks = self.disks.clone();
+        let (disks, witnesses) = (self.disks.clone(), self.witnesses.clone());
         let requests = whole.map(move |request| {
             let term = request.vote.leader_id.term;
-            sent.sent(&request);
+            sent.sent(&request, witnesses.round());
             let mut request = convert::append_to_wire(request);
             request.leader_durable = log_store.durable_in(term).map(convert::log_id_to_wire);
             request.majority_sync_us = disks.majority_us();
@@ -181,6 +192,7 @@ impl Link {
                 Err(error) => {
                     // openraft backs off only while it polls the stream of requests. A call that
                     // fails earlier would be retried without any pause while the peer is down.
+                    probe!(AppendStreamFails);
                     clock::sleep(RETRY_INTERVAL).await;
                     return Err(error);
                 }
@@ -189,6 +201,7 @@ impl Link {
                 peer_id: self.peer_id,
                 metrics: self.metrics.clone(),
                 acknowledged: self.acknowledged.clone(),
+                witnesses: self.witnesses.clone(),
                 disks: self.disks.clone(),
                 answers,
                 unanswered,
@@ -208,6 +221,7 @@ struct AppendAnswers<A> {
     peer_id: u64,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
+    witnesses: Witnesses,
     disks: Disks,
     answers: A,
     unanswered: Unanswered,
@@ -231,7 +245,14 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                         let round_trip = heartbeat.sent_at.elapsed();
                         self.metrics.round_trips.observe_time(round_trip);
                     }
-                    return Some(match convert::appended_from_wire(answer) {
+                    let answer = convert::appended_from_wire(answer);
+                    if let (Some(request), Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) =
+                        (request, &answer)
+                    {
+                        self.witnesses
+                            .note(self.peer_id, request.term, request.round);
+                    }
+                    return Some(match answer {
                         Ok(Ok(matched)) => {
                             if let Some(Request { term, .. }) = request {
                                 let last = matched.as_ref().map(convert::log_position);
@@ -260,6 +281,7 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                         .oldest()
                         .is_some_and(|age| age >= self.patience)
                     {
+                        probe!(AppendUnanswered);
                         self.metrics.sent_failures.increment();
                         return Some((Err(timed_out("append")), None));
                     }

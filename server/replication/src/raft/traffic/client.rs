@@ -10,7 +10,7 @@ use quorate_proto::peer::{
 };
 use tonic::{Response, Status, Streaming};
 
-use super::{End, Tap, text};
+use super::{End, Tap, audit::AuditedStream, text};
 use crate::peers::{PeerClient, Peers};
 
 /// The connection to a peer, which traces Raft's messages.
@@ -90,13 +90,18 @@ impl TracedPeer {
     {
         let client = self.client()?;
         let call = self.tap.call(client.name());
-        let sending = call.clone();
-        let requests = requests.inspect(move |request| sending.sent(|| text::append(request)));
+        let audited = AuditedStream::new(&self.tap, self.peer_id);
+        let (sending, auditing) = (call.clone(), audited.clone());
+        let requests = requests.inspect(move |request| {
+            sending.sent(|| text::append(request));
+            auditing.iter().for_each(|it| it.sent(request));
+        });
         let answers = client.rpc().append(call.request(requests)).await;
         let answers = self.checked(answers)?;
         Ok(answers.into_inner().inspect(move |answer| {
-            if answer.is_ok() {
+            if let Ok(answer) = answer {
                 call.arrived();
+                audited.iter().for_each(|it| it.arrived(answer));
             }
         }))
     }

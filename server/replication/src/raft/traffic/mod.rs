@@ -4,6 +4,7 @@
 //! [`TracedPeer`] and [`TracedService`] are the two ends of each call. All of Raft's messages pass
 //! through them.
 
+mod audit;
 mod client;
 mod service;
 mod text;
@@ -16,7 +17,10 @@ use std::sync::{
 use tonic::{Request, metadata::MetadataMap};
 
 pub(super) use self::client::TracedPeer;
-pub use self::service::TracedService;
+pub use self::{
+    audit::{Audit, Audited, Basis, Confirmation, Moment},
+    service::TracedService,
+};
 
 /// Metadata key for the number of a call. It is only sent if there is an observer.
 const CALL_KEY: &str = "x-quorate-call";
@@ -46,14 +50,17 @@ pub struct Message {
     pub position: u64,
 }
 
-/// The observer of this member's messages, if there is one.
+/// The observers of this member's messages, if there are any.
 #[derive(Clone, Default)]
-pub struct Tap(Option<Arc<dyn Traffic>>);
+pub struct Tap {
+    traffic: Option<Arc<dyn Traffic>>,
+    audit: Option<Arc<dyn Audit>>,
+}
 
 impl Tap {
-    /// Creates a tap for this observer.
-    pub fn new(traffic: Option<Arc<dyn Traffic>>) -> Self {
-        Self(traffic)
+    /// Creates a tap for these observers.
+    pub fn new(traffic: Option<Arc<dyn Traffic>>, audit: Option<Arc<dyn Audit>>) -> Self {
+        Self { traffic, audit }
     }
 
     /// Starts tracing a call that this member makes.
@@ -68,7 +75,7 @@ impl Tap {
     }
 
     fn end(&self, number: impl FnOnce(&dyn Traffic) -> Option<u64>, is_caller: bool) -> End {
-        let ends = self.0.as_ref().and_then(|traffic| {
+        let ends = self.traffic.as_ref().and_then(|traffic| {
             Some(Watched {
                 call: number(traffic.as_ref())?,
                 traffic: traffic.clone(),

@@ -5,7 +5,7 @@
 //! random decisions are made by the [`RandomBelow`] passed to the constructor, so runs are reproducible.
 //!
 //! A power failure keeps a *prefix* of the unsynced name changes, because journalling file systems
-//! order them, also across directories. For each file, it keeps none, all, or a random part of the unsynced sectors, in any
+//! order them. But the sync of a directory covers only its own names, as POSIX has it. For each file, it keeps none, all, or a random part of the unsynced sectors, in any
 //! order. Sectors are atomic. After a failed sync, the data can still be read but is never written,
 //! even if a later sync succeeds; Linux behaves in the same way. Disks that lose synced data are
 //! not simulated, except for damaged bytes ([`MemoryDisk::flip_bits`]).
@@ -29,7 +29,7 @@ mod tests;
 pub use file::MemoryFile;
 
 use inode::Inode;
-use names::{NameChange, Names};
+use names::{Journal, NameChange, Names};
 
 /// Returns a random number below its argument.
 pub type RandomBelow = Box<dyn FnMut(u64) -> u64 + Send>;
@@ -44,8 +44,7 @@ struct State {
     dice: RandomBelow,
     names: Names,
     durable_names: Names,
-    /// Name changes since the last sync of the directory, with their sequence numbers.
-    unsynced_names: Vec<(u64, NameChange)>,
+    unsynced_names: Journal,
     /// Sequence number of the last change. Determines which changes a sync covers.
     changes: u64,
     /// Number of crashes. File handles from an earlier epoch are invalid.
@@ -72,7 +71,7 @@ impl MemoryDisk {
             dice: Box::new(dice),
             names: Names::new(),
             durable_names: Names::new(),
-            unsynced_names: Vec::new(),
+            unsynced_names: Journal::default(),
             changes: 0,
             epoch: 0,
             capacity_bytes: None,
@@ -94,9 +93,7 @@ impl MemoryDisk {
         state.fail_next_sync = false;
         state.fail_next_write = false;
         let kept = (state.dice)(state.unsynced_names.len() as u64 + 1) as usize;
-        for (_, change) in state.unsynced_names.drain(..).take(kept) {
-            change.apply_to(&mut state.durable_names);
-        }
+        std::mem::take(&mut state.unsynced_names).replay(kept, &mut state.durable_names);
         state.names = state.durable_names.clone();
         for inode in state.names.values() {
             lock(inode).crash(&mut state.dice);
@@ -107,7 +104,7 @@ impl MemoryDisk {
     pub fn take_files(&self) -> Files {
         let state = &mut *self.lock();
         state.epoch += 1;
-        state.unsynced_names.clear();
+        state.unsynced_names = Journal::default();
         state.durable_names.clear();
         Files(std::mem::take(&mut state.names))
     }
@@ -243,23 +240,18 @@ impl MemoryDisk {
             .change_existing(name, NameChange::Remove(name.to_owned()))
     }
 
-    /// Starts a sync of the directory.
+    /// Starts a sync of a directory.
     pub fn begin_sync_names(&self) -> SyncMark {
         SyncMark(self.lock().changes)
     }
 
-    /// Completes a sync of the directory: name changes before `mark` are durable.
-    pub fn finish_sync_names(&self, mark: SyncMark) -> io::Result<()> {
+    /// Completes a sync of a directory: the changes of its names before `mark` are durable.
+    pub fn finish_sync_names(&self, directory: &str, mark: SyncMark) -> io::Result<()> {
         let state = &mut *self.lock();
         state.check_sync()?;
-        while state
+        state
             .unsynced_names
-            .first()
-            .is_some_and(|(ordinal, _)| *ordinal <= mark.0)
-        {
-            let (_, change) = state.unsynced_names.remove(0);
-            change.apply_to(&mut state.durable_names);
-        }
+            .sync(directory, mark.0, &mut state.durable_names);
         Ok(())
     }
 
@@ -276,7 +268,7 @@ impl State {
     fn change_names(&mut self, change: NameChange) {
         change.apply_to(&mut self.names);
         self.changes += 1;
-        self.unsynced_names.push((self.changes, change));
+        self.unsynced_names.push(self.changes, change);
     }
 
     fn change_existing(&mut self, name: &str, change: NameChange) -> io::Result<()> {
@@ -351,11 +343,11 @@ impl Disk for MemoryDisk {
         })
     }
 
-    fn sync_in<'a>(&'a self, _directory: &'a str) -> DiskFuture<'a, ()> {
+    fn sync_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, ()> {
         Box::pin(async move {
             let mark = self.begin_sync_names();
             Turn::default().await;
-            self.finish_sync_names(mark)
+            self.finish_sync_names(directory, mark)
         })
     }
 

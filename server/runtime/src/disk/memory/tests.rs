@@ -1,8 +1,10 @@
 //! Tests of simulated crashes and of removing and restoring all files.
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 
 use super::MemoryDisk;
+use crate::disk::Disk as _;
 
 /// A disk that loses all unsynced data in a crash.
 fn lossy_disk() -> MemoryDisk {
@@ -18,7 +20,7 @@ fn write(disk: &MemoryDisk, name: &str, content: &'static str) {
 }
 
 fn sync_names(disk: &MemoryDisk) {
-    disk.finish_sync_names(disk.begin_sync_names()).unwrap();
+    disk.finish_sync_names("", disk.begin_sync_names()).unwrap();
 }
 
 #[test]
@@ -79,4 +81,39 @@ fn restored_files_are_durable() {
     disk.crash();
     assert_eq!(disk.names(), ["a"]);
     assert_eq!(disk.content("a").unwrap(), b"old");
+}
+
+/// The names after a crash that keeps nothing unsynced. `steps` are `touch`, `mkdir`, `mv` and `sync`.
+fn survivors(steps: &str) -> Vec<String> {
+    let disk = MemoryDisk::new(|_| 0);
+    for step in steps.split("; ") {
+        let mut done = match step.split(' ').collect::<Vec<_>>()[..] {
+            ["touch", name] => Box::pin(disk.open(name, true).map(|it| it.map(drop))),
+            ["mkdir", name] => disk.create_dir(name),
+            ["mv", from, to] => disk.rename(from, to),
+            ["sync", name] => disk.sync_in(name),
+            _ => disk.sync_dir(),
+        };
+        let result = (0..2).find_map(|_| done.as_mut().now_or_never());
+        result.expect("it yields once").expect(step);
+    }
+    disk.crash();
+    disk.names()
+}
+
+#[test]
+fn a_sync_covers_only_the_names_in_its_directory() {
+    for (steps, expected) in [
+        ("mkdir a; touch a/x; touch y; sync", "a/ y"),
+        ("mkdir a; sync; touch y; touch a/x; sync a", "a/ a/x"),
+        ("mkdir a; touch a/x; sync a", ""),
+        ("mkdir a; sync; touch x; mv x a/x; sync a", "a/ a/x"),
+        ("mkdir a; sync; touch a/x; mv a b; sync", "b/"),
+        (
+            "mkdir a; sync; touch a/x; mv a b; touch b/y; sync b",
+            "b/ b/x b/y",
+        ),
+    ] {
+        assert_eq!(survivors(steps).join(" "), expected, "{steps}");
+    }
 }

@@ -42,7 +42,9 @@ fn copy(original: &MemoryDisk) -> MemoryDisk {
         file.write(0, content.into()).unwrap();
         file.finish_sync(file.begin_sync()).unwrap();
     }
-    copied.finish_sync_names(copied.begin_sync_names()).unwrap();
+    copied
+        .finish_sync_names("", copied.begin_sync_names())
+        .unwrap();
     copied
 }
 

@@ -1,0 +1,102 @@
+//! A TCP proxy in front of a peer port, which can make the two sides of a connection disagree.
+
+use std::net::Ipv4Addr;
+
+use quorate_runtime::Signal;
+use tokio::{
+    io::{self, AsyncReadExt as _, AsyncWriteExt as _},
+    net::{TcpListener, TcpStream},
+    task::{JoinHandle, JoinSet},
+};
+
+use super::Port;
+
+/// More than a request with the mark has, so that it is read at once.
+const READ_BYTES: usize = 16 << 10;
+
+/// Forwards connections to a port.
+pub(crate) struct Proxy {
+    port: Port,
+    /// Apply to the connections on which the caller has sent [`Self::MARK`].
+    pub(crate) marked: Marked,
+    accepting: JoinHandle<()>,
+}
+
+/// The steps in the life of a marked connection.
+#[derive(Clone, Default)]
+pub(crate) struct Marked {
+    /// Raised by the proxy when the mark passes. From then on, it holds back what the callee sends.
+    pub(crate) is_held: Signal,
+    /// Closes the connection to the callee. The caller notices nothing, and what it sends is lost.
+    pub(crate) end_for_callee: Signal,
+    /// After that, delivers what was held back.
+    pub(crate) release: Signal,
+}
+
+impl Proxy {
+    pub(crate) const MARK: &str = "hold the answers to this";
+
+    pub(crate) async fn start(to: u16) -> Self {
+        let (port, marked) = (Port::free(), Marked::default());
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.number())).await;
+        let (listener, steps) = (listener.expect("the port is reserved"), marked.clone());
+        let accepting = tokio::spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((caller, _)) = listener.accept().await {
+                connections.spawn(forward(caller, to, steps.clone()));
+            }
+        });
+        Self {
+            port,
+            marked,
+            accepting,
+        }
+    }
+
+    pub(crate) fn url(&self) -> String {
+        self.port.url()
+    }
+
+    /// Closes all connections, and refuses new ones.
+    pub(crate) fn refuse(&self) {
+        self.accepting.abort();
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        self.refuse();
+    }
+}
+
+async fn forward(mut caller: TcpStream, to: u16, marked: Marked) -> io::Result<()> {
+    let mut callee = TcpStream::connect((Ipv4Addr::LOCALHOST, to)).await?;
+    caller.set_nodelay(true)?;
+    callee.set_nodelay(true)?;
+    let (mut requests, mut answers, mut is_marked) = (Vec::new(), Vec::new(), false);
+    loop {
+        let read = tokio::select! {
+            read = caller.read_buf(&mut requests) => read?,
+            read = callee.read_buf(&mut answers) => read?,
+            () = marked.end_for_callee.raised(), if is_marked => break,
+        };
+        if read == 0 {
+            return Ok(());
+        }
+        let mark = Proxy::MARK.as_bytes();
+        if !marked.is_held.is_raised() && requests.windows(mark.len()).any(|it| it == mark) {
+            is_marked = true;
+            marked.is_held.raise();
+        }
+        callee.write_all(&requests).await?;
+        requests = Vec::with_capacity(READ_BYTES);
+        if !is_marked {
+            caller.write_all(&answers).await?;
+            answers.clear();
+        }
+    }
+    drop(callee);
+    marked.release.raised().await;
+    caller.write_all(&answers).await?;
+    io::copy(&mut caller, &mut io::sink()).await.map(drop)
+}

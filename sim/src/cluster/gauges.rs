@@ -1,0 +1,98 @@
+//! Records what the limits, the retention and the releases of a plan are judged by.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use quorate_core::{Command, Entry, StateMachine, Version, auth::Author};
+
+use crate::{disk::SimDisk, history::Told, plan::Plan, recorder::Recorder};
+
+/// How the paths of files begin that need a cluster version (`server/storage/FORMAT.md`). Newest first.
+const FORMATS: [(&str, Version); 2] = [
+    ("member/vote", Version::LOG_REPAIR),
+    ("member/values-", Version::VALUE_FILES),
+];
+
+/// The size of a state is recorded again when it has grown by this fraction of the limit (1/16).
+const GROWTH_DIVISOR: u64 = 16;
+
+/// Watches one process of a member.
+pub(super) struct Gauges {
+    member: u64,
+    plan: Plan,
+    recorder: Recorder,
+    /// The size of the state that was recorded last.
+    recorded_bytes: AtomicU64,
+}
+
+impl Gauges {
+    pub(super) fn new(member: u64, plan: &Plan, recorder: &Recorder) -> Self {
+        Self {
+            member,
+            plan: plan.clone(),
+            recorder: recorder.clone(),
+            recorded_bytes: AtomicU64::new(0),
+        }
+    }
+
+    /// Call this before the process opens its directory.
+    pub(super) fn starts(&self, supported: Version, disk: &SimDisk) {
+        if let Some(auth) = self.plan.auth.as_ref().filter(|it| !it.signed_tokens) {
+            self.recorder
+                .told(self.member, Told::Expires(auth.token_ttl_s));
+        }
+        if self.plan.cluster.release.is_none() {
+            return;
+        }
+        self.recorder.told(self.member, Told::Supports(supported));
+        if let Some((_, needed)) = FORMATS.iter().find(|(path, _)| disk.has_file(path)) {
+            self.recorder.told(self.member, Told::Stores(*needed));
+        }
+    }
+
+    /// Call this when an entry was applied with success.
+    pub(super) fn applied(&self, entry: &Entry, state: &StateMachine) {
+        match entry.command {
+            Command::Compact { revision } if entry.author == Author::Member => {
+                let retention_ms = self.plan.knobs.retention_ms;
+                self.recorder.told(
+                    self.member,
+                    Told::Compacts {
+                        revision,
+                        retention_ms,
+                    },
+                );
+            }
+            Command::ClusterVersion { .. } => self.loaded(state),
+            _ => {}
+        }
+        self.measure(self.plan.knobs.quota_bytes, state.size_bytes());
+        self.measure(self.plan.knobs.state_memory_bytes, state.memory_bytes());
+    }
+
+    /// Call this when the state comes from a checkpoint.
+    pub(super) fn loaded(&self, state: &StateMachine) {
+        if let Some(version) = self.plan.cluster.release.and(state.cluster_version()) {
+            self.recorder.told(self.member, Told::Adopts(version));
+        }
+    }
+
+    fn measure(&self, limit: Option<u64>, bytes: u64) {
+        let Some(limit) = limit.filter(|limit| bytes + self.plan.write_bytes_max() >= *limit)
+        else {
+            return;
+        };
+        let recorded = self.recorded_bytes.load(Relaxed);
+        if recorded == 0 || bytes > recorded + limit / GROWTH_DIVISOR {
+            self.recorded_bytes.store(bytes, Relaxed);
+            let excess_max = self.plan.excess_bytes_max();
+            self.recorder.told(
+                self.member,
+                Told::Occupies {
+                    bytes,
+                    limit,
+                    excess_max,
+                },
+            );
+        }
+    }
+}

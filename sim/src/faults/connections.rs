@@ -1,0 +1,81 @@
+//! Faults of single connections and ports.
+
+use std::time::Duration;
+
+use madsim::time::sleep;
+use quorate_net::{self as net, OpenConnections};
+
+use super::Injector;
+use crate::{
+    cluster::member_ip,
+    history::{ConnectionFault, Incident},
+    plan::{Side, Target},
+};
+
+/// One side of the open connections from one member to another.
+pub(super) struct Ends {
+    caller: u64,
+    callee: u64,
+    /// The member at that side.
+    at: u64,
+    side: net::Side,
+    open: OpenConnections,
+}
+
+impl Injector {
+    pub(super) fn ends(&self, caller: Target, callee: Target, side: Side) -> Ends {
+        let (caller, callee) = (self.resolve(caller), self.resolve(callee));
+        let (at, side) = match side {
+            Side::Caller => (caller, net::Side::Caller),
+            Side::Callee => (callee, net::Side::Callee),
+        };
+        let open = OpenConnections::between(member_ip(caller), member_ip(callee));
+        Ends {
+            caller,
+            callee,
+            at,
+            side,
+            open,
+        }
+    }
+
+    pub(super) async fn hold_connection(&self, ends: Ends, time: Duration) {
+        let Ends {
+            caller, callee, at, ..
+        } = ends;
+        ends.open.hold(ends.side);
+        self.last(ConnectionFault::Hangs { caller, callee, at }, time)
+            .await;
+        ends.open.release(ends.side);
+    }
+
+    pub(super) async fn end_connection(&self, ends: Ends, time: Duration) {
+        let Ends {
+            caller, callee, at, ..
+        } = ends;
+        ends.open.reset_only(ends.side);
+        self.last(ConnectionFault::Ends { caller, callee, at }, time)
+            .await;
+        ends.open.reset();
+    }
+
+    pub(super) async fn refuse_peers(&self, target: Target, time: Duration) {
+        let victim = self.resolve(target);
+        let refuse = |begins| {
+            for other in (1..=self.cluster.len()).filter(|other| *other != victim) {
+                self.links
+                    .refuse((member_ip(other), member_ip(victim)), begins);
+            }
+        };
+        refuse(true);
+        self.last(ConnectionFault::Refuses(victim), time).await;
+        refuse(false);
+    }
+
+    /// Records a fault that has just begun, and waits for its end.
+    async fn last(&self, fault: ConnectionFault, time: Duration) {
+        self.recorder.fault(Incident::ConnectionFails(fault));
+        sleep(time).await;
+        self.recorder.fault(Incident::ConnectionMended(fault));
+    }
+}
