@@ -142,9 +142,7 @@ impl Ports {
         warn_of_plain_urls(&clients, client_urls, &mut warnings);
         warn_of_plain_urls(&peers, peer_urls, &mut warnings);
         check_for_duplicate_addresses(urls)?;
-        let needs_certificate = |it: &ListenUrl| !it.is_for_http && it.url.is_tls();
-        let is_guarded = demands_certificate(&clients) && client_urls.iter().any(needs_certificate);
-        warn_of_refused_grpc(client_urls, is_guarded, &mut warnings);
+        let is_guarded = guards_clients(&clients, client_urls, &mut warnings);
         let dials_tls = peers.has_certificate() || initial.has_tls();
         Ok(Self {
             clients: PortConfig {
@@ -325,7 +323,10 @@ fn refuses_grpc(listen: &ListenUrl, is_guarded: bool) -> bool {
     is_guarded && listen.is_for_http && !listen.url.is_tls()
 }
 
-fn warn_of_refused_grpc(urls: &[ListenUrl], is_guarded: bool, warnings: &mut Vec<String>) {
+/// Returns `is_guarded` for [`refuses_grpc`], and warns of each URL that it closes.
+fn guards_clients(tls: &TlsOptions, urls: &[ListenUrl], warnings: &mut Vec<String>) -> bool {
+    let is_secure = |it: &ListenUrl| !it.is_for_http && it.url.is_tls();
+    let is_guarded = demands_certificate(tls) && urls.iter().any(is_secure);
     for ListenUrl { url, .. } in urls.iter().filter(|it| refuses_grpc(it, is_guarded)) {
         warnings.push(format!(
             "{url} refuses gRPC, which would get around the client certificates; gRPC clients must \
@@ -333,6 +334,7 @@ fn warn_of_refused_grpc(urls: &[ListenUrl], is_guarded: bool, warnings: &mut Vec
              turned off with --enable-grpc-gateway=false"
         ));
     }
+    is_guarded
 }
 
 /// Combines URLs with and without TLS for the same address into one listener.

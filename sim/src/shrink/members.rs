@@ -39,7 +39,7 @@ fn adapted(mut timed: TimedFault, members: u64) -> Option<TimedFault> {
         _ => {}
     }
     let mut fields = serde_json::to_value(timed).ok()?;
-    for name in ["target", "from", "to"] {
+    for name in ["target", "from", "to", "caller", "callee"] {
         let Some(field) = fields.get_mut(name) else {
             continue;
         };
@@ -47,9 +47,10 @@ fn adapted(mut timed: TimedFault, members: u64) -> Option<TimedFault> {
             *field = serde_json::to_value(Target::Member(kept(member))).ok()?;
         }
     }
-    let is_link = fields.get("from").is_some();
-    if is_link && (members == 1 || fields["from"] == fields["to"]) {
-        return None;
+    for (one, other) in [("from", "to"), ("caller", "callee")] {
+        if fields.get(one).is_some() && (members == 1 || fields[one] == fields[other]) {
+            return None;
+        }
     }
     serde_json::from_value(fields).ok()
 }

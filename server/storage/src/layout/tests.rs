@@ -32,6 +32,9 @@ async fn disk_with(seed: u64, paths: &[&str]) -> MemoryDisk {
         let name = path.rsplit('/').next().unwrap().to_owned();
         let file = disk.open(path, true).await.unwrap();
         file.write_at(0, name.into(), true).await.unwrap();
+        for (end, _) in path.match_indices('/') {
+            disk.sync_in(&path[..end]).await.unwrap();
+        }
     }
     disk.sync_dir().await.unwrap();
     disk

@@ -203,6 +203,9 @@ impl<'a> Run<'a> {
                     .await?
                     .write_at(0, content.into(), true)
                     .await?;
+                for (end, _) in path.match_indices('/') {
+                    disk.sync_in(&path[..end]).await?;
+                }
                 disk.sync_dir().await
             };
             write
