@@ -1,16 +1,12 @@
 //! A leader is replaced without noticing it, and then gets answers that its followers sent before.
 //! These must not confirm a later read or keep-alive.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::{path::Path, time::Duration};
 
 use quorate_proto::etcdserverpb::{LeaseRevokeRequest, RangeRequest};
 use tokio::time::sleep;
 
-use crate::harness::{Client, Cluster, Port, Proxy, QUORATE, eventually, lease_id, run};
+use crate::harness::{Client, Cluster, Proxy, eventually, lease_id, run};
 
 /// The old leader believes in its majority for an election timeout, in which all steps must happen.
 const FLAGS: &[&str] = &["--heartbeat-interval=400", "--election-timeout=4000"];
@@ -34,8 +30,7 @@ struct Scene {
 
 impl Scene {
     async fn start(directory: &Path) -> Self {
-        let program = env::var_os("QUORATE_TMP").map_or(QUORATE.into(), PathBuf::from);
-        let mut cluster = Cluster::new(&program, directory, Port::pairs(3), FLAGS);
+        let mut cluster = Cluster::stopped(directory, 3, FLAGS);
         let (mut proxies, mut named) = (Vec::new(), Vec::new());
         for member in &cluster.members {
             let proxy = Proxy::start(member.peer_port()).await;
