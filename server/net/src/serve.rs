@@ -255,8 +255,8 @@ impl Connection {
         }
     }
 
-    /// Returns whether the connection is to be served. If the port is stopped before it is ready, the
-    /// client learns that none of the calls that it may have sent was handled, so it can repeat them.
+    /// Returns true once the port is ready. If the port stops first, sends GOAWAY and returns false.
+    /// GOAWAY tells the client that none of its calls was handled, so it can safely repeat them.
     async fn wait_until_ready(
         &self,
         stream: &mut Peeked<impl AsyncRead + AsyncWrite + Unpin>,

@@ -318,12 +318,12 @@ fn warn_of_plain_urls(tls: &TlsOptions, urls: &[ListenUrl], warnings: &mut Vec<S
 
 /// Whether gRPC is refused at a URL. `is_guarded` says whether one of `--listen-client-urls` demands
 /// client certificates. etcd serves no gRPC at `--listen-client-http-urls`, so operators do not expect
-/// that these get around the certificates.
+/// those URLs to bypass the certificate check.
 fn refuses_grpc(listen: &ListenUrl, is_guarded: bool) -> bool {
     is_guarded && listen.is_for_http && !listen.url.is_tls()
 }
 
-/// Returns `is_guarded` for [`refuses_grpc`], and warns of each URL that it closes.
+/// Returns whether a client URL demands certificates, and warns of each URL that then refuses gRPC.
 fn guards_clients(tls: &TlsOptions, urls: &[ListenUrl], warnings: &mut Vec<String>) -> bool {
     let is_secure = |it: &ListenUrl| !it.is_for_http && it.url.is_tls();
     let is_guarded = demands_certificate(tls) && urls.iter().any(is_secure);

@@ -14,7 +14,7 @@ use crate::harness::{Cluster, FAST_ALONE, Member, Process, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// Starts a member whose syncs fail as its [`switch`] says; see `syncs.c`.
+/// Starts a member with `syncs.c` preloaded. Its [`switch`] controls which syncs fail.
 fn start(member: &Member, directory: &Path) -> Process {
     let library = directory.join("syncs.so");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/process/syncs.c");

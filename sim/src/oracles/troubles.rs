@@ -37,7 +37,7 @@ impl Troubles {
         Self(periods)
     }
 
-    /// Whether there is trouble at some time from `from_ns` to `to_ns`.
+    /// Whether the plan disturbs the cluster at any time between `from_ns` and `to_ns`.
     pub(super) fn overlap(&self, from_ns: u64, to_ns: u64) -> bool {
         let mut periods = self.0.iter();
         periods.any(|period| period.0 <= to_ns && from_ns <= period.1)

@@ -38,8 +38,8 @@ pub struct Workload {
     /// How often, in percent, a client stays with a member after a failed request.
     #[serde(default)]
     pub stay_percent: u64,
-    /// Maximum pause of a client that is refused again and again, in milliseconds. With it, clients also
-    /// leave out machines that were never started.
+    /// Maximum backoff of a client after repeated refusals, in milliseconds. If it is set, clients
+    /// also skip machines that were never started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backoff_ms: Option<u64>,
     /// Number of clients that watch keys, and resume broken watches.

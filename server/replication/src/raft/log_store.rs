@@ -185,8 +185,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     /// Used for replication. openraft sometimes resumes a stream at entries that have been purged
-    /// since, and this method has no way to say so. It then returns a [stand-in](Payload::purged), at
-    /// which `network` ends the stream to the follower.
+    /// since, and this method has no way to say so. It then returns a [stand-in](Payload::purged).
+    /// When `network` sees that entry, it ends the stream to the follower.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let entries = self.read(start, end, READ_BYTES_MAX).await?;
         let is_read = entries.first().is_some_and(|it| it.log_id.index == start);
