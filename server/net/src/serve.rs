@@ -255,8 +255,9 @@ impl Connection {
         }
     }
 
-    /// Returns true once the port is ready. If the port stops first, sends GOAWAY and returns false.
-    /// GOAWAY tells the client that none of its calls was handled, so it can safely repeat them.
+    /// Returns whether to serve the connection. An HTTP/2 connection waits until the port is ready,
+    /// and gets GOAWAY if the port stops first. That tells the client that none of its calls was
+    /// handled, so it can safely repeat them.
     async fn wait_until_ready(
         &self,
         stream: &mut Peeked<impl AsyncRead + AsyncWrite + Unpin>,
