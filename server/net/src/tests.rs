@@ -34,11 +34,16 @@ struct Fixture {
 impl Fixture {
     /// Serves the test service at `addr`.
     async fn start(addr: SocketAddr) -> Self {
+        let phases = PortSignals::default();
+        phases.ready.raise();
+        Self::listen(addr, phases).await
+    }
+
+    /// The same, but calls are served only when the port is ready.
+    async fn listen(addr: SocketAddr, phases: PortSignals) -> Self {
         let listener = Listener::bind(addr).await.expect("a free port");
         let addr = listener.local_addr().tcp().expect("not a Unix socket");
-        let (probe, phases) = (Probe::default(), PortSignals::default());
-        phases.ready.raise();
-        let stop = phases.stop.clone();
+        let (probe, stop) = (Probe::default(), phases.stop.clone());
         let workers = Workers::start(std::num::NonZeroUsize::MIN).expect("a worker");
         let options = ServeOptions {
             grace: GRACE,
@@ -148,9 +153,10 @@ scenarios! {
     accepts_calls_with_large_metadata,
 }
 
-// Starts a second server on the node of the first. In a simulation, `faults.rs` restarts the node
+// These start a second server on the node of the first. In a simulation, `faults.rs` restarts the node
 // instead.
 #[cfg(not(madsim))]
 scenarios! {
     a_channel_reconnects_to_a_restarted_server,
+    a_port_that_stops_before_it_is_ready_says_that_no_call_was_handled,
 }

@@ -56,7 +56,11 @@ impl Audit for MemberAudit {
     fn confirmed(&self, confirmation: &Confirmation, basis: Basis) {
         let mut seen = self.seen();
         let told = match basis {
-            Basis::Leads { term, asker } => seen.count_witnesses(confirmation, term, asker),
+            Basis::Alone => count_witnesses(confirmation, |_| false),
+            Basis::Leads { term, asker } => count_witnesses(confirmation, |id| {
+                asker == Some((id, term))
+                    || seen.accepted.get(&(id, term)) > Some(&confirmation.began)
+            }),
             Basis::Asked { sent } => Told::Relies {
                 is_later: sent > confirmation.began,
             },
@@ -68,28 +72,16 @@ impl Audit for MemberAudit {
     }
 }
 
-impl Seen {
-    /// If the voters have changed meanwhile, takes those of which the witnesses are the larger share.
-    fn count_witnesses(
-        &self,
-        confirmation: &Confirmation,
-        term: u64,
-        asker: Option<(u64, u64)>,
-    ) -> Told {
-        let is_witness = |id: &&u64| {
-            **id == confirmation.member_id
-                || asker == Some((**id, term))
-                || self.accepted.get(&(**id, term)) > Some(&confirmation.began)
-        };
-        let count = |voters: &Vec<u64>| {
-            (
-                voters.iter().filter(is_witness).count() as u64,
-                voters.len() as u64,
-            )
-        };
-        let [before, after] = confirmation.voters.each_ref().map(count);
-        let is_larger = before.0 * after.1 > after.0 * before.1;
-        let (witnesses, voters) = if is_larger { before } else { after };
-        Told::Confirms { witnesses, voters }
-    }
+/// Counts the member itself, and the peers that are witnesses. If the voters have changed meanwhile,
+/// takes the list in which the witnesses have the larger share.
+fn count_witnesses(confirmation: &Confirmation, is_witness: impl Fn(u64) -> bool) -> Told {
+    let counts = |id: &&u64| **id == confirmation.member_id || is_witness(**id);
+    let count = |voters: &Vec<u64>| {
+        let witnesses = voters.iter().filter(counts).count();
+        (witnesses as u64, voters.len() as u64)
+    };
+    let [before, after] = confirmation.voters.each_ref().map(count);
+    let is_larger = before.0 * after.1 > after.0 * before.1;
+    let (witnesses, voters) = if is_larger { before } else { after };
+    Told::Confirms { witnesses, voters }
 }

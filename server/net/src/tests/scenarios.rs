@@ -355,3 +355,16 @@ pub(super) async fn a_channel_reconnects_to_a_restarted_server(server: Fixture) 
         clock::sleep(Duration::from_millis(5)).await;
     }
 }
+
+#[cfg(not(madsim))]
+pub(super) async fn a_port_that_stops_before_it_is_ready_says_that_no_call_was_handled(_: Fixture) {
+    let server = Fixture::listen(([127, 0, 0, 1], 0).into(), Default::default()).await;
+    let mut kv = KvClient::new(server.channel());
+    let mut call = std::pin::pin!(kv.range(range("a")));
+    let waiting = clock::timeout(Duration::from_millis(100), &mut call).await;
+    waiting.expect_err("the port is not ready");
+    server.stop.raise();
+    let status = call.await.expect_err("the port has stopped");
+    assert_eq!(status.code(), Code::Unavailable);
+    assert!(crate::NotSent::is_source_of(&status), "{status:?}");
+}

@@ -81,7 +81,9 @@ pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
         allow_log_reversion: Some(true),
         // `Node` starts checkpoints depending on the size of the log; see `Consensus::checkpoint`.
         snapshot_policy: SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: options.catchup_entries,
+        // `Consensus::purge_log` decides this. openraft's own rule would take back a larger purge
+        // that still waits for a follower, and fail one of its assertions.
+        max_in_snapshot_log_to_keep: u64::MAX,
         // A follower gets a checkpoint only if the entries it needs are purged.
         replication_lag_threshold: u64::MAX,
         max_payload_entries: options.append_entries_max,

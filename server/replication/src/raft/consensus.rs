@@ -41,6 +41,8 @@ pub struct Consensus {
     pub(super) raft: Raft,
     member_id: u64,
     election_timeout: Duration,
+    /// See [`ConsensusOptions::catchup_entries`].
+    catchup_entries: u64,
     service: RaftService,
     traced_service: TracedService,
     checkpoints: Checkpoints,
@@ -119,6 +121,7 @@ impl Consensus {
             let consensus = Self {
                 member_id,
                 election_timeout: options.election_timeout,
+                catchup_entries: options.catchup_entries,
                 traced_service: TracedService::new(service.clone(), tap.clone(), metrics),
                 service,
                 checkpoints: storage.checkpoints.clone(),
@@ -281,10 +284,25 @@ impl Consensus {
         let _ = write.await;
     }
 
-    /// Starts writing a checkpoint in the background. The log is trimmed afterwards.
+    /// Starts writing a checkpoint in the background.
     pub fn checkpoint(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let _ = self.raft.trigger().snapshot().await;
+        })
+    }
+
+    /// Removes the entries that the newest checkpoint contains, except for those that are kept for slow
+    /// members. Call this regularly.
+    pub fn purge_log(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let [checkpoint, purged] = {
+                let metrics = self.leaders.data_metrics.borrow_watched();
+                [metrics.snapshot, metrics.purged].map(|log_id| log_id.map(|it| it.index))
+            };
+            let upto = checkpoint.and_then(|index| index.checked_sub(self.catchup_entries));
+            if let Some(upto) = upto.filter(|_| upto > purged) {
+                let _ = self.raft.trigger().purge_log(upto).await;
+            }
         })
     }
 
@@ -292,7 +310,7 @@ impl Consensus {
     /// members. Does nothing if the operator has asked for more of these.
     pub fn trim_log(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if self.raft.config().max_in_snapshot_log_to_keep <= TRIMMED_CATCHUP_ENTRIES_MAX
+            if self.catchup_entries <= TRIMMED_CATCHUP_ENTRIES_MAX
                 && let Some(older) = self.checkpoints.oldest()
                 && Some(older) != self.checkpoints.latest()
             {

@@ -92,6 +92,8 @@ impl Member {
         while self.server.node().leader().is_none() {
             clock::sleep(Duration::from_millis(5)).await;
         }
+        // A scenario that stalls the disk before this would never get an answer.
+        self.server.ready().await;
     }
 }
 

@@ -146,9 +146,8 @@ impl Reads {
     /// See [`Node::read_barrier`](super::Node::read_barrier).
     pub(super) async fn barrier(&self) -> Result<(), NodeError> {
         if self.is_newest() && !self.stopping.is_raised() {
-            // No term matters if there is no other voter.
-            self.consensus
-                .end_audit(self.consensus.begin_audit(), Basis::leads(0));
+            let audited = self.consensus.begin_audit();
+            self.consensus.end_audit(audited, Basis::Alone);
             return Ok(());
         }
         let begun = clock::now();

@@ -55,8 +55,10 @@ impl Checkpoints {
         }
     }
 
-    /// Starts a checkpoint if the log has grown enough, if the last one cannot be sent, or to free space.
+    /// Trims the log behind the checkpoints. Starts another one if the log has grown enough, if the last
+    /// one cannot be sent, or to free space.
     pub(in crate::node) async fn start_if_due(&self) {
+        self.consensus.purge_log().await;
         self.trim_if_due().await;
         let growth = self.replica.log_growth();
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());

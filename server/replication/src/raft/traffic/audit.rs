@@ -40,6 +40,8 @@ pub struct Confirmation {
 /// What a member relies on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
+    /// Nothing, because it is the only member.
+    Alone,
     /// The answers to its requests as the leader.
     Leads {
         /// Its term.
