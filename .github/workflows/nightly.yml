@@ -44,3 +44,13 @@ jobs:
         with:
           name: seeds
           path: target/sim-nightly
+
+  dependencies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: ci/setup
+      - run: ci/dependencies | tee -a "$GITHUB_STEP_SUMMARY"
+        shell: bash # with pipefail

@@ -276,11 +276,9 @@ points! {
     CompactionAutomatic = "compaction-automatic",
     /// A checkpoint is started because of the size of the log.
     CheckpointForLogSize = "checkpoint-for-log-size",
-    /// A checkpoint is removed as soon as it is complete, because there are two newer ones.
-    CheckpointOutdated = "checkpoint-outdated",
 
     // The start of a member.
-    /// A member compares its origin with that of a caller, and they are not the same.
+    /// A member gets a call from one that has another history.
     CallerOfOtherHistory = "caller-of-other-history",
     /// The log waits for a second or more while the copy of the vote is created.
     VoteCopiedSlowly = "vote-copied-slowly",

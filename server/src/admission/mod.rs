@@ -157,7 +157,7 @@ impl Admission {
         let own = self.provenance();
         let caller = claim.provenance.unwrap_or(Provenance::Missing);
         let relation = origin::judge(own, caller);
-        probe!(CallerOfOtherHistory if relation != Relation::Same);
+        probe!(CallerOfOtherHistory if relation == Relation::Stranger);
         let is_excused = || claim.provenance.is_some() && self.may_know(claim.member_id);
         match (relation, own, caller) {
             (Relation::Same, Provenance::Known(_), Provenance::Missing) if !is_excused() => {

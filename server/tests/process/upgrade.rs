@@ -98,18 +98,13 @@ fn leadership_moves_between_this_version_and_the_newest_release() {
             member.serves().await;
         }
         for upgraded in 0..cluster.members.len() {
-            let member = &mut cluster.members[upgraded];
-            member.set_program(QUORATE.as_ref());
-            member.crash().await;
+            cluster.members[upgraded].set_program(QUORATE.as_ref());
+            kill_and_restart(&mut cluster, upgraded, &writers).await;
             for leader in 0..cluster.members.len() {
                 writers.write(WRITES).await;
                 hand_over(&cluster, leader).await;
                 writers.write(WRITES).await;
-                cluster.members[leader].kill();
-                assert_ne!(cluster.leader().await, leader);
-                writers.write(WRITES).await;
-                cluster.members[leader].start();
-                cluster.members[leader].serves().await;
+                kill_and_restart(&mut cluster, leader, &writers).await;
             }
         }
         let acknowledged = writers.stop().await;
@@ -118,6 +113,15 @@ fn leadership_moves_between_this_version_and_the_newest_release() {
             assert_kept(&acknowledged, member).await;
         }
     });
+}
+
+/// The member stays down until the others have a leader: they elect early only while its port refuses.
+async fn kill_and_restart(cluster: &mut Cluster, member: usize, writers: &Writers) {
+    cluster.members[member].kill();
+    assert_ne!(cluster.leader().await, member);
+    writers.write(WRITES).await;
+    cluster.members[member].start();
+    cluster.members[member].serves().await;
 }
 
 async fn hand_over(cluster: &Cluster, to: usize) {

@@ -100,18 +100,6 @@ mod tests {
         plan::{Focus, Plan},
     };
 
-    /// Plans that miss their situation with their seeds. Each has the point that it should reach in its
-    /// `why.md`. Do not add to this list.
-    const UNPROVEN: &[&str] = &[
-        "alarm-that-nobody-takes-back",
-        "checkpoint-pushed-out-before-it-is-read",
-        "lease-gone-before-its-end",
-        "lease-unknown-to-a-lagging-leader",
-        "login-refused-while-users-change",
-        "renewals-proposed-without-end",
-        "txn-denied-by-a-lagging-member",
-    ];
-
     #[test]
     fn finds_kept_plans_and_their_explanations() {
         let directory = settings("keep").out;
@@ -163,12 +151,9 @@ mod tests {
         for path in plans {
             let Plan { reaches, finds, .. } = read(&path).unwrap();
             let shown = path.display();
-            let is_listed = UNPROVEN
-                .iter()
-                .any(|name| path.ends_with(Path::new(name).join(PLAN)));
             assert!(
-                (reaches.is_some() || finds.is_some()) != is_listed,
-                "{shown} needs `reaches` or `finds`, and then no entry in UNPROVEN"
+                reaches.is_some() || finds.is_some(),
+                "{shown} needs `reaches` or `finds`"
             );
             let is_known = finds.is_none_or(|bug| bugs.contains(&format!("\n* {bug} (")));
             assert!(

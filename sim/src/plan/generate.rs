@@ -220,9 +220,9 @@ fn stream(seed: u64, part: &str) -> Stream {
 
 fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
     let mut members = stream.pick(&[1, 3, 3, 3, 3, 3, 3, 5, 5, 5]);
-    let heartbeat_ms = stream.pick(&[20, 50, 100, 100, 200, 200, 500]);
+    let mut heartbeat_ms = stream.pick(&[20, 50, 100, 100, 200, 200, 500]);
     let link_min = stream.magnitude(50, 2_000);
-    let link_us = Span(link_min, link_min * stream.pick(&[1, 3, 10]));
+    let mut link_us = Span(link_min, link_min * stream.pick(&[1, 3, 10]));
     let fsync_min = stream.magnitude(50, 1_000);
     let mut fsync_max = fsync_min * stream.pick(&[1, 4, 20]);
     let mut spares = 0;
@@ -249,6 +249,10 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
     let rate = |_| if skewed { ppm(stream) } else { 0 };
     let clock_ppm = (0..members + spares).map(rate).collect();
     let drawn_ms = (heartbeat_ms * stream.between(5, 20)).min(ELECTION_MS_MAX);
+    if focus == Focus::Everything && stream.chance(5) {
+        // A round trip takes longer than the heartbeat interval, as between continents.
+        (heartbeat_ms, link_us) = (20, Span(12_000, 16_000));
+    }
     let step_ms = (link_us.max() + fsync_max).div_ceil(1_000);
     Cluster {
         members,

@@ -38,6 +38,8 @@ const SUITES: &[(&str, &str)] = &[
     ("unit tests", "-p quorate-core --lib --tests"),
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),
     ("layout", "-p quorate-storage --lib layout::"),
+    ("checkpoints", "-p quorate-storage --lib checkpoint::"),
+    ("ports", "-p quorate-net --lib a_port_that_stops"),
     ("model", "-p quorate-model"),
     ("syncs", "-p quorate-server --test process syncs::"),
 ];

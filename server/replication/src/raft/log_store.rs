@@ -47,6 +47,8 @@ struct State {
     vote: Option<Vote>,
     committed: Option<LogId>,
     purged: Option<LogId>,
+    /// Index up to which entries are really removed. See [`LogStore::purge`].
+    removed: Option<u64>,
     last: Option<LogId>,
     /// The last appended entry that is durable. It may have been truncated since.
     durable: Option<LogId>,
@@ -66,6 +68,7 @@ impl LogStore {
             vote,
             committed,
             purged,
+            removed: purged.map(|purged| purged.index),
             last,
             durable: None,
         };
@@ -311,11 +314,16 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .checkpoints
             .purgeable()
             .filter(|kept| kept.index < upto.index);
-        match kept {
-            Some(kept) if !superseded => self.log.purge(kept)?,
-            _ => self.log.purge(convert::log_position(&upto))?,
+        let removed = match kept {
+            Some(kept) if !superseded => kept,
+            _ => convert::log_position(&upto),
+        };
+        // After a repair, the log begins later than the older checkpoint.
+        if self.with_state(|state| state.removed) < Some(removed.index) {
+            self.log.purge(removed)?;
         }
         self.with_state(|state| {
+            state.removed = state.removed.max(Some(removed.index));
             state.purged = Some(upto);
             if superseded {
                 state.last = Some(upto);

@@ -200,7 +200,6 @@ impl Checkpoints {
             let surplus = kept.len().saturating_sub(KEPT);
             kept.drain(..surplus).collect()
         };
-        probe!(CheckpointOutdated if surplus.iter().any(|it| it.position == checkpoint.position));
         for old in surplus {
             remove(self.disk(), &checkpoint_name(old.position)).await;
         }
