@@ -6,6 +6,7 @@ use std::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
+    task::Poll,
     time::Duration,
 };
 
@@ -148,7 +149,7 @@ impl NetStreamAppend<TypeConfig> for Link {
         let link = &*self;
         Box::pin(async move {
             let answers: BoxStream<'s, _> = match &link.heartbeats {
-                None => link.open(input).await?,
+                None => link.open(link.within_term(input)).await?,
                 Some(heartbeats) => Box::pin(input.then(|request| heartbeats.send(link, request))),
             };
             Ok(answers)
@@ -157,6 +158,21 @@ impl NetStreamAppend<TypeConfig> for Link {
 }
 
 impl Link {
+    /// Ends the requests when this member enters another term. openraft would look for the next one in
+    /// the log of the new leader, which may be shorter, and fail one of its assertions.
+    fn within_term<S>(&self, mut input: S) -> impl Stream<Item = Append> + use<S>
+    where
+        S: Stream<Item = Append> + Unpin,
+    {
+        let log_store = self.log_store.clone();
+        let term = move || log_store.saved_vote().map(|vote| vote.leader_id.term);
+        let first = term();
+        stream::poll_fn(move |cx| match term() == first {
+            true => input.poll_next_unpin(cx),
+            false => Poll::Ready(None),
+        })
+    }
+
     /// Starts to send requests. Returns their answers, in order.
     fn open(
         &self,
