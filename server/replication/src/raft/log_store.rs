@@ -281,10 +281,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let last = entries
             .last()
             .map(|entry| convert::log_id(entry.term, entry.index));
-        let store = self.clone();
+        // Not the whole store: the log keeps this callback, and would then keep itself and its files open.
+        let state = self.state.clone();
         let on_durable = move |result: io::Result<()>| {
             if result.is_ok() {
-                store.with_state(|state| state.durable = last);
+                state.lock().expect("no holder of this lock panics").durable = last;
             }
             done.io_completed(result);
         };
