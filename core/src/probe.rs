@@ -250,7 +250,7 @@ points! {
     AppendGap = "append-gap",
     /// A stream of append requests is dropped, because an answer is overdue.
     AppendUnanswered = "append-unanswered",
-    /// The Raft library has confirmed a read too early, so it waits for a later answer.
+    /// The Raft library has confirmed a read too early. The read waits for a later answer.
     ReadLacksWitness = "read-lacks-witness",
     /// The only member leads, but gets a read before it has applied an entry of its term.
     SoleMemberBehind = "sole-member-behind",

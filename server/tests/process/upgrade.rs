@@ -19,7 +19,7 @@ use crate::{
 /// Environment variable with the path of the newest release.
 const NEWEST: &str = "QUORATE_NEWEST";
 
-/// Environment variable with the path of the release before it.
+/// Environment variable with the path of the second newest release.
 const PREVIOUS: &str = "QUORATE_PREVIOUS";
 
 /// Environment variable with the path of a version that cannot change its members.

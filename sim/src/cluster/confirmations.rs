@@ -73,7 +73,7 @@ impl Audit for MemberAudit {
 }
 
 /// Counts the member itself, and the peers that are witnesses. If the voters have changed meanwhile,
-/// takes the list in which the witnesses have the larger share.
+/// uses the old or the new voters, whichever have the larger share of witnesses.
 fn count_witnesses(confirmation: &Confirmation, is_witness: impl Fn(u64) -> bool) -> Told {
     let counts = |id: &&u64| **id == confirmation.member_id || is_witness(**id);
     let count = |voters: &Vec<u64>| {

@@ -104,7 +104,7 @@ impl History {
         })
     }
 
-    /// The reports of members, each with the index of its record, its time and its member.
+    /// Returns each report of a member as (record index, time, member, report).
     pub fn reports(&self) -> impl Iterator<Item = (usize, u64, u64, &Told)> {
         let records = self.records.iter().enumerate();
         records.filter_map(|(index, record)| match &record.what {

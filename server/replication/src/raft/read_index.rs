@@ -2,7 +2,7 @@
 //! Practice", §6.4).
 //!
 //! The leader's commit index covers all acknowledged writes if no newer leader was elected before the
-//! read began. This is certain if a majority has still been in the leader's term since then. A member
+//! read began. This is certain if a majority was still in the leader's term afterwards. A member
 //! shows this in one of two ways:
 //!
 //! * It answers a request that was sent after the read began; see [`witnesses`](super::witnesses).
