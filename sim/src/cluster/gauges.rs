@@ -49,8 +49,8 @@ impl Gauges {
         }
     }
 
-    /// Call this when an entry was applied with success.
-    pub(super) fn applied(&self, entry: &Entry, state: &StateMachine) {
+    /// Call this when an entry was applied with success. `is_first` says that it is new to the cluster.
+    pub(super) fn applied(&self, entry: &Entry, state: &StateMachine, is_first: bool) {
         match entry.command {
             Command::Compact { revision } if entry.author == Author::Member => {
                 let retention_ms = self.plan.knobs.retention_ms;
@@ -65,8 +65,9 @@ impl Gauges {
             Command::ClusterVersion { .. } => self.loaded(state),
             _ => {}
         }
-        self.measure(self.plan.knobs.quota_bytes, state.size_bytes());
-        self.measure(self.plan.knobs.state_memory_bytes, state.memory_bytes());
+        let knobs = &self.plan.knobs;
+        self.measure(knobs.quota_bytes, state.size_bytes(), is_first);
+        self.measure(knobs.state_memory_bytes, state.memory_bytes(), is_first);
     }
 
     /// Call this when the state comes from a checkpoint.
@@ -76,7 +77,7 @@ impl Gauges {
         }
     }
 
-    fn measure(&self, limit: Option<u64>, bytes: u64) {
+    fn measure(&self, limit: Option<u64>, bytes: u64, is_first: bool) {
         let Some(limit) = limit.filter(|limit| bytes + self.plan.write_bytes_max() >= *limit)
         else {
             return;
@@ -84,7 +85,7 @@ impl Gauges {
         let recorded = self.recorded_bytes.load(Relaxed);
         if recorded == 0 || bytes > recorded + limit / GROWTH_DIVISOR {
             self.recorded_bytes.store(bytes, Relaxed);
-            let excess_max = self.plan.excess_bytes_max();
+            let excess_max = is_first.then(|| self.plan.excess_bytes_max());
             self.recorder.told(
                 self.member,
                 Told::Occupies {

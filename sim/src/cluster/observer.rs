@@ -33,9 +33,7 @@ impl Observer for ApplyObserver {
             return;
         }
         let applied = &self.lineage.values.resolve(applied);
-        self.lineage
-            .recorder
-            .committed(entry.index, committed(entry, applied));
+        let is_first = (self.lineage.recorder).committed(entry.index, committed(entry, applied));
         if let (Command::Auth(request), Ok(_)) = (&entry.command, &applied.result) {
             self.lineage
                 .recorder
@@ -68,7 +66,7 @@ impl Observer for ApplyObserver {
             });
         }
         if applied.result.is_ok() {
-            self.gauges.applied(entry, state);
+            self.gauges.applied(entry, state, is_first);
         }
         self.record_state(state);
     }

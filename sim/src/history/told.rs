@@ -53,8 +53,10 @@ pub enum Told {
         bytes: u64,
         /// The limit.
         limit: u64,
-        /// By how much the writes that are under way can exceed it.
-        excess_max: u64,
+        /// By how much the writes that are under way can exceed it. `None` for an entry that
+        /// the cluster had applied before: a member that catches up can be ahead of its removal of
+        /// compacted versions.
+        excess_max: Option<u64>,
     },
     /// Its process begins, with simple tokens that expire after this many seconds.
     Expires(u64),

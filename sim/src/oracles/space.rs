@@ -23,7 +23,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
                         excess_max,
                     },
             } => {
-                if *bytes > limit.saturating_add(*excess_max) {
+                if excess_max.is_some_and(|excess| *bytes > limit.saturating_add(excess)) {
                     let text = format!(
                         "the state of n{member} has {bytes} bytes, but its limit is {limit}"
                     );

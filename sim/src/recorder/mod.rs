@@ -205,10 +205,13 @@ impl Recorder {
 
     /// Records what an entry did. Skips reports that equal the first one: every member reports
     /// every entry.
-    pub fn committed(&self, index: u64, entry: What) {
-        if self.known(|known| known.commit(index, &entry)) {
+    /// Returns whether the report was recorded.
+    pub fn committed(&self, index: u64, entry: What) -> bool {
+        let is_news = self.known(|known| known.commit(index, &entry));
+        if is_news {
             self.push(entry);
         }
+        is_news
     }
 
     /// Records what an entry did to users and roles. Skips reports that equal the first one.
