@@ -282,6 +282,10 @@ points! {
     CallerOfOtherHistory = "caller-of-other-history",
     /// The log waits for a second or more while the copy of the vote is created.
     VoteCopiedSlowly = "vote-copied-slowly",
+
+    // The end of a member.
+    /// Raft stops because the applier has ended, and has not read the applier's error.
+    ApplyErrorOvertaken = "apply-error-overtaken",
 }
 
 impl Point {

@@ -22,7 +22,10 @@ use super::{
 };
 use crate::{peers::Peers, replica::Replica};
 
+mod failure;
 mod stalled;
+
+pub(super) use failure::Failure;
 
 /// Limits of how long entries are applied without a break. Responses, events and messages of other
 /// members wait for the next break. The queue of a watcher must have room for this many revisions.
@@ -64,6 +67,7 @@ pub(super) struct Applier {
     /// As Raft sees it. The state can be [ahead](Self::is_ahead).
     last_applied: Option<LogId>,
     membership: StoredMembership,
+    pub(super) failure: Failure,
 }
 
 impl Applier {
@@ -91,6 +95,7 @@ impl Applier {
             version: options.version,
             last_applied: meta.last_log_id,
             membership: meta.last_membership,
+            failure: Failure::default(),
         })
     }
 
@@ -120,6 +125,21 @@ impl Applier {
                 self.apply_one(entry).await?;
                 burst.applied().await;
             }
+        }
+        Ok(())
+    }
+
+    async fn apply_all(
+        &mut self,
+        mut entries: impl Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
+    ) -> io::Result<()> {
+        let mut burst = Burst::begin();
+        while let Some((entry, responder)) = entries.try_next().await? {
+            self.apply_one(DecodedEntry::new(entry)?).await?;
+            if let Some(responder) = responder {
+                responder.send(());
+            }
+            burst.applied().await;
         }
         Ok(())
     }
@@ -205,19 +225,12 @@ impl RaftStateMachine<TypeConfig> for Applier {
         Ok((self.last_applied, self.membership.clone()))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut burst = Burst::begin();
-        while let Some((entry, responder)) = entries.try_next().await? {
-            self.apply_one(DecodedEntry::new(entry)?).await?;
-            if let Some(responder) = responder {
-                responder.send(());
-            }
-            burst.applied().await;
-        }
-        Ok(())
+        let result = self.apply_all(entries).await;
+        result.inspect_err(|error| self.failure.record(error))
     }
 
     async fn try_create_snapshot_builder(&mut self, _force: bool) -> Option<CheckpointBuilder> {
@@ -250,7 +263,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
             "a snapshot is newer than the state"
         );
         if snapshot.read().position().entry_index() > self.replica.applied_index.get() {
-            self.replace_state(snapshot).await?;
+            let result = self.replace_state(snapshot).await;
+            result.inspect_err(|error| self.failure.record(error))?;
         }
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -267,7 +281,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let Some(latest) = latest else {
             return Ok(None);
         };
-        let snapshot = StoredSnapshot::open(&self.checkpoints, latest).await?;
+        let opened = StoredSnapshot::open(&self.checkpoints, latest).await;
+        let snapshot = opened.inspect_err(|error| self.failure.record(error))?;
         Ok(Some(Snapshot {
             meta: snapshot.meta()?,
             snapshot,

@@ -13,7 +13,7 @@ use quorate_runtime::{BoxFuture, task};
 use quorate_storage::{Acknowledgements, Checkpoint, Checkpoints, Progress, Storage};
 
 use super::{
-    applier::{Applier, Raft},
+    applier::{Applier, Failure, Raft},
     config::{ConsensusOptions, append_patience, config},
     contact::LeaderContact,
     convert,
@@ -46,6 +46,7 @@ pub struct Consensus {
     service: RaftService,
     traced_service: TracedService,
     checkpoints: Checkpoints,
+    applier_failure: Failure,
     pub(super) leaders: LeaderWatch,
     pub(super) log_store: LogStore,
     pub(super) disks: Disks,
@@ -105,6 +106,7 @@ impl Consensus {
                 tap: tap.clone(),
                 append_patience: append_patience(&options),
             };
+            let applier_failure = applier.failure.clone();
             let raft = Raft::new(member_id, config, network, log_store.clone(), applier);
             let raft = raft.await.map_err(std::io::Error::other)?;
             // No follower starts an election earlier than this.
@@ -125,6 +127,7 @@ impl Consensus {
                 traced_service: TracedService::new(service.clone(), tap.clone(), metrics),
                 service,
                 checkpoints: storage.checkpoints.clone(),
+                applier_failure,
                 leaders,
                 log_store,
                 disks,
@@ -366,7 +369,8 @@ impl Consensus {
 
     /// Returns the error that has stopped Raft, if any.
     pub fn failure(&self) -> Option<String> {
-        self.leaders.failure()
+        let reported = self.leaders.failure()?;
+        Some(self.applier_failure.explain(reported))
     }
 
     /// Returns the progress of this member. It is never less than what this member has
