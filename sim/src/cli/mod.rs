@@ -163,7 +163,8 @@ fn dispatch(command: Command) -> Result<bool> {
         Command::Nightly(args) => nightly::nightly(&args),
         Command::Keep(args) => {
             let plan = keep::keep(&args)?;
-            say(format!("replay: cargo sim run --plan {}", plan.display()));
+            let directory = plan.parent().unwrap_or(&plan);
+            say(format!("replay: cargo sim replay {}", directory.display()));
             Ok(true)
         }
         Command::Replay(args) => replay::replay(&args),

@@ -4,12 +4,17 @@
 //! Therefore a plan names a point that it `reaches`, or a planted bug that it `finds`. If its own seed
 //! no longer does, the following seeds are tried.
 
-use std::path::{Path, PathBuf};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use clap::Args;
+use serde::Deserialize;
+use toml::Spanned;
 
 use super::{
-    Result, Settings,
+    Result, Settings, at_path,
     case::{Case, Report, reports},
     coverage::Coverage,
     keep, read, say, write,
@@ -24,7 +29,7 @@ const TRIES: u64 = 40;
 
 #[derive(Args)]
 pub(super) struct ReplayArgs {
-    /// The directory, or that of one kept plan.
+    /// A directory of kept plans, that of one plan, or a plan.
     directory: PathBuf,
     /// Also check that the plans find their planted bugs.
     #[arg(long)]
@@ -89,6 +94,9 @@ impl ReplayArgs {
     }
 
     fn plans(&self) -> Result<Vec<PathBuf>> {
+        if self.directory.is_file() {
+            return Ok(vec![self.directory.clone()]);
+        }
         let paths = keep::plans(&self.directory)?;
         if paths.is_empty() {
             let directory = self.directory.display();
@@ -103,10 +111,7 @@ impl ReplayArgs {
         let plan: Plan = read(path)?;
         let point = plan.reaches.clone().filter(|point| !own.has_reached(point));
         let bug = plan.finds.as_deref().filter(|_| self.bugs);
-        let bug = bug
-            .map(mutants::parse)
-            .transpose()
-            .map_err(super::at_path(path))?;
+        let bug = bug.map(mutants::parse).transpose().map_err(at_path(path))?;
         let shown = path.display();
         for goal in point
             .map(Goal::Reach)
@@ -120,13 +125,7 @@ impl ReplayArgs {
             match self.search(path, plan.seed, &goal, coverage)? {
                 Search::Met(seed) if seed == plan.seed => say(format!("{shown}  does {what}")),
                 Search::Met(seed) if self.save => {
-                    write(
-                        path,
-                        Plan {
-                            seed,
-                            ..plan.clone()
-                        },
-                    )?;
+                    save_seed(path, seed)?;
                     say(format!("{shown}  has seed {seed} now, to {what}"));
                 }
                 Search::Met(seed) => say(format!(
@@ -190,12 +189,40 @@ impl ReplayArgs {
     }
 }
 
+/// Replaces the seed in the file of a plan, and keeps its comments and layout.
+fn save_seed(path: &Path, seed: u64) -> Result<()> {
+    #[derive(Deserialize)]
+    struct Seeded {
+        seed: Spanned<u64>,
+    }
+    let mut text = fs::read_to_string(path).map_err(at_path(path))?;
+    let Seeded { seed: old } = toml::from_str(&text).map_err(at_path(path))?;
+    text.replace_range(old.span(), &seed.to_string());
+    // A generated plan begins with a summary.
+    let summary = |seed| format!("# seed {seed}:");
+    write(
+        path,
+        text.replacen(&summary(*old.get_ref()), &summary(seed), 1),
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use std::fs;
 
-    use super::{ReplayArgs, replay};
+    use super::{ReplayArgs, replay, save_seed};
     use crate::cli::{tests::settings, write};
+
+    #[test]
+    fn saving_a_seed_keeps_comments() {
+        let directory = settings("save-seed").out;
+        let path = directory.join("plan.toml");
+        let text = |seed| format!("# seed {seed}: 7 members\n# mine\nseed = {seed} # rare\n");
+        write(&path, text(7)).unwrap();
+        save_seed(&path, 12).unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), text(12));
+        fs::remove_dir_all(directory).unwrap();
+    }
 
     #[test]
     fn directory_without_plans_is_an_error() {
