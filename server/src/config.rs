@@ -248,7 +248,8 @@ impl Config {
         if join.is_some() && (initial.list.is_some() || initial.discovery.is_some()) {
             return Err(ConfigError::JoinAndInitialCluster);
         }
-        let ports = Ports::new(&options.tls, &data_dir, &urls, &initial)?;
+        let has_gateway = options.enable_grpc_gateway;
+        let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
         Ok(Self {
             data_dir,
             takes_over_etcd: options.take_over_etcd,
@@ -296,7 +297,7 @@ impl Config {
             traces,
             backup: BackupConfig::new(options.backup)?,
             dns: DnsConfig::new(options.dns)?,
-            has_gateway: options.enable_grpc_gateway,
+            has_gateway,
             wants_console: options.enable_console,
             warnings: ports.warnings,
         })

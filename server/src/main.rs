@@ -135,7 +135,12 @@ fn configuration(command: ConfigCommand) -> ExitCode {
         ConfigCommand::Check(given) => {
             let config = |options| Config::new(options).map_err(|error| error.to_string());
             let checked = cli::check(given.flags, sources).and_then(config);
-            finish(checked.map(|_| print("the configuration is valid\n")))
+            finish(checked.map(|config| {
+                for warning in &config.warnings {
+                    let _ = writeln!(io::stderr(), "warning: {warning}");
+                }
+                print("the configuration is valid\n");
+            }))
         }
     })
 }

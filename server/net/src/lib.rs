@@ -57,7 +57,7 @@ pub use observer::{CallObserver, EndedCall};
 use real as net;
 pub use security::{CommonName, Security};
 pub use serve::{PortSignals, ServeOptions, serve};
-pub use services::{GrpcServices, Origin, Services};
+pub use services::{GRPC_REFUSED, GrpcServices, Origin, Services};
 #[cfg(madsim)]
 use simulated as net;
 pub use stepped_messages::SteppedMessages;

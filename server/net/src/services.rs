@@ -31,7 +31,8 @@ use super::{
 
 const GRPC_CONTENT_TYPE: &[u8] = b"application/grpc";
 
-const GRPC_REFUSED: &str = "this port serves no gRPC, because it cannot check client certificates; use \
+/// The message for gRPC calls at a port that refuses them.
+pub const GRPC_REFUSED: &str = "this port serves no gRPC, because it cannot check client certificates; use \
                             an https URL of --listen-client-urls";
 
 type Answer = BoxFuture<Response<Body>, Infallible>;

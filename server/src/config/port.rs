@@ -92,6 +92,7 @@ impl Ports {
         data_dir: &Path,
         urls: &Urls,
         initial: &Initial,
+        has_gateway: bool,
     ) -> Result<Self, ConfigError> {
         let (client_urls, peer_urls) = (&urls.listen_client[..], &urls.listen_peer[..]);
         let protocol = protocol(flags).map_err(PortTlsError::from)?;
@@ -142,7 +143,7 @@ impl Ports {
         warn_of_plain_urls(&clients, client_urls, &mut warnings);
         warn_of_plain_urls(&peers, peer_urls, &mut warnings);
         check_for_duplicate_addresses(urls)?;
-        let is_guarded = guards_clients(&clients, client_urls, &mut warnings);
+        let is_guarded = guards_clients(&clients, client_urls, has_gateway, &mut warnings);
         let dials_tls = peers.has_certificate() || initial.has_tls();
         Ok(Self {
             clients: PortConfig {
@@ -324,15 +325,25 @@ fn refuses_grpc(listen: &ListenUrl, is_guarded: bool) -> bool {
 }
 
 /// Returns whether a client URL demands certificates, and warns of each URL that then refuses gRPC.
-fn guards_clients(tls: &TlsOptions, urls: &[ListenUrl], warnings: &mut Vec<String>) -> bool {
+fn guards_clients(
+    tls: &TlsOptions,
+    urls: &[ListenUrl],
+    has_gateway: bool,
+    warnings: &mut Vec<String>,
+) -> bool {
     let is_secure = |it: &ListenUrl| !it.is_for_http && it.url.is_tls();
     let is_guarded = demands_certificate(tls) && urls.iter().any(is_secure);
     for ListenUrl { url, .. } in urls.iter().filter(|it| refuses_grpc(it, is_guarded)) {
         warnings.push(format!(
             "{url} refuses gRPC, which would get around the client certificates; gRPC clients must \
-             use --listen-client-urls. The JSON gateway needs no certificate there, unless it is \
-             turned off with --enable-grpc-gateway=false"
+             use --listen-client-urls"
         ));
+        if has_gateway {
+            warnings.push(format!(
+                "the JSON gateway at {url} needs no client certificate; use https://, or turn it \
+                 off with --enable-grpc-gateway=false"
+            ));
+        }
     }
     is_guarded
 }
@@ -376,12 +387,17 @@ fn check_for_duplicate_addresses(urls: &Urls) -> Result<(), ConfigError> {
         ("listen-metrics-urls", &urls.listen_metrics),
     ];
     let of_flag = |(flag, urls)| iter::zip(iter::repeat(flag), urls);
-    for (other, ListenUrl { url, addr, .. }) in flags.into_iter().flat_map(of_flag) {
+    for (flag, listen) in flags.into_iter().flat_map(of_flag) {
+        let ListenUrl { url, addr, .. } = listen;
+        let other = match listen.is_for_http {
+            true => "listen-client-http-urls",
+            false => flag,
+        };
         if is_any_port(addr) {
             continue;
         }
-        if let Some((one, is_tls)) = seen.insert(addr, (other, url.is_tls()))
-            && (one != other || is_tls == url.is_tls())
+        if let Some((port, one, is_tls)) = seen.insert(addr, (flag, other, url.is_tls()))
+            && (port != flag || is_tls == url.is_tls())
         {
             let addr = addr.clone();
             return Err(ConfigError::ListenTwice { one, other, addr });

@@ -162,6 +162,11 @@ fn rejects_invalid_urls_and_tls_settings() {
             "min version (TLS1.3) is greater than max version (TLS1.2)",
         ),
         (
+            "--listen-client-http-urls http://127.0.0.1:2379",
+            "--listen-client-urls and --listen-client-http-urls both listen on 127.0.0.1:2379; use \
+             a different address for each URL",
+        ),
+        (
             "--listen-peer-urls http://127.0.0.1:2379",
             "--listen-client-urls and --listen-peer-urls both listen on 127.0.0.1:2379; use \
              a different address for each URL",

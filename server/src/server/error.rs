@@ -25,7 +25,8 @@ pub enum StartError {
     /// The data is damaged, and the other members have not helped.
     #[error(
         "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
-         other members, and then this one again; if that is impossible: {damage}"
+         other members, and then this one again; if a majority is damaged or lost, start an intact \
+         member with --force-new-cluster; then, or if no repair succeeds: {damage}"
     )]
     NotRepaired {
         /// The damage, with its remedy.

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use quorate_doctor::units::{bytes, counted};
+use quorate_net::GRPC_REFUSED;
 use quorate_proto::insight::{Finding, Member, OverviewResponse, finding::Severity};
 use quorate_server::cli::{DoctorCommand, Output};
 use serde_json::{Value, json};
@@ -49,6 +50,10 @@ fn not_examined(status: &Status) -> Finding {
         _ if is_silence(status) => (
             "No endpoint answers. With a password, a cluster without a leader looks the same, because a login needs one.",
             "Check that the members run, and --endpoints, --cacert, --cert and --key. `curl URL/health` needs no login.",
+        ),
+        _ if status.message() == GRPC_REFUSED => (
+            "The endpoint is a URL of --listen-client-http-urls.",
+            "Give an https URL of --listen-client-urls, with --cacert, --cert and --key.",
         ),
         Code::Unimplemented => (
             "The endpoint is not a client port.",

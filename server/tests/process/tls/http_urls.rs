@@ -15,6 +15,7 @@ const TLS: &str =
     "--listen-client-urls=https://CLIENT --cert-file=server.pem --key-file=server.key";
 const MUTUAL: &str = "--client-cert-auth --trusted-ca-file=ca.pem";
 const WARNING: &str = "refuses gRPC, which would get around the client certificates";
+const OPEN: &str = "needs no client certificate";
 
 #[test]
 fn grpc_is_refused_only_where_it_would_get_around_certificates() {
@@ -72,6 +73,8 @@ fn grpc_is_refused_only_where_it_would_get_around_certificates() {
                 "{name}"
             );
             assert_eq!(member.log().contains(WARNING), is_refused, "{name}");
+            let has_open_gateway = is_refused && name != "mutual";
+            assert_eq!(member.log().contains(OPEN), has_open_gateway, "{name}");
             assert_eq!(
                 plain.http_get("/health").await.0,
                 "HTTP/1.1 200 OK",
