@@ -286,6 +286,10 @@ points! {
     // The end of a member.
     /// Raft stops because the applier has ended, and has not read the applier's error.
     ApplyErrorOvertaken = "apply-error-overtaken",
+
+    // Cluster time.
+    /// A new leader applies a lease change of an earlier term, and has already stamped a later time.
+    StampedBeforeCatchingUp = "stamped-before-catching-up",
 }
 
 impl Point {

@@ -5,6 +5,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
+use quorate_core::probe;
 use quorate_runtime::clock::{self, Instant};
 
 /// Cluster time on a leader. It continues from the last timestamp that was applied when the member
@@ -19,7 +20,7 @@ pub struct ClusterClock {
 #[derive(Default)]
 struct Inner {
     start: Option<Start>,
-    /// Timestamp of the last proposed entry.
+    /// Timestamp of the last entry that was proposed since the start.
     stamped_ms: u64,
 }
 
@@ -80,7 +81,11 @@ impl ClusterClock {
 
 impl Inner {
     fn now_ms(&mut self, term: u64, applied_ms: u64) -> u64 {
-        if let Some(start) = self.start.filter(|start| start.term == term) {
+        // A new leader stamps entries while it still applies those of earlier terms. If they set its
+        // clock back, it would later jump ahead to its own stamps, and shorten leases.
+        let running = self.start.filter(|start| start.term >= term);
+        if let Some(start) = running {
+            probe!(StampedBeforeCatchingUp if start.term > term && self.stamped_ms > applied_ms);
             let elapsed_ms = u64::try_from(start.at.elapsed().as_millis()).unwrap_or(u64::MAX);
             let now_ms = start.base_ms.saturating_add(elapsed_ms);
             if now_ms >= applied_ms {
@@ -88,10 +93,43 @@ impl Inner {
             }
         }
         self.start = Some(Start {
-            term,
+            term: running.map_or(term, |start| start.term),
             base_ms: applied_ms,
             at: clock::now(),
         });
+        self.stamped_ms = applied_ms;
         applied_ms
+    }
+}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use super::*;
+
+    const HOUR_MS: u64 = 3_600_000;
+
+    /// A clock whose member has led `term` for an hour, and has applied nothing since.
+    fn stamped_for_an_hour(term: u64) -> ClusterClock {
+        let clock = ClusterClock::new(0);
+        clock.stamp_ms(term);
+        clock.inner().start.as_mut().expect("it runs").base_ms += HOUR_MS;
+        assert!(clock.stamp_ms(term) >= HOUR_MS);
+        clock
+    }
+
+    #[test]
+    fn entries_of_earlier_terms_do_not_set_it_back() {
+        let clock = stamped_for_an_hour(9);
+        clock.applied(10);
+        clock.now_ms(8);
+        assert!(clock.now_ms(9) >= HOUR_MS);
+    }
+
+    #[test]
+    fn a_later_term_continues_from_the_state() {
+        let clock = stamped_for_an_hour(7);
+        clock.applied(10);
+        assert_eq!(clock.now_ms(9), 10);
+        assert!(clock.unstamped_ms(9) < HOUR_MS);
     }
 }
