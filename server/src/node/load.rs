@@ -7,6 +7,7 @@ use super::{
     leases::{KEEP_ALIVES_MAX, Leases},
     proposals::{PROPOSALS_MAX, Proposer},
     reads::Reads,
+    upkeep::SENDING_LOG_FACTOR,
 };
 
 /// Size of a queue or collection.
@@ -44,6 +45,10 @@ impl Node {
         let due_bytes = growth
             .checkpoint_bytes()
             .max(self.options.checkpoint_log_bytes);
+        let due_bytes = match self.consensus.is_sending_checkpoint() {
+            true => due_bytes.saturating_mul(SENDING_LOG_FACTOR),
+            false => due_bytes,
+        };
         let overdue_bytes = bytes(growth.bytes().saturating_sub(due_bytes));
         load.push(unlimited("log-bytes-due-for-a-checkpoint", overdue_bytes));
         load.push(unlimited("damaged-values", self.values().usage().damaged));

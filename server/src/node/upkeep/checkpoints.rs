@@ -20,7 +20,7 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// While a checkpoint is being sent to a peer, the log may grow to this many times the size that
 /// otherwise triggers the next one.
-const SENDING_LOG_FACTOR: u64 = 4;
+pub(in crate::node) const SENDING_LOG_FACTOR: u64 = 4;
 
 /// Size of the state from which the number of entries starts no checkpoint. Each one writes all
 /// keys, and deployments pass a `--snapshot-count` that suits etcd, which writes only what has changed.

@@ -15,8 +15,12 @@ use quorate_runtime::clock;
 
 pub use self::auto_compaction::Retention;
 pub(super) use self::{
-    auto_compaction::AutoCompaction, checkpoints::Checkpoints, cluster_version::ClusterVersion,
-    compaction::Compaction, corruption::CorruptionCheck, value_files::ValueFiles,
+    auto_compaction::AutoCompaction,
+    checkpoints::{Checkpoints, SENDING_LOG_FACTOR},
+    cluster_version::ClusterVersion,
+    compaction::Compaction,
+    corruption::CorruptionCheck,
+    value_files::ValueFiles,
 };
 use super::Setup;
 
