@@ -115,6 +115,21 @@ impl Case {
         Self { other_seed, ..self }
     }
 
+    pub(super) fn without_bug(&self) -> Self {
+        Self {
+            mutant: None,
+            ..self.clone()
+        }
+    }
+
+    /// The seed from which the plan is generated; `None` for a file.
+    pub(super) fn generating_seed(&self) -> Option<u64> {
+        match self.source {
+            Source::Seed(seed, _) => Some(seed),
+            Source::File(_) => None,
+        }
+    }
+
     pub(super) fn plan(&self) -> Result<Plan> {
         match &self.source {
             Source::Seed(seed, focus) => Ok(Plan::generate(*seed, *focus)),

@@ -11,6 +11,9 @@ use clap::Args;
 use super::{Result, at_path, read, write};
 use crate::plan::Plan;
 
+/// The directory of this repository's plans.
+pub(super) const KEPT_PLANS: &str = "ci/seeds";
+
 /// File name of a kept plan.
 pub(super) const PLAN: &str = "plan.toml";
 
@@ -34,7 +37,7 @@ pub(super) struct KeepArgs {
     #[arg(long, value_name = "BUG")]
     finds: Option<String>,
     /// Directory of the kept plans.
-    #[arg(long, value_name = "DIR", default_value = "ci/seeds")]
+    #[arg(long, value_name = "DIR", default_value = KEPT_PLANS)]
     into: PathBuf,
 }
 

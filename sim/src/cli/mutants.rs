@@ -4,7 +4,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
     ops::RangeInclusive,
-    path::Path,
+    path::{Path, PathBuf},
     time::Duration,
 };
 
@@ -14,6 +14,7 @@ use super::{
     Result, Settings, at_path,
     case::{Case, reports},
     cause::is_oracle,
+    keep::{self, KEPT_PLANS},
     read, say, seeds, shrink, write,
 };
 use crate::{mutants::Mutant, plan::Plan};
@@ -23,7 +24,7 @@ pub(super) struct MutantsArgs {
     /// Names of the bugs. Default: all.
     #[arg(value_parser = crate::mutants::parse)]
     mutants: Vec<Mutant>,
-    /// Seeds to try for each bug, after the one that found it last.
+    /// Seeds to try for each bug, after its kept plans and the seed that found it last.
     #[arg(long, value_name = "A..B", default_value = "1..200", value_parser = seeds)]
     seeds: RangeInclusive<u64>,
     /// Look for each bug this many times, with different seeds.
@@ -50,10 +51,22 @@ fn known_seeds() -> BTreeMap<String, u64> {
         .collect()
 }
 
+/// The kept plans that name a bug, by its name. They are tried before all seeds.
+fn kept_plans() -> Result<BTreeMap<String, Vec<PathBuf>>> {
+    let mut kept: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    // Outside of the repository, there are none.
+    for path in keep::plans(Path::new(KEPT_PLANS)).unwrap_or_default() {
+        if let Some(bug) = read::<Plan>(&path)?.finds {
+            kept.entry(bug).or_default().push(path);
+        }
+    }
+    Ok(kept)
+}
+
 /// A search that has found the bug, with a plan that passes without it.
 struct Found {
     runs: usize,
-    seed: u64,
+    case: Case,
     /// The oracle, or `panic`.
     by: String,
 }
@@ -68,6 +81,7 @@ pub(super) fn mutants(args: &MutantsArgs) -> Result<bool> {
         some => some,
     };
     let (mut known, mut survivors, mut needed) = (known_seeds(), Vec::new(), BTreeMap::new());
+    let kept = kept_plans()?;
     say("| bug | found by | runs, median | runs |\n|---|---|--:|---|");
     for &mutant in mutants {
         let name = mutant.name;
@@ -77,14 +91,21 @@ pub(super) fn mutants(args: &MutantsArgs) -> Result<bool> {
             let (start, end) = (args.seeds.start(), args.seeds.end());
             let skipped = (end - start + 1) * sample;
             let seeds = first.into_iter().chain(start + skipped..=end + skipped);
-            searches.push(search(mutant, seeds.collect(), &args.settings)?);
+            let plans = kept.get(name).filter(|_| args.samples == 1);
+            let plans = (plans.into_iter().flatten()).map(|path| Case::of_file(path, Some(mutant)));
+            let seeds = seeds.map(|seed| Case::of_seed(seed, mutant.focus, Some(mutant)));
+            let cases: Vec<Case> = plans.chain(seeds).collect();
+            searches.push(search(&cases, &args.settings)?);
         }
         if let [Ok(found)] = searches.as_slice() {
-            known.insert(name.to_owned(), found.seed);
+            match found.case.generating_seed() {
+                Some(seed) => known.insert(name.to_owned(), seed),
+                None => known.remove(name),
+            };
         }
         say(row(name, &searches));
         if let (Some(budget), Some(Ok(found))) = (args.faults, searches.first()) {
-            for kind in needed_faults(mutant, found.seed, budget, &args.settings)? {
+            for kind in needed_faults(mutant, &found.case, budget, &args.settings)? {
                 *needed.entry((kind, found.by.clone())).or_default() += 1;
             }
         }
@@ -109,26 +130,25 @@ pub(super) fn mutants(args: &MutantsArgs) -> Result<bool> {
 }
 
 /// Runs plans with the bug until one fails, and then this one without the bug.
-fn search(mutant: Mutant, seeds: Vec<u64>, settings: &Settings) -> Result<Search> {
-    let case = |seed, planted| Case::of_seed(seed, mutant.focus, planted);
-    let cases: Vec<Case> = seeds.iter().map(|seed| case(*seed, Some(mutant))).collect();
+fn search(cases: &[Case], settings: &Settings) -> Result<Search> {
     let mut failed = None;
-    for (at, report) in reports(&cases, settings)?.enumerate() {
+    for (at, report) in reports(cases, settings)?.enumerate() {
         if let Some(cause) = report?.cause() {
             failed = Some((at, cause));
             break;
         }
     }
     let Some((at, cause)) = failed else {
-        return Ok(Err(format!("survived {}", seeds.len())));
+        return Ok(Err(format!("survived {}", cases.len())));
     };
-    let seed = seeds[at];
-    if case(seed, None).in_child(settings)?.cause().is_some() {
-        return Ok(Err(format!("seed {seed} fails without it")));
+    let case = cases[at].clone();
+    let clean = case.without_bug();
+    if clean.in_child(settings)?.cause().is_some() {
+        return Ok(Err(format!("{} fails without it", clean.title())));
     }
     let by = cause.split(':').next().filter(|name| is_oracle(name));
     let (runs, by) = (at + 1, by.unwrap_or("panic").to_owned());
-    Ok(Ok(Found { runs, seed, by }))
+    Ok(Ok(Found { runs, case, by }))
 }
 
 fn row(name: &str, searches: &[Search]) -> String {
@@ -154,11 +174,10 @@ fn row(name: &str, searches: &[Search]) -> String {
 /// Shrinks the plan that found a bug, and returns the remaining kinds of faults, or `none`.
 fn needed_faults(
     mutant: Mutant,
-    seed: u64,
+    case: &Case,
     budget: Duration,
     settings: &Settings,
 ) -> Result<BTreeSet<&'static str>> {
-    let case = Case::of_seed(seed, mutant.focus, Some(mutant));
     let full = case.path_in(&settings.out);
     write(&full, case.plan()?)?;
     let small = full.with_file_name(format!("{}.min.toml", mutant.name));
@@ -196,7 +215,7 @@ fn table(bugs: &BTreeMap<(&str, String), u64>) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::{Found, Search, row, table};
+    use super::{Case, Found, Search, row, table};
 
     #[test]
     fn table_shows_which_faults_and_oracles_find_bugs() {
@@ -220,7 +239,8 @@ mod tests {
     fn row_has_the_median_and_all_oracles_that_found_the_bug() {
         let found = |runs, by: &str| -> Search {
             let by = by.to_owned();
-            Ok(Found { runs, seed: 1, by })
+            let case = Case::of_file("plan.toml", None);
+            Ok(Found { runs, case, by })
         };
         let searches = [found(9, "watch"), found(1, "lease"), found(3, "watch")];
         assert_eq!(row("a", &searches), "| a | lease, watch | 3 | 9, 1, 3 |");

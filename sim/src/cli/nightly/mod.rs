@@ -17,6 +17,7 @@ use super::{
     Result, Settings, at_path,
     case::{Case, Report, flag_value, reports},
     children::Processes,
+    keep::KEPT_PLANS,
     replay::ReplayArgs,
     report, say,
     shrink::{self, minutes},
@@ -41,9 +42,6 @@ const RUNS_PER_JOB: u64 = 8;
 
 /// One in this many seeds of each focus runs twice, and must give the same trace.
 const REPEATED_EACH: u64 = 20;
-
-/// The directory of the plans that `--all` replays.
-const KEPT_PLANS: &str = "ci/seeds";
 
 #[derive(Args)]
 pub(super) struct NightlyArgs {
