@@ -97,7 +97,7 @@ fn leadership_moves_between_this_version_and_the_newest_release() {
             member.start();
             member.serves().await;
         }
-        for upgraded in 0..cluster.members.len() - 1 {
+        for upgraded in 0..cluster.members.len() {
             cluster.members[upgraded].set_program(QUORATE.as_ref());
             kill_and_restart(&mut cluster, upgraded, &writers).await;
             for leader in 0..cluster.members.len() {
