@@ -25,8 +25,9 @@ pub enum StartError {
     /// The data is damaged, and the other members have not helped.
     #[error(
         "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
-         other members, and then this one again; if a majority is damaged or lost, start an intact \
-         member with --force-new-cluster; then, or if no repair succeeds: {damage}"
+         other members, and then this one again; if a majority is damaged or lost for good, follow \
+         \"Recover from the loss of a majority\" in docs/members.md, which can lose acknowledged \
+         writes; if a majority runs and the repair still fails: {damage}"
     )]
     NotRepaired {
         /// The damage, with its remedy.

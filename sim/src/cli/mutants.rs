@@ -51,11 +51,14 @@ fn known_seeds() -> BTreeMap<String, u64> {
         .collect()
 }
 
-/// The kept plans that name a bug, by its name. They are tried before all seeds.
+/// Maps the name of each bug to the kept plans that find it. They are tried before any seed.
 fn kept_plans() -> Result<BTreeMap<String, Vec<PathBuf>>> {
     let mut kept: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    // Outside of the repository, there are none.
-    for path in keep::plans(Path::new(KEPT_PLANS)).unwrap_or_default() {
+    let directory = Path::new(KEPT_PLANS);
+    if !directory.exists() {
+        return Ok(kept);
+    }
+    for path in keep::plans(directory)? {
         if let Some(bug) = read::<Plan>(&path)?.finds {
             kept.entry(bug).or_default().push(path);
         }
@@ -97,11 +100,10 @@ pub(super) fn mutants(args: &MutantsArgs) -> Result<bool> {
             let cases: Vec<Case> = plans.chain(seeds).collect();
             searches.push(search(&cases, &args.settings)?);
         }
-        if let [Ok(found)] = searches.as_slice() {
-            match found.case.generating_seed() {
-                Some(seed) => known.insert(name.to_owned(), seed),
-                None => known.remove(name),
-            };
+        if let [Ok(found)] = searches.as_slice()
+            && let Some(seed) = found.case.generating_seed()
+        {
+            known.insert(name.to_owned(), seed);
         }
         say(row(name, &searches));
         if let (Some(budget), Some(Ok(found))) = (args.faults, searches.first()) {

@@ -29,7 +29,7 @@ const TRIES: u64 = 40;
 
 #[derive(Args)]
 pub(super) struct ReplayArgs {
-    /// A directory of kept plans, that of one plan, or a plan.
+    /// A directory with plans, or a single plan file.
     directory: PathBuf,
     /// Also check that the plans find their planted bugs.
     #[arg(long)]

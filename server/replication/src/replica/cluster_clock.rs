@@ -20,7 +20,7 @@ pub struct ClusterClock {
 #[derive(Default)]
 struct Inner {
     start: Option<Start>,
-    /// Timestamp of the last entry that was proposed since the start.
+    /// Timestamp of the last entry that was proposed, or the time with which the clock was started.
     stamped_ms: u64,
 }
 
@@ -81,8 +81,8 @@ impl ClusterClock {
 
 impl Inner {
     fn now_ms(&mut self, term: u64, applied_ms: u64) -> u64 {
-        // A new leader stamps entries while it still applies those of earlier terms. If they set its
-        // clock back, it would later jump ahead to its own stamps, and shorten leases.
+        // A new leader assigns timestamps while it still applies entries of earlier terms. These must
+        // not restart the clock: it would later jump ahead to those timestamps, and could shorten leases.
         let running = self.start.filter(|start| start.term >= term);
         if let Some(start) = running {
             probe!(StampedBeforeCatchingUp if start.term > term && self.stamped_ms > applied_ms);

@@ -1,7 +1,7 @@
 //! The error that has ended the applier.
 //!
-//! openraft stops with the first error that its core sees. If the core passes further entries before
-//! it has read the applier's error, that is only "channel closed", which tells an operator nothing.
+//! openraft may send more entries to a failed applier before it reads the applier's error. It then
+//! reports only "channel closed", which tells an operator nothing.
 
 use std::{
     io,
