@@ -229,6 +229,14 @@ pub enum ConfigError {
     Cors(UrlError),
 }
 
+/// A member either joins a cluster, or gets its members from other flags.
+fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
+    if options.join.is_some() && (initial.list.is_some() || initial.discovery.is_some()) {
+        return Err(ConfigError::JoinAndInitialCluster);
+    }
+    Ok(())
+}
+
 impl Config {
     /// Validates the flags and derives the settings that depend on several of them.
     pub fn new(options: Options) -> Result<Self, ConfigError> {
@@ -241,13 +249,11 @@ impl Config {
         let urls = Urls::new(&options)?;
         let data_dir = options.data_dir();
         let initial = initial(&options, &urls)?;
+        check_join(&options, &initial)?;
         let join = options.join.map(|urls| JoinConfig {
             urls: urls.0,
             replaced: options.replace,
         });
-        if join.is_some() && (initial.list.is_some() || initial.discovery.is_some()) {
-            return Err(ConfigError::JoinAndInitialCluster);
-        }
         let has_gateway = options.enable_grpc_gateway;
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
         Ok(Self {

@@ -97,10 +97,7 @@ impl Ports {
         let (client_urls, peer_urls) = (&urls.listen_client[..], &urls.listen_peer[..]);
         let protocol = protocol(flags).map_err(PortTlsError::from)?;
         let mut warnings = Vec::new();
-        if !protocol.weak_suites.is_empty() {
-            let weak = protocol.weak_suites.join(", ");
-            warnings.push(format!("ignoring weak cipher suites: {weak}"));
-        }
+        warn_of_weak_suites(&protocol, &mut warnings);
         let fixtures = data_dir.join(FIXTURES);
         let automatic = |name, urls| automatic(flags, &fixtures.join(name), urls);
         let mut clients = choose(
@@ -257,6 +254,13 @@ fn choose(
 fn tls_hosts(urls: &[Url]) -> Vec<String> {
     let hosts = urls.iter().filter(|url| url.is_tls()).filter_map(Url::host);
     hosts.map(str::to_owned).collect()
+}
+
+fn warn_of_weak_suites(protocol: &Protocol, warnings: &mut Vec<String>) {
+    if !protocol.weak_suites.is_empty() {
+        let weak = protocol.weak_suites.join(", ");
+        warnings.push(format!("ignoring weak cipher suites: {weak}"));
+    }
 }
 
 /// Warns if other machines can connect without TLS.
