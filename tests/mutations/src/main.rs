@@ -12,7 +12,7 @@ use std::{
     env, fs, io,
     os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
-    process::{Command, ExitCode, Stdio},
+    process::{Command, ExitCode, Output},
 };
 
 use list::{Bug, Mutations};
@@ -127,21 +127,19 @@ impl Mutated {
         Ok(program)
     }
 
-    /// Whether a test suite passes with `bug` active.
-    fn passes(&self, suite: &str, bug: Option<&str>) -> io::Result<bool> {
+    /// Runs a test suite with `bug` active.
+    fn test(&self, suite: &str, bug: Option<&str>) -> io::Result<Output> {
         let mut test = self.cargo();
         test.args(["test", "--quiet", "--target-dir", "../build"])
             .args(suite.split(' '))
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
             .envs(bug.map(|bug| (ACTIVE, bug)));
-        Ok(test.status()?.success())
+        test.output()
     }
 
     /// Returns the name of the first test suite that finds a bug.
     fn found_by(&self, bug: &Bug) -> io::Result<Option<&'static str>> {
         for (name, suite) in SUITES {
-            if !self.passes(suite, Some(&bug.name))? {
+            if !self.test(suite, Some(&bug.name))?.status.success() {
                 return Ok(Some(name));
             }
         }
@@ -190,8 +188,12 @@ fn check(root: &Path, names: &[String]) -> io::Result<bool> {
         return Ok(all);
     }
     for (name, suite) in SUITES {
-        if !mutated.passes(suite, None)? {
-            return Err(io::Error::other(format!("{name}: fails without a bug")));
+        let run = mutated.test(suite, None)?;
+        if !run.status.success() {
+            let printed = [run.stdout, run.stderr].concat();
+            let printed = String::from_utf8_lossy(&printed);
+            let error = format!("{name}: fails without a bug\n{printed}");
+            return Err(io::Error::other(error));
         }
     }
     println!("\n| bug | found by | description |\n|---|---|---|");
