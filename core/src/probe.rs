@@ -114,6 +114,10 @@ points! {
     LogReadFromDisk = "log-read-from-disk",
     /// At startup, the last batch of the log is incomplete.
     LogEndTorn = "log-end-torn",
+    /// At startup, a last batch that was complete is damaged or missing.
+    LogEndLost = "log-end-lost",
+    /// Only its checksum shows that it was complete.
+    LogEndFlipped = "log-end-flipped",
     /// At startup, the end of the log was repaired.
     LogRecovered = "log-recovered",
     /// An append waits because the log's queue is full.
@@ -150,6 +154,16 @@ points! {
     EntryApplied = "entry-applied",
     /// A leader transfers leadership on request.
     LeaderHandsOver = "leader-hands-over",
+    /// A leader steps down, because a majority does not answer.
+    LeaderResigns = "leader-resigns",
+    /// A leader hands over, because a majority cannot call it.
+    LeaderUnreachable = "leader-unreachable",
+    /// A member stands for election, after a vote that it has needed long to save.
+    ElectionAfterSlowVote = "election-after-slow-vote",
+    /// The log or the snapshot of a leader contradicts a committed entry.
+    CommittedContradicted = "committed-contradicted",
+    /// A majority has another running hash than this member.
+    HashOutvoted = "hash-outvoted",
 
     // Proposals and reads.
     /// A follower forwards a proposal to the leader.
@@ -272,6 +286,8 @@ points! {
     MemoryLimitReached = "memory-limit-reached",
     /// A member finds a NOSPACE alarm of its previous process, which was not applied at its start.
     AlarmAppliedLate = "alarm-applied-late",
+    /// The leader clears the NOSPACE alarm of a member that was removed.
+    AlarmOfRemovedMember = "alarm-of-removed-member",
     /// The leader starts an automatic compaction.
     CompactionAutomatic = "compaction-automatic",
     /// A checkpoint is started because of the size of the log.

@@ -44,11 +44,14 @@ impl Version {
     /// Members store their vote twice, and the URLs of their peers, so that they can repair their logs.
     pub const LOG_REPAIR: Self = Self::new(3, 5, 6);
 
+    /// Checkpoints have a hash of all applied entries and their outcomes, which members compare.
+    pub const RUNNING_HASH: Self = Self::new(3, 5, 7);
+
     /// The newest version that this code supports.
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::LOG_REPAIR;
+    pub const LATEST: Self = Self::RUNNING_HASH;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

@@ -15,7 +15,7 @@ use crate::{
     error::Error,
     kv::{Event, KeyRange, LeaseId},
     lease::table::LeaseTable,
-    limits,
+    limits::{self, LEASE_BATCH_BYTES_MAX, LEASE_BATCH_KEY_BYTES},
     members::Members,
     request::{PageRequest, RangeRequest, TxnRequest},
     response::{HashKv, LeaseInfo, Page, RangeResponse},
@@ -163,6 +163,37 @@ impl View {
     /// Returns a lease with its keys.
     pub fn lease(&self, id: LeaseId) -> Option<LeaseInfo> {
         self.leases.info(id)
+    }
+
+    /// Divides leases that are due into batches, each of which deletes at most
+    /// [`LEASE_BATCH_BYTES_MAX`] of keys and values, or has a single lease.
+    pub fn expiry_batches(&self, ids: &[LeaseId]) -> Vec<Vec<LeaseId>> {
+        let (mut batches, mut room_bytes) = (Vec::<Vec<LeaseId>>::new(), 0);
+        for &id in ids {
+            let bytes = self.expiry_bytes(id);
+            match batches.last_mut() {
+                Some(batch) if bytes <= room_bytes => batch.push(id),
+                _ => {
+                    batches.push(vec![id]);
+                    room_bytes = LEASE_BATCH_BYTES_MAX;
+                }
+            }
+            room_bytes = room_bytes.saturating_sub(bytes);
+        }
+        batches
+    }
+
+    /// The size of the keys and values of a lease. Stops counting when it exceeds that of a batch.
+    fn expiry_bytes(&self, id: LeaseId) -> usize {
+        let mut bytes = 0;
+        for key in self.leases.get(id).into_iter().flat_map(|it| &it.keys) {
+            let value_bytes = self.store.get(key).map_or(0, |it| it.value_bytes());
+            bytes += LEASE_BATCH_KEY_BYTES + key.len() + value_bytes;
+            if bytes > LEASE_BATCH_BYTES_MAX {
+                break;
+            }
+        }
+        bytes
     }
 
     /// Whether a lease exists.

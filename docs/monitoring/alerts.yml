@@ -123,6 +123,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.job }}: the alarm {{ $labels.alarm_type }} is raised; writes may be refused."
+      - alert: QuorateMembersDiffer
+        expr: increase(quorate_hash_mismatches_total{job=~".*etcd.*"}[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: another member had other data. The log of the one that has stopped says what to do."
       - alert: QuorateValueReadsFail
         expr: increase(quorate_values_failed_reads_total{job=~".*etcd.*"}[1h]) > 0
         labels: {severity: warning}

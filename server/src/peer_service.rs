@@ -274,6 +274,14 @@ impl peer_server::Peer for PeerService {
             .map(Response::new)
     }
 
+    async fn running_hash(
+        &self,
+        request: Request<peer::HashMark>,
+    ) -> Result<Response<peer::RunningHashResponse>, Status> {
+        let node = self.node(&request)?;
+        Ok(Response::new(node.running_hash(request.into_inner()).await))
+    }
+
     async fn report(
         &self,
         request: Request<ReportRequest>,

@@ -31,7 +31,7 @@ mod restore;
 mod serving;
 mod takeover;
 
-pub use crate::metrics::Metrics;
+pub use crate::{admission::AdmissionError, metrics::Metrics};
 pub use error::StartError;
 pub use inspection::{Survivor, compare, inspect, is_same_history, stored_state};
 pub use options::{Hooks, Tuning};

@@ -32,9 +32,9 @@ use quorate_server::{
 use quorate_storage::{LogOptions, ValueOptions};
 
 /// The sample in the current formats.
-const NEWEST: &str = "v9";
+const NEWEST: &str = "v10";
 
-const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9"];
+const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10"];
 
 /// Small, so that a few entries fill several segments.
 const SEGMENT_BYTES: u64 = 4096;

@@ -20,6 +20,7 @@ use quorate_runtime::disk::{
 
 use crate::plan::{Span, Stream};
 
+mod damage;
 mod rot;
 mod values;
 
@@ -59,6 +60,8 @@ struct Health {
     bad_reads: Vec<(u64, BadReads)>,
     /// Names of damaged files.
     rotten: BTreeSet<String>,
+    /// Sectors whose reads fail until they are written again: the file, and the number of the sector.
+    unreadable: BTreeSet<(String, u64)>,
     /// Whether a log batch could not be written. The process must stop then.
     log_failed: bool,
     has_power: bool,
@@ -91,6 +94,7 @@ impl SimDisk {
             reads: Stream::new(seed, &format!("disk/n{member}/reads")),
             bad_reads: Vec::new(),
             rotten: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
             log_failed: false,
             has_power: true,
         };
@@ -122,6 +126,7 @@ impl SimDisk {
 
     /// Removes and returns all files. Kill the member and call [`Self::crash`] first.
     pub fn take_files(&self) -> Files {
+        self.health().unreadable.clear();
         self.content.take_files()
     }
 
@@ -137,6 +142,7 @@ impl SimDisk {
 
     /// Restores files from [`Self::take_files`] or [`Self::copy`].
     pub fn restore_files(&self, files: Files) {
+        self.health().unreadable.clear();
         self.content.restore_files(files);
     }
 
@@ -219,6 +225,7 @@ impl Disk for SimDisk {
             let is_log = name.starts_with(SEGMENTS);
             let has_values = name.starts_with(values::VALUES);
             Ok(Arc::new(SimFile {
+                name: name.to_owned(),
                 file,
                 disk,
                 is_log,
@@ -244,14 +251,18 @@ impl Disk for SimDisk {
     fn rename<'a>(&'a self, from: &'a str, to: &'a str) -> DiskFuture<'a, ()> {
         Box::pin(async move {
             self.power().await;
-            self.content.rename(from, to).await
+            self.content.rename(from, to).await?;
+            self.forget_sectors(&[from, to]);
+            Ok(())
         })
     }
 
     fn remove<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {
         Box::pin(async move {
             self.power().await;
-            self.content.remove(name).await
+            self.content.remove(name).await?;
+            self.forget_sectors(&[name]);
+            Ok(())
         })
     }
 
@@ -274,6 +285,8 @@ impl Disk for SimDisk {
 }
 
 struct SimFile {
+    /// Its name when it was opened.
+    name: String,
     file: MemoryFile,
     disk: SimDisk,
     is_log: bool,
@@ -284,6 +297,7 @@ impl SimFile {
     async fn write(&self, offset: u64, data: Bytes, sync: bool) -> io::Result<()> {
         self.disk.power().await;
         if !data.is_empty() {
+            self.disk.remap_sectors(&self.name, offset, data.len());
             self.file.write(offset, data)?;
         }
         if sync {
@@ -301,6 +315,9 @@ impl DiskFile for SimFile {
     }
 
     fn read_at(&self, offset: u64, len: usize) -> DiskFuture<'_, Bytes> {
+        if let Err(error) = self.disk.check_sectors(&self.name, offset, len) {
+            return Box::pin(future::ready(Err(error)));
+        }
         // The index is at offset 0. A member that cannot read it does not start.
         if !self.has_values || offset == 0 {
             return self.file.read_at(offset, len);
@@ -315,6 +332,7 @@ impl DiskFile for SimFile {
     }
 
     fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.disk.check_sectors(&self.name, offset, buffer.len())?;
         if self.has_values {
             self.disk.check_read()?;
         }

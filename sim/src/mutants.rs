@@ -36,6 +36,11 @@ impl Mutant {
         });
         bugs.collect()
     }
+
+    /// Whether the bug makes one member differ. No oracle counts for it: the members must notice it.
+    pub fn is_for_the_members(self) -> bool {
+        self.name.starts_with("one-member-")
+    }
 }
 
 /// Returns the bug with this name. An ordinary build accepts every name: the build with the bugs

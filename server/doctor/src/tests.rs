@@ -98,6 +98,8 @@ fn each_check_begins_at_its_limit() {
         (|it| it.details = None, "WARNING different-versions, NOTE not-examined"),
         (|it| it.hash.iter_mut().for_each(|it| it.hash = 8), "FAILURE different-hashes"),
         (|it| it.hash.iter_mut().for_each(|it| (it.hash, it.compact_revision) = (8, 2)), "NOTE hashes-not-compared"),
+        (|it| details(it).is_cut_off = true, "FAILURE unreachable-leader"),
+        (|it| details(it).hash_mismatches = 1, "WARNING members-differed"),
         (|it| backup(it, 180, 1), ""),
         (|it| backup(it, 181, 1), "FAILURE old-backup"),
         (|it| backup(it, 780, 0), ""),

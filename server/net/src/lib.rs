@@ -67,5 +67,6 @@ pub use upgrade::{Upgrade, UpgradedStream};
 #[cfg(madsim)]
 pub use links::{
     OpenConnections, Side, reset_connections, set_link_delay, set_link_held, set_link_refused,
+    swallow_link,
 };
 pub use net::Listener;

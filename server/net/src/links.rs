@@ -22,6 +22,7 @@ struct Links {
     delays: BTreeMap<Link, Duration>,
     held: BTreeSet<Link>,
     refused: BTreeSet<Link>,
+    swallowed: BTreeSet<Link>,
     /// The ends of connections, in the order of their creation.
     ends: Vec<Weak<End>>,
 }
@@ -52,6 +53,12 @@ pub fn set_link_held(from: IpAddr, to: IpAddr, held: bool) {
         links.ends_of(|end| end.link == (to, from))
     });
     released.iter().for_each(|end| end.wake());
+}
+
+/// Lets nothing from `from` arrive at `to` any more, although connections can still be made, as through a
+/// broken proxy.
+pub fn swallow_link(from: IpAddr, to: IpAddr) {
+    LINKS.with_borrow_mut(|links| links.swallowed.insert((from, to)));
 }
 
 /// Sets whether new connections from `from` to `to` are refused.
@@ -187,7 +194,8 @@ impl End {
 
     /// Whether what arrives here is held back.
     pub(super) fn is_held(&self) -> bool {
-        self.holds.load(Ordering::Relaxed) > 0 || is_held(back(self.link))
+        let is_swallowed = LINKS.with_borrow(|links| links.swallowed.contains(&back(self.link)));
+        self.holds.load(Ordering::Relaxed) > 0 || is_held(back(self.link)) || is_swallowed
     }
 
     pub(super) fn is_left_alone(&self) -> bool {

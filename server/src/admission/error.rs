@@ -49,6 +49,17 @@ pub enum AdmissionError {
         /// The name of the member.
         name: String,
     },
+    /// The member has other data than its cluster.
+    #[error(
+        "this member has other data than its cluster: {cause}; its files are unchanged, and may have the \
+         only copy of some writes; save them with `quorate export --allow-minority`, and then empty the \
+         directory and use `quorate member replace`, or, to keep this data instead of that of the cluster, \
+         stop all other members and start this one with --force-new-cluster"
+    )]
+    Diverged {
+        /// How it has noticed that.
+        cause: String,
+    },
     /// The member had another data directory.
     #[error(
         "member {peer_id:x} knows this member, {member_id:x}, with another data directory, in \

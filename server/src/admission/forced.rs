@@ -29,6 +29,22 @@ fn forced_origin(previous: Provenance, has_others: bool) -> io::Result<Provenanc
 }
 
 impl Admission {
+    /// Whether the flag has an effect at this start. A start without it gives it its effect back, even if
+    /// that start fails: the flag may be the remedy.
+    pub(crate) async fn is_forced(&self, has_flag: bool) -> bool {
+        let mut directory = self.directory.lock().await;
+        match (has_flag, directory.identity().was_forced) {
+            (_, false) => return has_flag,
+            (true, true) => tracing::warn!(
+                "--force-new-cluster has no effect, because it was also set at the last start; remove \
+                 the flag; after a start without it, even one that fails, it has an effect again"
+            ),
+            // If this fails, the end of the start tries again.
+            (false, true) => _ = directory.record_forced(false).await,
+        }
+        false
+    }
+
     /// Whether this member, which was started with the flag, is to continue without the others.
     ///
     /// # Errors
@@ -39,10 +55,6 @@ impl Admission {
             return Ok(true);
         }
         if identity.was_forced {
-            tracing::warn!(
-                "--force-new-cluster has no effect, because it was also set at the last start; remove \
-                 the flag"
-            );
             return Ok(false);
         }
         let (others, introduction) = (self.others(), &self.introduction);

@@ -6,7 +6,8 @@
 //! data asks whether its data is complete: see [`restart_check`]. A member with an empty directory
 //! must be admitted ([`application`]), and so must a restored one. All of this happens within one
 //! history: [`origin`] keeps members of different ones apart. A member whose log is damaged first gets
-//! back what it has acknowledged: see [`repair`].
+//! back what it has acknowledged: see [`repair`]. One whose data contradicts that of its cluster stays out:
+//! see [`diverged`].
 //!
 //! Each data directory has a random number, its *instance*. A member takes part only after its
 //! instance has been recorded where every later directory of the same member will be compared with
@@ -52,6 +53,7 @@ mod application;
 mod contacts;
 mod decision;
 mod displaced;
+mod diverged;
 mod error;
 mod forced;
 mod origin;
@@ -60,7 +62,7 @@ mod restart_check;
 
 pub(crate) use application::with_jitter;
 pub(crate) use contacts::{Contacts, OTHER_CLUSTER, OTHER_ORIGIN};
-pub(crate) use error::AdmissionError;
+pub use error::AdmissionError;
 pub(crate) use origin::{Relation, judge as judge_origin};
 pub(crate) use repair::{OpenError, Opening};
 pub(crate) use restart_check::PendingPeers;
@@ -134,6 +136,7 @@ impl Admission {
         // The node is set only once.
         let _ = self.node.set(node.clone());
         task::spawn(self.clone().give_way(on_fatal.clone()));
+        task::spawn(self.clone().stop_diverged(node.clone(), on_fatal.clone()));
         task::spawn(self.clone().follow_upgrade(node.clone()));
         task::spawn(self.clone().keep_checking(unheard, node.clone(), on_fatal));
         task::spawn(self.clone().notice_removal(node.clone()));
@@ -251,6 +254,7 @@ impl Admission {
         let recorded = match refused {
             AdmissionError::Removed => directory.retire().await,
             AdmissionError::Displaced { .. } => directory.record_displaced().await,
+            AdmissionError::Diverged { cause } => directory.record_divergence(cause.clone()).await,
             _ => directory.refuse(refused.to_string()).await,
         };
         if let Err(error) = recorded {

@@ -25,7 +25,7 @@ use quorate_replication::{
 };
 use quorate_runtime::{clock, task};
 use quorate_storage::{
-    DAMAGED_PREFIX, Log, LogOptions, OnFatal, Repair, Storage, StorageError, ValueOptions,
+    DAMAGED_PREFIX, Log, LogOptions, OnFatal, Storage, StorageError, ValueOptions,
 };
 use tonic::{Code, Status};
 
@@ -55,8 +55,8 @@ pub(crate) struct Opening {
     pub(crate) values: ValueOptions,
     pub(crate) on_fatal: OnFatal,
     pub(crate) election_timeout: Duration,
-    /// `false` if the operator wants to go on without the other members.
-    pub(crate) may_repair: bool,
+    /// Whether the operator wants to go on without the other members.
+    pub(crate) is_forced: bool,
 }
 
 /// Why a data directory was not opened.
@@ -76,6 +76,9 @@ impl From<StorageError> for OpenError {
 impl Admission {
     /// Opens the data directory. Must be called after the member was admitted.
     pub(crate) async fn open(&self, opening: &Opening) -> Result<Storage, OpenError> {
+        self.check_not_diverged(opening.is_forced)
+            .await
+            .map_err(OpenError::Refused)?;
         let storage = match self.open_files(opening).await {
             Ok(storage) => match self.find_lost_end(opening, &storage).await? {
                 None => storage,
@@ -105,7 +108,7 @@ impl Admission {
     }
 
     async fn is_repairable(&self, opening: &Opening) -> Result<bool, StorageError> {
-        Ok(opening.may_repair && self.directory.lock().await.is_repairable().await?)
+        Ok(!opening.is_forced && self.directory.lock().await.is_repairable().await?)
     }
 
     /// Returns clients for the peers in the identity file.
@@ -122,23 +125,28 @@ impl Admission {
         opening: &Opening,
         storage: &Storage,
     ) -> Result<Option<StorageError>, StorageError> {
-        let was_lost = self.directory.lock().await.identity().repair == Some(Repair::Needed);
-        let is_lost = match was_lost {
-            true => opening.may_repair,
-            false => {
-                self.is_repairable(opening).await?
-                    && (Consensus::has_lost_vote(storage)
-                        || self.has_cut_acknowledged(storage, opening).await)
-            }
-        };
-        let mut directory = self.directory.lock().await;
-        if is_lost != was_lost {
-            directory.record_loss(is_lost).await?;
+        let is_recorded = self.directory.lock().await.has_lost_end();
+        let is_lost = is_recorded
+            || self.is_repairable(opening).await?
+                && (Consensus::has_lost_vote(storage)
+                    || self.has_cut_acknowledged(storage, opening).await);
+        if !is_lost {
+            return Ok(None);
         }
-        Ok(is_lost.then(|| directory.lost_end()))
+        if opening.is_forced {
+            tracing::warn!(
+                "--force-new-cluster: going on without the end of the log, which may have had \
+                 acknowledged writes; if anything is left of it, it is in the files named {DAMAGED_PREFIX}*"
+            );
+            return Ok(None);
+        }
+        let mut directory = self.directory.lock().await;
+        directory.record_loss().await?;
+        Ok(Some(directory.lost_end()))
     }
 
-    /// Damage to the last batch looks like an interrupted write, unless a peer has its acknowledgement.
+    /// After a power failure, damage to the last batch can look like an interrupted write. A peer may still
+    /// have its acknowledgement.
     async fn has_cut_acknowledged(&self, storage: &Storage, opening: &Opening) -> bool {
         let (Some(_), Ok(found)) = (&storage.recovered.cut, Consensus::stored_progress(storage))
         else {

@@ -80,6 +80,11 @@ fn add_failures(page: &mut Page, node: &Node) {
         "Number of linearizable reads that were not confirmed in time.",
         metrics.read_indexes_slow.get(),
     );
+    page.counter(
+        "quorate_hash_mismatches_total",
+        "Number of times that another member had a different hash of the applied entries.",
+        node.hash_mismatches(),
+    );
 }
 
 fn add_versions(page: &mut Page, node: &Node) {

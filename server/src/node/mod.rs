@@ -45,8 +45,8 @@ use self::{
     reads::{CatchUp, Reads},
     space::SpaceGuard,
     upkeep::{
-        AutoCompaction, Checkpoints, ClusterVersion, Compaction, CorruptionCheck, Upkeep,
-        ValueFiles,
+        AutoCompaction, Checkpoints, ClusterVersion, Compaction, Comparison, CorruptionCheck,
+        Upkeep, ValueFiles,
     },
 };
 pub use self::{
@@ -136,7 +136,6 @@ impl Node {
         let leases = Arc::new(Leases::new(&setup, reads.clone(), lease_upkeep.clone()));
         let corruption_check = CorruptionCheck::start(&setup, proposer.clone(), reads.clone());
         let space = SpaceGuard::new(&setup, space, proposer.clone(), reads.clone());
-        let space = Arc::new(space);
         let checkpoints = Arc::new(Checkpoints::new(&setup));
         let compaction = Arc::new(Compaction::new(&setup));
         let reconfiguration = Reconfiguration::start(&setup, log.clone(), lease_upkeep.clone());
@@ -157,6 +156,7 @@ impl Node {
                 reads: reads.clone(),
                 leases: leases.clone(),
                 corruption_check: corruption_check.clone(),
+                comparison: Comparison::start(&setup, corruption_check.clone()),
                 reconfiguration: reconfiguration.clone(),
                 cluster_id: setup.options.cluster_id,
             },
@@ -178,7 +178,7 @@ impl Node {
             metrics: setup.metrics,
             stopping: setup.stopping,
         });
-        task::spawn(node.clone().avoid_leading_slowly());
+        task::spawn(node.clone().avoid_leading_badly());
         node
     }
 

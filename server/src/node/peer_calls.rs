@@ -18,7 +18,7 @@ use super::{
     members::{Reconfiguration, changes},
     proposals::LeaderLog,
     reads::Reads,
-    upkeep::CorruptionCheck,
+    upkeep::{Comparison, CorruptionCheck},
 };
 
 /// Answers requests that followers have forwarded to this member, their leader.
@@ -28,6 +28,7 @@ pub(crate) struct PeerCalls {
     pub(super) reads: Arc<Reads>,
     pub(super) leases: Arc<Leases>,
     pub(super) corruption_check: Arc<CorruptionCheck>,
+    pub(super) comparison: Arc<Comparison>,
     pub(super) reconfiguration: Arc<Reconfiguration>,
     pub(super) cluster_id: u64,
 }
@@ -131,6 +132,12 @@ impl PeerCalls {
             hash: hash.hash,
             compact_revision: hash.compact_revision,
         })
+    }
+
+    /// Returns the running hash at the index of the caller's.
+    pub(crate) async fn running_hash(&self, other: peer::HashMark) -> peer::RunningHashResponse {
+        let hash = self.comparison.answer(other.into()).await;
+        peer::RunningHashResponse { hash }
     }
 
     /// Returns the remaining time of a lease.

@@ -82,6 +82,11 @@ impl Node {
         }
     }
 
+    /// How often another member had a different running hash.
+    pub(crate) fn hash_mismatches(&self) -> u64 {
+        self.replica.running_hash.mismatches.get()
+    }
+
     async fn details(&self, view: &View) -> Details {
         let requests = &self.metrics.requests;
         let election_ages = self.consensus.election_ages();
@@ -99,6 +104,8 @@ impl Node {
                 .disk_trouble()
                 .map(|it| it.to_string())
                 .unwrap_or_default(),
+            hash_mismatches: self.hash_mismatches(),
+            is_cut_off: self.consensus.is_cut_off(),
             damaged_values: self.values().usage().damaged as u64,
             election_ages_s: election_ages.iter().map(Duration::as_secs).collect(),
             backups: self.backups(),

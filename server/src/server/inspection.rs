@@ -30,6 +30,10 @@ pub struct Survivor {
     pub last: Option<LogPosition>,
     /// The revision after all entries of its log.
     pub revision: i64,
+    /// Whether the end of its log is damaged, so that it may have acknowledged later entries.
+    pub has_lost_end: bool,
+    /// Whether it has stopped because it has other data than its cluster.
+    pub has_diverged: bool,
 }
 
 /// Reads the data directory of a stopped member. Like a start, this removes an incomplete write at the
@@ -71,6 +75,8 @@ pub async fn stored_state(
         provenance: data.identity().provenance(),
         last: storage.recovered.last,
         revision: state.revision(),
+        has_lost_end: data.has_lost_end(),
+        has_diverged: data.identity().diverged.is_some(),
     };
     Ok((survivor, state, storage.values))
 }
@@ -99,12 +105,26 @@ pub fn compare(members: &[Survivor]) -> String {
             member.directory.display()
         );
     }
+    for member in members.iter().filter(|member| member.has_lost_end) {
+        let name = &member.name;
+        let _ = writeln!(
+            text,
+            "\n{name} has lost the end of its log, which may have had acknowledged writes."
+        );
+    }
     let cluster_id = |member: &Survivor| member.cluster_id;
     if members
         .iter()
         .any(|member| cluster_id(member) != cluster_id(&members[0]))
     {
         text.push_str("\nThese members belong to different clusters.\n");
+    } else if let Some(diverged) = members.iter().find(|member| member.has_diverged) {
+        let _ = writeln!(
+            text,
+            "\n{} has stopped because it has other data than its cluster, so a longer log need not have \
+             all of its writes. Compare the keys with `quorate inspect`, and choose yourself.",
+            diverged.name
+        );
     } else if let Some(best) = members.iter().max_by_key(|member| member.last) {
         let _ = writeln!(
             text,
@@ -130,10 +150,16 @@ mod tests {
             provenance: Provenance::Missing,
             last: Some(LogPosition { term, index }),
             revision: 3,
+            has_lost_end: name == "c",
+            has_diverged: false,
         };
         let members = [member("a", 2, 9), member("b", 3, 7), member("c", 3, 6)];
         assert!(compare(&members).contains("\nb has the newest data"));
+        assert!(compare(&members).contains("\nc has lost the end of its log"));
         let mut members = members.to_vec();
+        members[2].has_diverged = true;
+        let text = compare(&members);
+        assert!(text.contains("\nc has stopped") && !text.contains("newest"));
         members[0].cluster_id = 7;
         assert!(compare(&members).ends_with("belong to different clusters.\n"));
     }

@@ -76,7 +76,7 @@ pub(super) async fn open(
         values: tuning.values,
         on_fatal: log_failed,
         election_timeout: config.election_timeout,
-        may_repair: !config.force_new_cluster,
+        is_forced: admission.is_forced(config.force_new_cluster).await,
     };
     let storage = admission.open(&opening).await?;
     let (state, election) = match founded {

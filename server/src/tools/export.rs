@@ -33,6 +33,10 @@ struct Stopped {
     provenance: Option<Provenance>,
     /// In Quorate, a change of the members counts as soon as it is in the log.
     log: EtcdLog,
+    /// Whether the end of its log is damaged.
+    has_lost_end: bool,
+    /// Whether it has other data than its cluster.
+    has_diverged: bool,
 }
 
 /// The state after all entries of a log, and the values that it refers to.
@@ -93,6 +97,8 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, State)> {
         cluster_id,
         provenance,
         log,
+        has_lost_end: false,
+        has_diverged: false,
     };
     let disk = Arc::new(RealDisk::open(directory)?);
     let has_etcd_files = etcd_dir::locate(directory).is_some();
@@ -109,7 +115,11 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, State)> {
                 before: state.members().clone(),
                 after: state.members().clone(),
             };
-            let member = stopped(found.cluster_id, Some(found.provenance), log);
+            let member = Stopped {
+                has_lost_end: found.has_lost_end,
+                has_diverged: found.has_diverged,
+                ..stopped(found.cluster_id, Some(found.provenance), log)
+            };
             Ok((found.member_id, member, (state, Arc::new(values.reader()))))
         }
         Ok(_) | Err(StartError::NoData(_)) => {
@@ -136,6 +146,11 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, State)> {
 
 fn check_fits(id: u64, member: &Stopped, others: &BTreeMap<u64, Stopped>) -> Result {
     for (other_id, other) in others {
+        if let Some(diverged) = [member, other].iter().find(|it| it.has_diverged) {
+            let problem = "this member has other data than its cluster; export it by itself, with \
+                           --allow-minority, and the others without it";
+            return Err(at(&diverged.directory)(problem).into());
+        }
         let is_same = match (member.provenance, other.provenance) {
             (Some(one), Some(other)) => is_same_history(one, other),
             (Some(Provenance::Known(origin)), None) | (None, Some(Provenance::Known(origin))) => {
@@ -165,7 +180,8 @@ fn choose(members: &BTreeMap<u64, Stopped>, allows_minority: bool) -> Result<u64
         .iter()
         .max_by_key(rank)
         .ok_or("no directory was given")?;
-    let ids: Vec<u64> = members.keys().copied().collect();
+    let intact = members.iter().filter(|(_, it)| !it.has_lost_end);
+    let ids: Vec<u64> = intact.map(|(id, _)| *id).collect();
     let chosen = match newest.provenance {
         Some(_) => newest.log.is_quorum(&ids).then_some(id),
         None => winner(&members.iter().map(|(id, it)| (*id, &it.log)).collect()),
@@ -179,10 +195,17 @@ fn choose(members: &BTreeMap<u64, Stopped>, allows_minority: bool) -> Result<u64
         .iter()
         .filter(|it| it.is_voter() && !ids.contains(&it.id));
     let absent: Vec<String> = absent.map(|it| format!("{:?}", it.name)).collect();
-    let problem = format!(
-        "these directories are no majority of the voters, so the last writes may be only in those of {}",
-        absent.join(", ")
-    );
+    let problem = match members.values().find(|it| it.has_lost_end) {
+        Some(damaged) => format!(
+            "{}: the end of the log is lost, and the other directories are no majority of the voters, so \
+             the last writes may be missing",
+            damaged.directory.display()
+        ),
+        None => format!(
+            "these directories are no majority of the voters, so the last writes may be only in those of {}",
+            absent.join(", ")
+        ),
+    };
     if !allows_minority {
         return Err(format!("{problem}; add directories, or give --allow-minority").into());
     }

@@ -29,7 +29,11 @@ pub enum StorageError {
     },
 
     /// The log is readable, but has lost entries or a vote that were durable.
-    #[error("data directory {directory}: the end of the log is lost; {REPLACE_REMEDY}")]
+    #[error(
+        "data directory {directory}: the end of the log is lost, and may have had acknowledged writes; \
+         remove the member from the cluster, empty its data directory and add it again (if it is the only \
+         member, start it once with --force-new-cluster instead, which goes on without these writes)"
+    )]
     EndLost {
         /// The directory.
         directory: String,
@@ -192,6 +196,22 @@ pub(super) fn check_format(file: &str, found: u32, supported: u32) -> Result<(),
         found,
         supported,
     })
+}
+
+/// The error of a sector that the disk cannot read, or that fails the checksum of the file system.
+pub const UNREADABLE_ERRNO: i32 = 5;
+
+/// Converts the error of a read at `offset`. No restart helps with an unreadable sector, so it is damage.
+pub(super) fn read_failure(file: &str, offset: u64, source: io::Error) -> StorageError {
+    if source.raw_os_error() == Some(UNREADABLE_ERRNO) {
+        let cause = format!("the disk cannot read this part: {source}");
+        return StorageError::corrupt(file, offset, &cause);
+    }
+    StorageError::Io {
+        action: "read",
+        file: file.to_owned(),
+        source,
+    }
 }
 
 /// Adds the operation and the file to an error of the disk.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_core::probe;
 use quorate_runtime::disk::Disk;
 
-use super::error::{Context, StorageError};
+use super::error::{Context, StorageError, read_failure};
 
 /// Suffix of incomplete files.
 pub(super) const TEMPORARY_SUFFIX: &str = ".tmp";
@@ -54,10 +54,22 @@ pub(super) async fn read(
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         opened => opened.context("open", &path)?,
     };
-    file.read_at(0, len_max)
-        .await
-        .context("read", &path)
+    let content = file.read_at(0, len_max).await;
+    content
         .map(Some)
+        .map_err(|error| read_failure(&path, 0, error))
+}
+
+/// Like [`read`], for a file that a member can do without. If it is unreadable, it counts as empty.
+pub(super) async fn read_dispensable(
+    disk: &dyn Disk,
+    name: &str,
+    len_max: usize,
+) -> Result<Option<Bytes>, StorageError> {
+    match read(disk, name, len_max).await {
+        Err(error) if error.is_damage() => Ok(Some(Bytes::new())),
+        content => content,
+    }
 }
 
 /// Removes a file. A failure only wastes space, and the next start tries again.

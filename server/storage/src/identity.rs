@@ -18,7 +18,8 @@ const TITLE: &str = "quorate data directory";
 
 /// The newest format. A file has the oldest one that allows its lines, so that earlier releases can use
 /// the directory until its cluster is upgraded.
-const FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
+const FORMAT_WITHOUT_DIVERGENCE: u32 = 3;
 const FORMAT_WITHOUT_PEERS: u32 = 2;
 const FORMAT_WITHOUT_ORIGIN: u32 = 1;
 
@@ -88,6 +89,8 @@ pub struct Identity {
     pub pledge: Pledge,
     /// Whether the member has founded a second cluster, and has stopped for that reason.
     pub is_displaced: bool,
+    /// How the member has noticed that it has other data than its cluster. It has stopped for that reason.
+    pub diverged: Option<String>,
     /// One peer URL for each other member, so that a repair can reach them. Empty until the member
     /// keeps a second copy of its Raft vote.
     pub peers: BTreeMap<u64, String>,
@@ -173,6 +176,7 @@ impl Identity {
             origin: None,
             pledge: Pledge::default(),
             is_displaced: false,
+            diverged: None,
             peers: BTreeMap::new(),
             repair: None,
         }
@@ -224,7 +228,7 @@ impl Identity {
         let missing = || corrupt("a line is missing");
         let format = lines.field("format").and_then(|value| value.parse().ok());
         let format = format.ok_or_else(missing)?;
-        if ![FORMAT_WITHOUT_ORIGIN, FORMAT_WITHOUT_PEERS].contains(&format) {
+        if !(FORMAT_WITHOUT_ORIGIN..FORMAT).contains(&format) {
             check_format(path, format, FORMAT)?;
         }
         lines.identity().ok_or_else(missing)
@@ -277,6 +281,7 @@ impl<'a> Lines<'a> {
                     let id = u64::from_str_radix(id, 16).ok()?;
                     identity.peers.insert(id, url.to_owned());
                 }
+                ("diverged", cause) => identity.diverged = Some(cause.to_owned()),
                 ("refused", reason) => identity.refused = Some(reason.to_owned()),
                 ("origin", origin) => identity.origin = Some(origin.parse().ok()?),
                 ("pledge", pledge) => identity.pledge = pledge.parse().ok()?,
@@ -296,8 +301,10 @@ impl fmt::Display for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{TITLE}")?;
         let has_pledge = self.pledge != Pledge::default();
-        let format = if !self.peers.is_empty() || self.repair.is_some() {
+        let format = if self.diverged.is_some() {
             FORMAT
+        } else if !self.peers.is_empty() || self.repair.is_some() {
+            FORMAT_WITHOUT_DIVERGENCE
         } else if self.origin.is_some() || has_pledge {
             FORMAT_WITHOUT_PEERS
         } else {
@@ -343,6 +350,9 @@ impl fmt::Display for Identity {
         }
         if self.is_displaced {
             writeln!(out, "{DISPLACED}")?;
+        }
+        if let Some(cause) = &self.diverged {
+            writeln!(out, "diverged {}", cause.replace('\n', " "))?;
         }
         match &self.refused {
             Some(reason) => writeln!(out, "refused {}", reason.replace('\n', " ")),

@@ -7,7 +7,7 @@
 //! [`Layout`] finds the files, and [`Directory`] opens them. No function blocks the calling thread: the log and the
 //! checkpoints have their own threads.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_runtime::{
     BoxFuture,
@@ -44,13 +44,14 @@ pub use checkpoint::{
     Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues,
 };
 pub use error::StorageError;
-pub use error::{REPLACE_REMEDY, is_out_of_space};
+pub use error::{REPLACE_REMEDY, UNREADABLE_ERRNO, is_out_of_space};
 pub use identity::{IDENTITY_FILE, Identity, Owner, Repair};
 pub use layout::{
     ETCD_WAL, EtcdFiles, FENCE_FILE, LOCK_FILE, Layout, MEMBER_DIRECTORY, REPLACES_FILE, lock_soon,
 };
 pub use log::{
-    Log, LogEntry, LogOptions, LogPosition, OnDurable, OnFatal, Pace, Recovered, TruncatedTail,
+    Log, LogEntry, LogOptions, LogPosition, LostEnd, OnDurable, OnFatal, Pace, Recovered,
+    TruncatedTail,
 };
 pub use metrics::SyncMetrics;
 pub use origin::{Ballot, InitialData, NotAnOrigin, Origin, Pledge, Provenance};
@@ -156,7 +157,7 @@ impl Directory {
         })
     }
 
-    /// Records the origin that `--force-new-cluster` has made, which ends a displacement.
+    /// Records the origin that `--force-new-cluster` has made, which ends a displacement or a divergence.
     /// [`Self::record_forced`] finishes this. Durable on return.
     pub fn begin_forcing(&mut self, origin: Provenance) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
@@ -164,15 +165,19 @@ impl Directory {
             pledge: Pledge::default(),
             is_forcing: true,
             is_displaced: false,
+            diverged: None,
+            peers: BTreeMap::new(),
             ..self.identity.clone()
         }))
     }
 
-    /// Records whether the member was started with `--force-new-cluster`. OnDurable on return.
+    /// Records whether the member was started with `--force-new-cluster`, with which the operator accepts
+    /// the loss of the end of its log. Durable on return.
     pub fn record_forced(&mut self, was_forced: bool) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(async move {
             let mut identity = self.identity.clone();
             (identity.was_forced, identity.is_forcing) = (was_forced, false);
+            identity.repair = identity.repair.filter(|_| !was_forced);
             self.write(identity).await
         })
     }
@@ -202,6 +207,14 @@ impl Directory {
     pub fn record_displaced(&mut self) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
             is_displaced: true,
+            ..self.identity.clone()
+        }))
+    }
+
+    /// Records that the member has other data than its cluster, and how it has noticed. Durable on return.
+    pub fn record_divergence(&mut self, cause: String) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(self.write(Identity {
+            diverged: Some(cause),
             ..self.identity.clone()
         }))
     }
@@ -245,7 +258,8 @@ impl Directory {
     /// member was admitted to its cluster.
     ///
     /// Fails unless the newest readable checkpoint and the log together hold every entry. Log
-    /// entries that conflict with the checkpoint are dropped; this is durable on return.
+    /// entries that conflict with the checkpoint are dropped; this is durable on return. A log that
+    /// has lost its end is opened, so check [`Self::has_lost_end`] afterwards.
     pub fn open(
         &mut self,
         options: LogOptions,
@@ -273,8 +287,7 @@ impl Directory {
                     cause,
                 ));
             }
-            let (log, mut recovered) =
-                Log::open(self.disk.clone(), options, space.clone(), on_fatal).await?;
+            let (log, mut recovered) = self.open_log(options, &space, on_fatal).await?;
             let reconciled = agreement::reconcile(&log, &mut recovered, checkpoints.latest()).await;
             if reconciled.as_ref().is_err_and(StorageError::is_damage) {
                 // A repair may follow, so the threads of the log must not use the disk any more.
@@ -377,6 +390,8 @@ fn is_own_file(name: &str) -> bool {
         progress::ACKNOWLEDGED_FILE,
         ballast::BALLAST_FILE,
         log::vote_copy::VOTE_FILE,
+        log::synced::SYNCED_FILE,
+        log::end::INTERRUPTED_FILE,
     ];
     is_data(name) || small.contains(&complete)
 }

@@ -32,7 +32,7 @@ pub type Acknowledgements = BTreeMap<u64, Progress>;
 
 /// Loads the saved progress. Returns an empty map if the file is damaged or has another version.
 pub(super) async fn load(disk: &dyn Disk) -> Result<Acknowledgements, StorageError> {
-    let content = file::read(disk, ACKNOWLEDGED_FILE, FILE_BYTES_MAX).await?;
+    let content = file::read_dispensable(disk, ACKNOWLEDGED_FILE, FILE_BYTES_MAX).await?;
     let Some(content) = content else {
         return Ok(Acknowledgements::new());
     };
@@ -44,7 +44,7 @@ pub(super) async fn load(disk: &dyn Disk) -> Result<Acknowledgements, StorageErr
 }
 
 pub(super) async fn is_intact(disk: &dyn Disk) -> Result<bool, StorageError> {
-    let content = file::read(disk, ACKNOWLEDGED_FILE, FILE_BYTES_MAX).await?;
+    let content = file::read_dispensable(disk, ACKNOWLEDGED_FILE, FILE_BYTES_MAX).await?;
     Ok(content.is_none_or(|content| decode(&content).is_some()))
 }
 

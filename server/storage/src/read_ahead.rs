@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_runtime::disk::{Disk, DiskFile};
 
-use super::error::{Context, StorageError};
+use super::error::{Context, StorageError, read_failure};
 
 /// Reads a file in large pieces. A clone continues independently from the same position and shares
 /// the open file, which remains readable after its removal.
@@ -66,7 +66,7 @@ impl ReadAhead {
     /// Returns `len` bytes from `offset`, or fewer at the end of the file, without reading ahead.
     pub(super) async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, StorageError> {
         let read = self.file.read_at(offset, len).await;
-        read.context("read", &self.path)
+        read.map_err(|error| read_failure(&self.path, offset, error))
     }
 
     /// Reports damage at the current position.

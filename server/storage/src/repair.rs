@@ -6,7 +6,8 @@ use quorate_core::probe;
 use quorate_runtime::{BoxFuture, disk::Disk};
 
 use super::{
-    Directory, Identity, Repair, StorageError, checkpoint,
+    Directory, Identity, Log, LogOptions, LostEnd, OnFatal, Recovered, Repair, Space, StorageError,
+    checkpoint,
     error::Context as _,
     file,
     log::{self, vote_copy},
@@ -34,15 +35,41 @@ impl Directory {
         })
     }
 
-    /// Records whether the log has lost its end, which a later start might not notice. Durable on return.
-    pub fn record_loss(&mut self, is_lost: bool) -> BoxFuture<'_, Result<(), StorageError>> {
+    /// Opens the log. If it has lost its end, that is recorded before the evidence is removed.
+    pub(super) async fn open_log(
+        &mut self,
+        options: LogOptions,
+        space: &Space,
+        on_fatal: OnFatal,
+    ) -> Result<(Log, Recovered), StorageError> {
+        let disk = self.disk.clone();
+        let open = |lost_end| {
+            let (options, on_fatal) = (options.clone(), on_fatal.clone());
+            Log::open(disk.clone(), options, space.clone(), on_fatal, lost_end)
+        };
+        match open(LostEnd::Refuse).await {
+            Err(StorageError::EndLost { .. }) => {
+                self.record_loss().await?;
+                open(LostEnd::Accept).await
+            }
+            opened => opened,
+        }
+    }
+
+    /// Records that the log has lost its end, which a later start might not notice. Durable on return.
+    pub fn record_loss(&mut self) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
-            repair: is_lost.then_some(Repair::Needed),
+            repair: Some(Repair::Needed),
             ..self.identity.clone()
         }))
     }
 
-    /// Returns the error for such a log.
+    /// Whether such a loss is recorded. The member may have acknowledged more than its log has.
+    pub fn has_lost_end(&self) -> bool {
+        self.identity.repair == Some(Repair::Needed)
+    }
+
+    /// Returns the error for a log that has lost its end.
     pub fn lost_end(&self) -> StorageError {
         StorageError::EndLost {
             directory: self.disk.path(""),

@@ -1,18 +1,21 @@
-//! Comparison of the members' keys.
+//! Comparison of the members' keys, and of the outcomes of their entries.
 
 use std::{
+    path::Path,
     sync::{Arc, Mutex, OnceLock},
     time::Duration,
 };
 
 use quorate_core::{Applied, Command, Entry, StateMachine};
-use quorate_proto::etcdserverpb::AlarmType;
+use quorate_proto::etcdserverpb::{AlarmType, DefragmentRequest};
 use quorate_replication::replica::{Observer, Replica};
 use tonic::Code;
 
 use crate::{
+    divergence::DIVERGED,
     doctor,
-    harness::{Cluster, InProcess, Member, eventually, run},
+    harness::{Cluster, FAST, InProcess, Member, eventually, run},
+    storage_faults::files,
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -51,26 +54,96 @@ impl Observer for Corrupted {
     }
 }
 
+/// Starts a cluster whose first member has other versions of the keys `a` and `b` than the others.
+async fn start(directory: &Path, flags: &[&str]) -> (Cluster, InProcess) {
+    let mut cluster = Cluster::stopped(directory, 3, flags);
+    let corrupted = Corrupted {
+        state: Mutex::new(Some(StateMachine::new())),
+        first_put: OnceLock::new(),
+    };
+    let wrong = InProcess::start_observed(&cluster.members[0], Arc::new(corrupted));
+    cluster.members[1..].iter_mut().for_each(Member::start);
+    for member in &cluster.members {
+        member.serves().await;
+        // This file follows the cluster version, with which the running hash begins.
+        let has_version = async || member.files().join("vote").exists().then_some(());
+        eventually("the cluster version", LIMIT, has_version).await;
+    }
+    for key in ["a", "b"] {
+        let put = cluster.members[0].client().put(key, "1").await;
+        put.expect("the cluster works");
+    }
+    (cluster, wrong)
+}
+
+/// Like [`start`], but the first member is a process, too.
+async fn start_processes(directory: &Path) -> Cluster {
+    let (mut cluster, wrong) = start(directory, FAST).await;
+    // Without a further entry, the member would see no need for a checkpoint.
+    let put = cluster.members[0].client().put("z", "1").await;
+    put.expect("the cluster works");
+    let member = &cluster.members[0];
+    eventually("a checkpoint", LIMIT, async || {
+        member.client().call(DefragmentRequest {}).await.ok()?;
+        files(&member.files(), "checkpoint-").pop()
+    })
+    .await;
+    wrong.stop().await;
+    cluster.members[0].start();
+    cluster.wait_until_caught_up().await;
+    cluster
+}
+
+/// The version of the key differs on the first member. If that leads, the outcome may be unknown.
+async fn put_with_two_outcomes(member: &Member) {
+    let _ = member.client().put("a", "2").await;
+}
+
+#[test]
+fn a_member_whose_entry_has_another_outcome_stops() {
+    run(async |directory| {
+        let mut cluster = start_processes(&directory).await;
+        put_with_two_outcomes(&cluster.members[1]).await;
+        assert_eq!(cluster.members[0].ends(LIMIT).await.code(), Some(1));
+        let error = cluster.members[0].fails_to_start().await;
+        assert!(error.contains(DIVERGED), "{error}");
+        assert!(error.contains("running hash"), "{error}");
+
+        let client = cluster.members[1].client();
+        eventually("a put", LIMIT, async || client.put("c", "1").await.ok()).await;
+        assert_eq!(client.alarms().await.expect("alarms can be read"), []);
+        assert!(client.metric("quorate_hash_mismatches_total").await > 0.0);
+        doctor::finds(&cluster.members[1], "warning members-differed").await;
+    });
+}
+
+#[test]
+fn two_members_that_differ_raise_the_alarm_until_the_third_one_decides() {
+    run(async |directory| {
+        let mut cluster = start_processes(&directory).await;
+        cluster.members[2].kill();
+        let client = cluster.members[1].client().clone();
+        eventually("a put", LIMIT, async || client.put("c", "1").await.ok()).await;
+        put_with_two_outcomes(&cluster.members[1]).await;
+        let alarm = eventually("the alarm", LIMIT, async || {
+            client.alarms().await.ok()?.pop()
+        })
+        .await;
+        assert_eq!((alarm.alarm(), alarm.member_id), (AlarmType::Corrupt, 0));
+        cluster.members[2].start();
+        assert_eq!(cluster.members[0].ends(LIMIT).await.code(), Some(1));
+        assert!(cluster.members[0].log().contains(DIVERGED));
+    });
+}
+
 #[test]
 fn a_member_with_other_keys_is_found() {
     run(async |directory| {
-        let flags = ["--corrupt-check-time=100ms"];
-        let mut cluster = Cluster::stopped(&directory, 3, &flags);
-        let corrupted = Corrupted {
-            state: Mutex::new(Some(StateMachine::new())),
-            first_put: OnceLock::new(),
-        };
-        let wrong = InProcess::start_observed(&cluster.members[0], Arc::new(corrupted));
-        cluster.members[1..].iter_mut().for_each(Member::start);
-
-        for member in &cluster.members {
-            member.serves().await;
-        }
+        let (mut cluster, wrong) = start(&directory, &["--corrupt-check-time=100ms"]).await;
         let client = cluster.members[1].client().clone();
-        client.put("a", "1").await.expect("the cluster works");
-        client.put("b", "1").await.expect("the cluster works");
+        // No entry touches the keys that differ, so the running hashes stay equal.
         let refused = eventually("writes are refused", LIMIT, async || {
-            client.put("a", "2").await.err()
+            client.put("c", "2").await.err()
         })
         .await;
         assert_eq!(refused.code(), Code::DataLoss, "{refused}");

@@ -30,21 +30,7 @@ struct Scene {
 
 impl Scene {
     async fn start(directory: &Path) -> Self {
-        let mut cluster = Cluster::stopped(directory, 3, FLAGS);
-        let (mut proxies, mut named) = (Vec::new(), Vec::new());
-        for member in &cluster.members {
-            let proxy = Proxy::start(member.peer_port()).await;
-            named.push(format!("{}={}", member.name(), proxy.url()));
-            proxies.push(proxy);
-        }
-        for (member, proxy) in cluster.members.iter_mut().zip(&proxies) {
-            let advertised = format!("--initial-advertise-peer-urls={}", proxy.url());
-            member.add_flags(&[
-                &advertised,
-                &format!("--initial-cluster={}", named.join(",")),
-            ]);
-            member.start();
-        }
+        let (cluster, proxies) = Cluster::behind_proxies(directory, 3, FLAGS).await;
         // This is the last entry that the members write by themselves.
         let leader = cluster.leader().await;
         cluster.members[leader]

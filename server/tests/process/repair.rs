@@ -4,7 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use crate::{
     harness::{Acknowledged, Cluster, FAST, Member, Writers, assert_kept, eventually, run},
-    storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip},
+    storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip, flip_in_last},
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -74,14 +74,36 @@ fn an_acknowledged_last_batch_is_repaired_as_soon_as_there_is_a_majority() {
         put.expect("two members are a majority");
         cluster.members[follower].kill();
         let segment = cluster.members[follower].files().join(FIRST_SEGMENT);
-        let content = fs::read(&segment).expect("readable");
-        let value = content.windows(5).rposition(|it| it == b"batch");
-        flip(&segment, value.expect("the put is in the log") as u64);
+        flip_in_last(&segment, b"batch");
         let error = cluster.members[follower].fails_to_start().await;
         assert!(error.contains("needs a majority"), "{error}");
         cluster.members[other].start();
         assert_repairs(&mut cluster.members[follower], &acknowledged).await;
         let kvs = cluster.members[follower].client().local("last").await;
+        assert_eq!(kvs.expect("it answers").len(), 1);
+    });
+}
+
+#[test]
+fn a_damaged_last_batch_is_not_cut_while_its_leader_is_down() {
+    run(async |directory| {
+        let (mut cluster, acknowledged) = start(&directory).await;
+        let a = cluster.leader().await;
+        let [b, c] = [1, 2].map(|next| (a + next) % 3);
+        cluster.members[c].kill();
+        let put = cluster.members[a].client().put("last", "batch").await;
+        put.expect("two members are a majority");
+        cluster.members[b].kill();
+        flip_in_last(&cluster.members[b].files().join(FIRST_SEGMENT), b"batch");
+        assert!(cluster.members[a].stop().await.success());
+
+        // These two would be a majority without the put.
+        cluster.members[c].start();
+        let error = cluster.members[b].fails_to_start().await;
+        assert!(error.contains("needs a majority"), "{error}");
+        cluster.members[a].start();
+        assert_repairs(&mut cluster.members[b], &acknowledged).await;
+        let kvs = cluster.members[b].client().local("last").await;
         assert_eq!(kvs.expect("it answers").len(), 1);
     });
 }

@@ -120,6 +120,13 @@ pub(crate) fn flip(path: &Path, offset: u64) {
     file.write_all_at(&byte, offset).expect("writable");
 }
 
+/// Flips a bit in the first byte of the last occurrence of a text.
+pub(crate) fn flip_in_last(path: &Path, text: &[u8]) {
+    let content = fs::read(path).expect("readable");
+    let place = content.windows(text.len()).rposition(|it| it == text);
+    flip(path, place.expect("the file has the text") as u64);
+}
+
 fn truncate(path: &Path, len: u64) {
     open(path).set_len(len).expect("writable");
 }
@@ -196,8 +203,34 @@ fn incomplete_end_of_the_log_is_truncated() {
         flip(&segment, last as u64 + 10);
         let cut = format!("/{FIRST_SEGMENT}: truncated at offset {last}: batch checksum mismatch");
         stopped
-            .assert_starts(&[&cut, WARN, "had not been acknowledged"])
+            .assert_starts(&[&cut, WARN, "nothing shows that this batch was complete"])
             .await;
+    });
+}
+
+#[test]
+fn a_single_member_with_a_damaged_last_batch_stops_until_the_loss_is_accepted() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let member = &mut cluster.members[0];
+        member.wait_for_log("cluster version set").await;
+        for (key, value) in [("k/1", "kept"), ("k/2", "the last write")] {
+            member.client().put(key, value).await.expect("it serves");
+        }
+        member.kill();
+        flip_in_last(&member.files().join(FIRST_SEGMENT), b"the last write");
+        for _ in 0..2 {
+            let error = member.fails_to_start().await;
+            assert!(error.contains("the end of the log is lost"), "{error}");
+            assert!(error.contains("--force-new-cluster"), "{error}");
+        }
+        member.add_flags(&["--force-new-cluster"]);
+        member.start();
+        member.serves().await;
+        let kvs = member.client().local("k/").await.expect("it serves");
+        assert_eq!(kvs.len(), 1);
+        let kept = fs::read(&files(&member.files(), "damaged-log-")[0]).expect("readable");
+        assert!(kept.windows(13).any(|it| it == b"he last write"));
     });
 }
 

@@ -1,5 +1,6 @@
 // Preloaded into a member by syncs.rs. A sync fails if the file $FAIL_SYNCS exists and contains the beginning of the
-// path that is synced, or, after a "=", the whole path.
+// path that is synced, or, after a "=", the whole path. If it contains "+" and a number, each sync takes this many
+// milliseconds longer instead.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <limits.h>
@@ -15,6 +16,7 @@ static int must_fail(int descriptor) {
   if (!file) return 0;
   size_t length = fread(wanted, 1, sizeof wanted - 1, file);
   fclose(file);
+  if (wanted[0] == '+') usleep(1000 * atoi(wanted + 1));
   snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
   if (length == 0 || readlink(link, path, sizeof path - 1) < 0) return 0;
   return wanted[0] == '=' ? strcmp(path, wanted + 1) == 0 : strncmp(path, wanted, length) == 0;

@@ -1,5 +1,5 @@
 //! The real disk syncs, and the member depends on the result. A kill cannot show this, because the
-//! system keeps unsynced data. So a preloaded library lets the system's syncs fail.
+//! system keeps unsynced data. So a preloaded library lets the system's syncs fail, or take long.
 
 #![cfg(target_os = "linux")]
 
@@ -84,5 +84,30 @@ fn a_member_does_not_start_without_a_sync_of_its_directory() {
             "{}",
             member.log()
         );
+    });
+}
+
+#[test]
+fn a_leader_is_elected_although_all_syncs_are_slow() {
+    run(async |directory| {
+        let cluster = Cluster::stopped(&directory, 3, &[]);
+        let members = &cluster.members;
+        let mut processes: Vec<_> = members.iter().map(|it| start(it, &directory)).collect();
+        for member in members {
+            // From then on, a vote takes two syncs.
+            let has_copy = async || member.files().join("vote").exists().then_some(());
+            eventually("the copy of the vote", LIMIT, has_copy).await;
+        }
+        let (leader_id, mut leader) = (members[0].serves().await.leader, 0);
+        while members[leader].id().await != leader_id {
+            leader += 1;
+        }
+        fs::write(switch(&directory), "+300").expect("writable");
+        processes.remove(leader).kill();
+        processes.push(start(&members[leader], &directory));
+        for member in members {
+            let put = async || member.client().put("a", "1").await.ok();
+            eventually("a put", 2 * LIMIT, put).await;
+        }
     });
 }

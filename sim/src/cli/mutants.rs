@@ -9,10 +9,11 @@ use std::{
 };
 
 use clap::Args;
+use quorate_core::probe::Point;
 
 use super::{
     Result, Settings, at_path,
-    case::{Case, reports},
+    case::{Case, Report, reports},
     cause::is_oracle,
     keep::{self, KEPT_PLANS},
     read, say, seeds, shrink, write,
@@ -70,7 +71,7 @@ fn kept_plans() -> Result<BTreeMap<String, Vec<PathBuf>>> {
 struct Found {
     runs: usize,
     case: Case,
-    /// The oracle, or `panic`.
+    /// The oracle, `panic`, or `the members`.
     by: String,
 }
 
@@ -98,7 +99,7 @@ pub(super) fn mutants(args: &MutantsArgs) -> Result<bool> {
             let plans = (plans.into_iter().flatten()).map(|path| Case::of_file(path, Some(mutant)));
             let seeds = seeds.map(|seed| Case::of_seed(seed, mutant.focus, Some(mutant)));
             let cases: Vec<Case> = plans.chain(seeds).collect();
-            searches.push(search(&cases, &args.settings)?);
+            searches.push(search(mutant, &cases, &args.settings)?);
         }
         if let [Ok(found)] = searches.as_slice()
             && let Some(seed) = found.case.generating_seed()
@@ -132,25 +133,36 @@ pub(super) fn mutants(args: &MutantsArgs) -> Result<bool> {
 }
 
 /// Runs plans with the bug until one fails, and then this one without the bug.
-fn search(cases: &[Case], settings: &Settings) -> Result<Search> {
+fn search(mutant: Mutant, cases: &[Case], settings: &Settings) -> Result<Search> {
     let mut failed = None;
     for (at, report) in reports(cases, settings)?.enumerate() {
-        if let Some(cause) = report?.cause() {
-            failed = Some((at, cause));
+        if let Some(by) = finder(mutant, &report?) {
+            failed = Some((at, by));
             break;
         }
     }
-    let Some((at, cause)) = failed else {
+    let Some((at, by)) = failed else {
         return Ok(Err(format!("survived {}", cases.len())));
     };
     let case = cases[at].clone();
     let clean = case.without_bug();
-    if clean.in_child(settings)?.cause().is_some() {
+    let report = clean.in_child(settings)?;
+    if !report.is_ok || finder(mutant, &report).is_some() {
         return Ok(Err(format!("{} fails without it", clean.title())));
     }
-    let by = cause.split(':').next().filter(|name| is_oracle(name));
-    let (runs, by) = (at + 1, by.unwrap_or("panic").to_owned());
+    let runs = at + 1;
     Ok(Ok(Found { runs, case, by }))
+}
+
+/// Returns who has found the bug in this run.
+fn finder(mutant: Mutant, report: &Report) -> Option<String> {
+    if mutant.is_for_the_members() {
+        let has_stopped = report.has_reached(Point::HashOutvoted.name());
+        return has_stopped.then(|| "the members".to_owned());
+    }
+    let cause = report.cause()?;
+    let oracle = cause.split(':').next().filter(|name| is_oracle(name));
+    Some(oracle.unwrap_or("panic").to_owned())
 }
 
 fn row(name: &str, searches: &[Search]) -> String {

@@ -1,7 +1,10 @@
 //! A member: the server library on a simulated node, with a disk that survives restarts.
 
 use std::{
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -18,7 +21,7 @@ use quorate_server::{
 };
 
 use super::{
-    Flags, Lineage, Start,
+    Flags, Lineage, Remedy, Start,
     confirmations::MemberAudit,
     gauges::Gauges,
     holdings, logging,
@@ -62,6 +65,7 @@ struct Life {
     setup: Mutex<Setup>,
     tuning: Tuning,
     disk: SimDisk,
+    flips_hash: Arc<AtomicBool>,
     state: Mutex<State>,
 }
 
@@ -81,6 +85,8 @@ struct State {
     halted: Option<String>,
     /// Whether it halted because it could not join its cluster.
     was_not_joined: bool,
+    /// What its last start has told the operator to do, if that has failed.
+    remedy: Option<Remedy>,
     /// Whether its machine is switched off until the operator starts it again.
     has_failed: bool,
     /// Whether it waits for [`Member::restart`].
@@ -112,6 +118,7 @@ impl Member {
             plan: plan.clone(),
             tuning: tuning(plan, number),
             disk: SimDisk::new(plan.seed, number, plan.cluster.fsync_us),
+            flips_hash: Arc::default(),
             state: Mutex::default(),
         });
         let born = life.clone();
@@ -274,14 +281,26 @@ impl Member {
     }
 
     /// Restarts a member that halted, while the only fault that allowed it to halt is still active.
-    pub fn restart_halted(&self) {
+    /// Returns whether it restarts.
+    pub fn restart_halted(&self) -> bool {
         let mut state = self.life.state();
         if state.excuses > 1 || state.halted.take().is_none() {
-            return;
+            return false;
         }
         state.excused = false;
         drop(state);
         Handle::current().restart(self.node);
+        true
+    }
+
+    /// What its last start has told the operator to do, if that has failed.
+    pub fn remedy(&self) -> Option<Remedy> {
+        self.life.state().remedy
+    }
+
+    /// Sets whether a bit of the running hash flips when the member next applies an entry.
+    pub fn set_flips_hash(&self, flips: bool) {
+        self.life.flips_hash.store(flips, Relaxed);
     }
 
     /// Pauses the member's node.
@@ -357,6 +376,7 @@ impl Life {
             Ok(server) => server,
             Err(error) => {
                 self.state().was_not_joined = matches!(error, StartError::Join(_));
+                self.state().remedy = Remedy::of(&error);
                 return self.halt(start, &format!("failed to start: {error}"));
             }
         };
@@ -381,7 +401,7 @@ impl Life {
             state.member_id = Some(node.member_id());
             state.server = Some(node.clone());
             state.stop = stop.clone();
-            state.has_stopped = false;
+            (state.has_stopped, state.remedy) = (false, None);
         }
         let told = holdings::tell(self.number, start + 1, node.clone(), recorder.clone());
         madsim::task::spawn(told);
@@ -414,6 +434,7 @@ impl Life {
             member: self.number,
             lineage: lineage.clone(),
             gauges,
+            flips_hash: self.flips_hash.clone(),
         };
         let traffic = MemberTraffic {
             member: self.number,

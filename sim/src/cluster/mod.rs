@@ -12,6 +12,7 @@ mod options;
 mod points;
 mod proposals;
 mod reference;
+mod remedy;
 mod scrapes;
 mod traffic;
 mod values;
@@ -22,6 +23,7 @@ pub use self::{
     backups::{BUMP_REVISION, BackupStore},
     lineage::Lineage,
     points::Points,
+    remedy::Remedy,
     values::with_all_values,
 };
 pub use member::Member;

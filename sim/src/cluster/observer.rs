@@ -1,6 +1,9 @@
 //! Records the entries that a member applies.
 
-use std::sync::Arc;
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use quorate_core::{
     Applied, Command, Entry, LeaseChange, StateMachine,
@@ -10,7 +13,7 @@ use quorate_core::{
 use quorate_replication::replica::{Observer, Replica};
 
 use super::{Lineage, gauges::Gauges, options};
-use crate::history::{self, Told, What, without_password, without_prev};
+use crate::history::{self, Incident, Told, What, without_password, without_prev};
 
 /// Computing the state hash reads all revisions of all keys. With up to this many revisions, it is
 /// computed after each entry, and less often the more revisions there are.
@@ -21,6 +24,8 @@ pub(super) struct ApplyObserver {
     pub(super) member: u64,
     pub(super) lineage: Arc<Lineage>,
     pub(super) gauges: Arc<Gauges>,
+    /// Whether a bit of the running hash is about to flip.
+    pub(super) flips_hash: Arc<AtomicBool>,
 }
 
 impl Observer for ApplyObserver {
@@ -82,6 +87,14 @@ impl Observer for ApplyObserver {
     fn settled(&self, replica: &Replica) {
         if replica.with_state(is_sampled) {
             replica.validate();
+        }
+        if let Some(mark) = replica.running_hash.latest()
+            && self.flips_hash.swap(false, Relaxed)
+        {
+            let member = self.member;
+            self.lineage.recorder.fault(Incident::HashFlips { member });
+            let flipped = Some(mark.hash ^ 1);
+            replica.running_hash.restart(mark.index, flipped);
         }
     }
 }

@@ -5,7 +5,7 @@ use quorate_storage::DAMAGED_PREFIX;
 use super::{CHECKPOINTS, SEGMENT_HEADER_BYTES, SEGMENTS, SimDisk};
 
 /// First bytes of a log batch.
-const BATCH_MAGIC: &[u8] = b"QBAT";
+pub(super) const BATCH_MAGIC: &[u8] = b"QBAT";
 
 /// Probability, in percent, that the newest checkpoint is damaged if there is an older one.
 const NEWEST_ROTS_PERCENT: u64 = 50;
@@ -64,7 +64,7 @@ impl SimDisk {
 
     /// Returns the intact checkpoints, with the newest one last, and the intact log segments in
     /// use, in order.
-    fn sound_files(&self) -> (Vec<String>, Vec<String>) {
+    pub(super) fn sound_files(&self) -> (Vec<String>, Vec<String>) {
         let mut names = self.content.names();
         names.retain(|name| !self.health().rotten.contains(name));
         let in_use = |name: &&String| {

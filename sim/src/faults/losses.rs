@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use madsim::time::{TimeHandle, sleep};
+use quorate_net::{OpenConnections, swallow_link};
 use tokio::sync::Mutex;
 
 use super::{Injector, network::both_ways, operations::LATE_ALARM};
 use crate::{
-    history::{DiskFault, Incident, ProcessEvent},
+    cluster::member_ip,
+    history::{ConnectionFault, DiskFault, Incident, ProcessEvent},
     plan::{AlarmName, Loss, LossKind, Plan},
     workload::Session,
 };
@@ -34,6 +36,21 @@ impl Injector {
                     let disk = self.cluster.member(member).disk();
                     disk.stall_until(TimeHandle::current().elapsed() + FOR_EVER);
                     self.disk_breaks(member, DiskFault::StallsForGood);
+                }
+                LossKind::RefusesPeers => {
+                    for other in (1..=self.cluster.len()).filter(|other| *other != member) {
+                        let (from, to) = (member_ip(other), member_ip(member));
+                        self.links.refuse((from, to), true);
+                        OpenConnections::between(from, to).reset();
+                    }
+                    let refuses = ConnectionFault::Refuses(member);
+                    self.recorder.fault(Incident::ConnectionFails(refuses));
+                }
+                LossKind::Deaf => {
+                    for from in (1..=self.cluster.len()).filter(|other| *other != member) {
+                        swallow_link(member_ip(from), member_ip(member));
+                        self.recorder.fault(Incident::Held { from, to: member });
+                    }
                 }
             }
         }

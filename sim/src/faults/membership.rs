@@ -183,7 +183,10 @@ impl Injector {
     /// members that must recover. All faults must be over.
     pub async fn settle_members(&self, plan: &Plan) -> Vec<u64> {
         let time = Duration::from_millis(plan.schedule.quiet_ms);
-        if plan.has_procedures() {
+        if plan.needs_remedies() {
+            self.apply_remedies().await;
+        }
+        if plan.has_procedures() || plan.needs_remedies() {
             return self.settle_lineage(time).await;
         }
         if plan.cluster.spares == 0 {

@@ -1,6 +1,7 @@
 //! Injects the faults of a plan at their times, and ends them again.
 
 mod connections;
+mod damage;
 mod directories;
 mod disks;
 mod leaders;
@@ -26,6 +27,7 @@ use madsim::{
     task::NodeId,
     time::{TimeHandle, sleep},
 };
+use quorate_core::Import;
 use tokio::sync::{Mutex, RwLock};
 
 pub use links::Links;
@@ -35,11 +37,15 @@ use disks::Operation;
 use crate::{
     cluster::Cluster,
     disk::BadReads,
+    history::Incident,
     plan::{Fault, Plan, Target},
     programs::Hosts,
     recorder::Recorder,
     workload::{Clients, Session, Users},
 };
+
+/// Syncs of this duration count as a fault even if they are the usual ones, in microseconds.
+const SLOW_FSYNC_US: u64 = 100_000;
 
 /// Injects faults into a cluster. Clones share the same state.
 #[derive(Clone)]
@@ -60,6 +66,8 @@ pub struct Injector {
     member_changes: Arc<RwLock<()>>,
     /// Number of members that have not repaired their logs yet.
     damaged: Arc<AtomicU64>,
+    /// What the operator restores if no data directory of the newest cluster can be read.
+    backup: Arc<std::sync::Mutex<Option<Import>>>,
 }
 
 impl Injector {
@@ -80,6 +88,7 @@ impl Injector {
             patience: Duration::from_millis(schedule.run_ms + schedule.quiet_ms),
             member_changes: Arc::default(),
             damaged: Arc::default(),
+            backup: Arc::default(),
         }
     }
 
@@ -103,6 +112,12 @@ impl Injector {
         let (plan, mut faults) = (&self.plan, Vec::new());
         if plan.cluster.release.is_some() {
             madsim::task::spawn(self.clone().upgrade_refused_members());
+        }
+        if plan.needs_remedies() {
+            madsim::task::spawn(self.clone().supervise_all());
+        }
+        if plan.cluster.fsync_us.max() >= SLOW_FSYNC_US {
+            self.recorder.fault(Incident::AllSyncsSlow);
         }
         for (number, timed) in (1..).zip(&plan.schedule.faults) {
             sleep_until_ms(timed.at_ms).await;
@@ -158,6 +173,18 @@ impl Injector {
                 down_ms,
                 for_ms,
             } => self.wipe(target, ms(down_ms), ms(for_ms)).await,
+            Fault::Damage {
+                target,
+                part,
+                how,
+                power,
+                ..
+            } => self.damage(target, (part, how), power, time).await,
+            Fault::SetBack {
+                target,
+                age_ms,
+                down_ms,
+            } => self.set_back(target, ms(age_ms), ms(down_ms)).await,
 
             other => self.inject_further(number, other, time, operator).await,
         }
@@ -205,6 +232,7 @@ impl Injector {
             } => self.rot_values(target, percent, time).await,
             Fault::LoseValueFile { target, .. } => self.lose_value_file(target, time).await,
 
+            Fault::FlipHash { target } => self.flip_hash(target),
             Fault::Node { node, fault, .. } => self.disturb_node(&node, fault, time).await,
 
             Fault::Defragment { target } => self.defragment(target),

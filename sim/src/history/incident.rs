@@ -93,6 +93,11 @@ pub enum Incident {
     ConnectionFails(ConnectionFault),
     /// This fault is over.
     ConnectionMended(ConnectionFault),
+    /// A bit flips in the running hash of a member.
+    HashFlips {
+        /// The member.
+        member: u64,
+    },
     /// The operator raises an alarm.
     AlarmRaised {
         /// The kind of alarm.
@@ -185,6 +190,22 @@ pub enum DiskFault {
     IsWiped,
     /// The data directory was replaced by an older copy.
     HasOldCopy,
+    /// A sector becomes zero.
+    IsZeroed {
+        /// The name of the file.
+        file: String,
+        /// The position of a byte in the sector.
+        offset: u64,
+    },
+    /// Reads of a sector fail until it is written again.
+    IsUnreadable {
+        /// The name of the file.
+        file: String,
+        /// The position of a byte in the sector.
+        offset: u64,
+    },
+    /// The data directory was replaced by an older copy for good, which nobody may be able to notice.
+    IsSetBack,
 }
 
 /// Links that are cut.
@@ -266,7 +287,13 @@ impl Incident {
         match self {
             Self::Process { event, .. } => event.end().is_some(),
             // The end of bit rot is not recorded, since the member can use an older file instead.
-            Self::DiskBreaks { fault, .. } => !matches!(fault, DiskFault::Rots { .. }),
+            Self::DiskBreaks { fault, .. } => !matches!(
+                fault,
+                DiskFault::Rots { .. }
+                    | DiskFault::IsZeroed { .. }
+                    | DiskFault::IsUnreadable { .. }
+                    | DiskFault::IsSetBack
+            ),
             Self::SyncsSlow { .. }
             | Self::AllSyncsSlow
             | Self::Refused { .. }

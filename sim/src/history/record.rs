@@ -282,6 +282,8 @@ pub mod reason {
     pub const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
     /// Part of the reason why a member halts whose release is too old for the cluster.
     pub const TOO_OLD: &str = "server version is lower than determined cluster version";
+    /// Part of the reason why a member halts that has diverged.
+    pub const DIVERGED: &str = "has other data than its cluster";
     /// The user lacks the permission.
     pub const DENIED: &str = "etcdserver: permission denied";
     /// The request has no token.

@@ -34,7 +34,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
 }
 
 /// Checks that a write, and a linearizable read at each member, succeeds in time.
-fn check_service(history: &History, quiet: Quiet) -> Result<(), Finding> {
+pub(super) fn check_service(history: &History, quiet: Quiet) -> Result<(), Finding> {
     let operations = history.operations();
     let in_time: Vec<&Operation<'_>> = operations
         .iter()

@@ -247,7 +247,9 @@ fn hindrance(incident: &Incident) -> Option<(u64, u64)> {
         Incident::AlarmRaised {
             alarm: AlarmName::Corrupt,
             ..
-        } => Some((RETRY_NS, 0)),
+        }
+        // If no majority agrees, the members raise that alarm.
+        | Incident::HashFlips { .. } => Some((RETRY_NS, 0)),
         _ => None,
     }
 }

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Finding, ledger::Ledger, seconds};
+use super::{Finding, ledger::Ledger, recovery, seconds};
 use crate::history::{
     Beginning, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _, What,
     etcd_write, reason,
@@ -75,6 +75,10 @@ fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<
         return Ok(());
     };
     let promised = beginning.promised;
+    // After a loss, a directory can have uncommitted entries at the places of committed ones.
+    if beginning.how == Procedure::Forced && recovery::before_set_back(parent).is_some() {
+        return Ok(());
+    }
     if promised > ledger.last() {
         // `--force-new-cluster` keeps entries that were not committed.
         return match beginning.how {

@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 use quorate_core::auth::AuthRequest;
 
-use self::Cause::{FailedSync, FailedWrite, FullDisk, Limit, PowerLoss, Rot, Stall, ValueDamage};
+use self::Cause::{
+    FailedSync, FailedWrite, FullDisk, Limit, PowerLoss, Rot, Stall, ValueDamage, WrongHash,
+};
 use super::{Finding, seconds};
 use crate::history::{
     DiskFault, History, Incident, Outcome, ProcessEvent, Record, Request, Severity, Told, What,
@@ -19,7 +21,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 36] = [
+const EXPECTED: [Expected; 42] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_server::peer_service",
@@ -53,6 +55,11 @@ const EXPECTED: [Expected; 36] = [
         "--force-new-cluster",
         Reason::Lineages,
     ),
+    warning(
+        "quorate_server::admission::repair",
+        "--force-new-cluster",
+        Reason::Own(&[Rot]),
+    ),
     // The simulated members have no certificates.
     warning(
         "quorate_server::server::serving",
@@ -82,6 +89,17 @@ const EXPECTED: [Expected; 36] = [
         "there is no leader",
         Reason::Trouble,
     ),
+    // A link works in one direction only.
+    warning(
+        "quorate_replication::raft::reach",
+        "the peer port of the leader cannot be reached",
+        Reason::Trouble,
+    ),
+    warning(
+        "quorate_server::node::members::transfer",
+        "the other members cannot reach the peer port",
+        Reason::Trouble,
+    ),
     // The disk is slow, stalled or full.
     warning(
         "quorate_replication::raft::disks",
@@ -106,11 +124,12 @@ const EXPECTED: [Expected; 36] = [
         "cannot record that this data directory was refused",
         Reason::Own(&[FailedWrite, FailedSync, FullDisk]),
     ),
-    // Recovery truncates a batch that was being written when the power failed.
+    // Recovery truncates a batch that was being written when the power failed, or a damaged one on which
+    // nobody relies.
     warning(
         "quorate_storage::log::recovery",
         "log-",
-        Reason::Own(&[PowerLoss, FailedWrite]),
+        Reason::Own(&[PowerLoss, FailedWrite, Rot]),
     ),
     // A client used a wrong password, or one that was changed in the meantime.
     warning(
@@ -188,6 +207,22 @@ const EXPECTED: [Expected; 36] = [
         "reserve space for cleaning",
         Reason::Own(&[FullDisk]),
     ),
+    // The members differ, and no majority agrees.
+    error(
+        "quorate_server::node::upkeep::corruption",
+        "found hash mismatch",
+        Reason::Any(&[WrongHash]),
+    ),
+    error(
+        "quorate_server::node::upkeep::corruption",
+        "CORRUPT alarm raised",
+        Reason::Any(&[WrongHash]),
+    ),
+    error(
+        "quorate_server::node::upkeep::corruption",
+        "cannot raise the CORRUPT alarm",
+        Reason::Any(&[WrongHash]),
+    ),
     // Shutdown does not wait for a blocked disk indefinitely.
     warning(
         "quorate_server::server",
@@ -226,6 +261,7 @@ enum Cause {
     FullDisk,
     Rot,
     ValueDamage,
+    WrongHash,
     /// The state is near a limit of the plan.
     Limit,
 }
@@ -244,12 +280,15 @@ impl Cause {
                 DiskFault::SyncFails => (*member, FailedSync),
                 DiskFault::Stalls(_) | DiskFault::StallsForGood => (*member, Stall),
                 DiskFault::IsFull(_) => (*member, FullDisk),
-                DiskFault::Rots { .. } => (*member, Rot),
+                DiskFault::Rots { .. }
+                | DiskFault::IsZeroed { .. }
+                | DiskFault::IsUnreadable { .. } => (*member, Rot),
                 DiskFault::ReadsFail(_) | DiskFault::ValuesRot(_) | DiskFault::LosesFile(_) => {
                     (*member, ValueDamage)
                 }
-                DiskFault::IsWiped | DiskFault::HasOldCopy => return None,
+                DiskFault::IsWiped | DiskFault::HasOldCopy | DiskFault::IsSetBack => return None,
             },
+            Incident::HashFlips { member } => (*member, WrongHash),
             _ => return None,
         })
     }
@@ -309,6 +348,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             .iter()
             .any(|entry| enables_auth(&entry.what)),
         has_begun: false,
+        are_disks_slow: false,
         last_fault_ns: 0,
         causes: Vec::new(),
         logins: BTreeMap::new(),
@@ -335,6 +375,8 @@ struct Past {
     lasts: bool,
     /// Whether there has been a fault. Before the first one, no member is lost.
     has_begun: bool,
+    /// Whether all disks are slow. An answer may then wait for more than an election timeout.
+    are_disks_slow: bool,
     /// Whether the run has members of other lineages.
     has_lineages: bool,
     /// Whether authentication is enabled at some time.
@@ -357,6 +399,9 @@ impl Past {
             What::Fault(incident) if incident.is_cause() => {
                 self.last_fault_ns = entry.at_ns;
                 self.has_begun = true;
+                if let Incident::AllSyncsSlow | Incident::AllSyncsMended = incident {
+                    self.are_disks_slow = *incident == Incident::AllSyncsSlow;
+                }
                 self.causes.extend(Cause::of(incident));
             }
             What::Invoke {
@@ -385,7 +430,7 @@ impl Past {
         let row = row.ok_or("is not in the table of expected messages")?;
         let mut causes = self.causes.iter();
         let is_there = match row.reason {
-            Reason::Trouble if self.lasts && self.has_begun => true,
+            Reason::Trouble if self.lasts && self.has_begun || self.are_disks_slow => true,
             Reason::Trouble => at_ns <= self.last_fault_ns + ECHO_NS,
             Reason::Own(kinds) => causes.any(|(at, kind)| *at == member && kinds.contains(kind)),
             Reason::Any(kinds) => causes.any(|(_, kind)| kinds.contains(kind)),

@@ -32,6 +32,7 @@ mod proposals;
 mod queues;
 mod raft;
 mod recipes;
+mod recovery;
 mod remaining;
 mod replica_equality;
 mod service;
@@ -55,18 +56,20 @@ pub struct Oracle {
 }
 
 enum Check {
-    /// Judges each lineage by itself.
+    /// Judges each lineage by itself, until a data directory is set back.
     Each(fn(&History) -> Result<(), Finding>),
+    /// Judges each lineage by itself, to its end.
+    Whole(fn(&History) -> Result<(), Finding>),
     /// Compares the lineages. Its findings cite the records of the whole history.
     All(fn(&[Lineage<'_>]) -> Result<(), Finding>),
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 27] = [
+pub const ORACLES: [Oracle; 28] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
-        check: Check::Each(panic::check),
+        check: Check::Whole(panic::check),
     },
     Oracle {
         name: "lineages",
@@ -207,18 +210,46 @@ pub const ORACLES: [Oracle; 27] = [
         promise: "After the last fault, all members agree and serve within a bounded time.",
         check: Check::Each(convergence::check),
     },
+    Oracle {
+        name: "recovery",
+        promise: "Even if acknowledged writes are lost, no answer has a value that nobody wrote, and the \
+                  members that go on agree and serve.",
+        check: Check::Whole(recovery::check),
+    },
 ];
+
+/// A history, divided for the oracles.
+struct Lineages<'a> {
+    all: Vec<Lineage<'a>>,
+    /// Directories are set back only before the operator begins another lineage.
+    first_before_set_back: Option<History>,
+}
+
+impl<'a> Lineages<'a> {
+    fn of(history: &'a History) -> Self {
+        let all = history.lineages();
+        Self {
+            first_before_set_back: recovery::before_set_back(&all[0].history),
+            all,
+        }
+    }
+}
 
 impl Oracle {
     /// Checks `history`.
     pub fn judge(&self, history: &History) -> Result<(), Violation> {
-        self.judge_lineages(&history.lineages())
+        self.judge_lineages(&Lineages::of(history))
     }
 
-    fn judge_lineages(&self, lineages: &[Lineage<'_>]) -> Result<(), Violation> {
+    fn judge_lineages(&self, lineages: &Lineages<'_>) -> Result<(), Violation> {
         let verdict = match self.check {
-            Check::All(check) => check(lineages),
-            Check::Each(check) => lineages.iter().try_for_each(|lineage| {
+            Check::All(check) => check(&lineages.all),
+            Check::Each(check) => lineages.all.iter().try_for_each(|lineage| {
+                let first = lineages.first_before_set_back.as_ref();
+                let before = first.filter(|_| lineage.number == FIRST_LINEAGE);
+                check(before.unwrap_or(&lineage.history)).map_err(|finding| finding.within(lineage))
+            }),
+            Check::Whole(check) => lineages.all.iter().try_for_each(|lineage| {
                 check(&lineage.history).map_err(|finding| finding.within(lineage))
             }),
         };
@@ -233,7 +264,7 @@ impl Oracle {
 
 /// Returns the violations that all oracles find in `history`.
 pub fn judge(history: &History) -> Vec<Violation> {
-    let lineages = history.lineages();
+    let lineages = Lineages::of(history);
     ORACLES
         .iter()
         .filter_map(|oracle| oracle.judge_lineages(&lineages).err())

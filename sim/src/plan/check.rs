@@ -109,6 +109,12 @@ impl Plan {
             Some("cluster.spares and damaged members are not supported together")
         } else if self.has_procedures() && !lost.is_empty() {
             Some("schedule.lost cannot be combined with `operate`")
+        } else if self.needs_remedies()
+            && (lost.len() + damaged.len() > 0 || self.cluster.release.is_some())
+        {
+            Some(
+                "damage, flip-hash and set-back cannot be combined with other losses or with cluster.release",
+            )
         } else if self.cluster.release.is_some()
             && (self.cluster.spares > 0 || self.has_procedures())
         {
@@ -130,6 +136,7 @@ impl Plan {
     fn keeps_all_copies(&self) -> bool {
         let (cluster, schedule) = (&self.cluster, &self.schedule);
         let has_damage = schedule.faults.iter().any(|timed| timed.fault.is_damage());
+        let has_damage = has_damage || self.needs_remedies();
         cluster.members >= 3 && cluster.spares == 0 && schedule.lost.is_empty() && !has_damage
     }
 
@@ -160,7 +167,7 @@ impl Plan {
             Some("needs three members, none of which is replaced, lost or damaged otherwise")
         } else if matches!(fault, Fault::Install { .. }) && self.cluster.release.is_none() {
             Some("needs cluster.release")
-        } else if !fault.suits_procedures() && self.has_procedures() {
+        } else if !self.steps().all(|step| fault.suits_step(step)) {
             Some("cannot be combined with `operate`")
         } else if let Fault::Node { node, fault, .. } = fault {
             self.wrong_node_fault(node, *fault)

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthStep, CrashAt, NodeFault, Release, Span, Step, Target};
+use super::{AuthStep, CrashAt, Harm, NodeFault, Part, Release, Span, Step, Target};
 
 mod properties;
 
@@ -456,6 +456,33 @@ pub enum Fault {
         release: Release,
         /// Whether the process is killed instead of stopped gracefully.
         kills: bool,
+        /// How long it stays down, in milliseconds.
+        down_ms: u64,
+    },
+    /// The process of a member ends, and one of its files is damaged, whatever else is.
+    Damage {
+        /// The member.
+        target: Target,
+        /// The damaged place.
+        part: Part,
+        /// The kind of damage.
+        how: Harm,
+        /// Whether the member loses its power instead of being killed.
+        power: bool,
+        /// How long it stays down, in milliseconds.
+        down_ms: u64,
+    },
+    /// A bit flips in the memory of a member, in its running hash, when it next applies an entry.
+    FlipHash {
+        /// The member.
+        target: Target,
+    },
+    /// Like `OldCopy`, but no other member needs to notice it, and the newest directory is gone.
+    SetBack {
+        /// The member.
+        target: Target,
+        /// Age of the copy when the member loses its power, in milliseconds.
+        age_ms: u64,
         /// How long it stays down, in milliseconds.
         down_ms: u64,
     },

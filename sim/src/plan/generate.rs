@@ -28,6 +28,9 @@ const ELECTION_STEPS: u64 = 10;
 /// Share of the default plans that are those of [`Focus::Lifecycle`], in percent.
 const LIFECYCLE_PERCENT: u64 = 10;
 
+/// Share of the others that are those of [`Focus::Anything`], in percent.
+const ANYTHING_PERCENT: u64 = 5;
+
 /// The faults to generate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Focus {
@@ -60,6 +63,9 @@ pub enum Focus {
     /// Checkpoints by the size of the log, automatic compaction, quotas and limits of the memory, during
     /// other faults.
     Production,
+    /// More than a cluster must survive: damage and old copies on any number of members, and very slow
+    /// disks. An operator then follows the errors.
+    Anything,
 }
 
 impl Plan {
@@ -68,6 +74,9 @@ impl Plan {
         let is_drawn = stream(seed, "focus").chance(LIFECYCLE_PERCENT);
         let focus = match focus {
             Focus::Everything if is_drawn => Focus::Lifecycle,
+            Focus::Everything if stream(seed, "unlimited").chance(ANYTHING_PERCENT) => {
+                Focus::Anything
+            }
             focus => focus,
         };
         let mut plan = Self {
@@ -99,6 +108,7 @@ impl Plan {
             Focus::Recipes => plan.add_recipes(),
             Focus::Upgrades => plan.add_upgrades(),
             Focus::Production => plan.add_production(),
+            Focus::Anything => plan.add_anything(),
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -232,7 +242,8 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
         | Focus::Values
         | Focus::Recipes
         | Focus::Upgrades
-        | Focus::Production => {}
+        | Focus::Production
+        | Focus::Anything => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding => members = 5,
         Focus::Failover | Focus::Repair | Focus::Discovery => members = stream.pick(&[3, 3, 5]),
@@ -274,10 +285,12 @@ mod tests {
 
     use crate::plan::{Fault, Focus, Plan};
 
-    /// Default plans, without those that `lifecycle` tests.
+    /// Default plans, without those of other focuses.
     fn plans(seeds: usize) -> impl Iterator<Item = Plan> {
         let plans = (0..).map(|seed| Plan::generate(seed, Focus::Everything));
-        let plans = plans.filter(|plan| !plan.has_procedures());
+        let plans = plans.filter(|plan| {
+            !plan.has_procedures() && *plan != Plan::generate(plan.seed, Focus::Anything)
+        });
         plans.take(seeds)
     }
 

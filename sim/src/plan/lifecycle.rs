@@ -8,7 +8,7 @@ use super::{Fault, Focus, Plan, Span, Stream, Takeover, Target, generate::WARM_U
 pub(super) const MACHINES: u64 = 6;
 
 /// A connection counts as stable for changes of the members after this time, in milliseconds.
-const STABLE_MS: u64 = 5_500;
+pub(super) const STABLE_MS: u64 = 5_500;
 
 /// Share of the plans in which one episode is a takeover of etcd, in percent.
 const TAKEOVER_PERCENT: u64 = 35;
@@ -136,8 +136,15 @@ impl Step {
 impl Plan {
     /// Whether the operator carries out procedures, so that there may be several lineages.
     pub fn has_procedures(&self) -> bool {
-        let mut faults = self.schedule.faults.iter();
-        faults.any(|timed| matches!(timed.fault, Fault::Operate { .. }))
+        self.steps().next().is_some()
+    }
+
+    pub(super) fn steps(&self) -> impl Iterator<Item = &Step> {
+        let faults = self.schedule.faults.iter();
+        faults.filter_map(|timed| match &timed.fault {
+            Fault::Operate { step } => Some(step),
+            _ => None,
+        })
     }
 
     /// Adds some episodes in the life of a cluster, among the usual faults.

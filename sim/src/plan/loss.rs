@@ -25,6 +25,20 @@ pub enum LossKind {
     CutOff,
     /// No sync of its disk completes any more. It may still be the leader.
     StalledDisk,
+    /// Its peer port refuses connections, but it can dial the others.
+    RefusesPeers,
+    /// It can dial the others and send to them, but receives nothing from them.
+    Deaf,
+}
+
+impl LossKind {
+    const ALL: [Self; 5] = [
+        Self::Down,
+        Self::CutOff,
+        Self::StalledDisk,
+        Self::RefusesPeers,
+        Self::Deaf,
+    ];
 }
 
 impl Plan {
@@ -38,7 +52,7 @@ impl Plan {
         let first = stream.between(0, members - 1);
         let loss = |at: u64| Loss {
             member: (first + at) % members + 1,
-            how: stream.pick(&[LossKind::Down, LossKind::CutOff, LossKind::StalledDisk]),
+            how: stream.pick(&LossKind::ALL),
         };
         let mut lost: Vec<Loss> = (0..most).map(loss).collect();
         lost.truncate(stream.between(1, most) as usize);

@@ -4,6 +4,7 @@
 //! such as latencies, think times and keys are drawn from random streams, which depend on its
 //! `seed`.
 
+mod anything;
 mod auth;
 mod backups;
 mod check;
@@ -32,6 +33,7 @@ pub mod text;
 
 use serde::{Deserialize, Serialize};
 
+pub use anything::{Harm, Part};
 pub use auth::{Access, Auth, AuthStep, ROOT};
 pub use backups::Backups;
 pub use check::Invalid;

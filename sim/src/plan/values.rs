@@ -92,7 +92,7 @@ impl Plan {
     }
 
     /// Makes files and checkpoints frequent, and lets clients compare values.
-    fn use_value_files(&mut self, stream: &mut Stream) {
+    pub(super) fn use_value_files(&mut self, stream: &mut Stream) {
         let (knobs, workload) = (&mut self.knobs, &mut self.workload);
         knobs.value_threshold = stream.pick(&[0, 16]);
         knobs.value_file_bytes = stream.magnitude(1, 32 << 10) - 1;
@@ -124,7 +124,7 @@ impl Plan {
     }
 }
 
-fn bad_reads(stream: &mut Stream, target: Target, for_ms: u64) -> Fault {
+pub(super) fn bad_reads(stream: &mut Stream, target: Target, for_ms: u64) -> Fault {
     Fault::BadReads {
         target,
         delay_ms: stream.magnitude(1, 200) - 1,

@@ -16,6 +16,7 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
     let members = || cluster.members.iter();
     let mut found: Vec<Finding> = members().filter_map(unreachable).collect();
     found.extend(leader(cluster));
+    found.extend(leader_port(cluster));
     found.extend(members().filter_map(lag));
     found.extend(tolerance(cluster));
     found.extend(elections(cluster));
@@ -27,7 +28,7 @@ fn unreachable(member: &Member) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "unreachable-member",
         cause: "It is stopped, was never started, or the network or TLS does not let the call through.",
-        next_step: "Start it, and read its log. If its data is lost, run `quorate member replace` on a new machine.",
+        next_step: "Start it, and do what its log says. If its data is lost, run `quorate member replace` on a new machine.",
     };
     let summary = format!("Member {} does not answer", name(member));
     let finding = || CHECK.found(Severity::Failure, summary, member.error.clone());
@@ -47,6 +48,19 @@ fn leader(cluster: &Cluster<'_>) -> Option<Finding> {
         true => "The cluster has no leader",
         false => "Some members are cut off from the leader",
     };
+    Some(CHECK.found(Severity::Failure, summary, evidence))
+}
+
+fn leader_port(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "unreachable-leader",
+        cause: "The leader's peer URL is wrong, or a proxy or firewall in front of it has failed. These members \
+                serve no writes.",
+        next_step: "Repair the leader's peer port. Start missing members, so that another one can lead.",
+    };
+    let cut_off = cluster.details().filter(|(_, it)| it.is_cut_off);
+    let evidence = list(cut_off.map(|(name, _)| format!("{name} cannot call the leader")))?;
+    let summary = "The peer port of the leader cannot be reached";
     Some(CHECK.found(Severity::Failure, summary, evidence))
 }
 

@@ -15,6 +15,7 @@ const BACKUP_TIME_MAX_S: f64 = 600.0;
 pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
     let mut found = alarms(cluster);
     found.extend(hashes(cluster));
+    found.extend(mismatches(cluster));
     found.extend(damaged_values(cluster));
     found.extend(missing_backups(cluster));
     found.extend(old_backup(cluster));
@@ -88,6 +89,23 @@ fn hashes(cluster: &Cluster<'_>) -> Option<Finding> {
     let summary = "The keys of some members were not compared";
     let is_incomplete = cluster.compares_hashes && all > 1 && compared < all;
     is_incomplete.then(|| UNCOMPARED.found(Severity::Note, summary, evidence))
+}
+
+fn mismatches(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "members-differed",
+        cause: "Faulty memory, a data directory that was set back, or a bug. A member that differs from a majority stops.",
+        next_step: "Do what the log of the member that has stopped says. Its files may have the only copy of some \
+                    writes: save them with `quorate export` before you replace it.",
+    };
+    let noticed = cluster.details().filter(|(_, it)| it.hash_mismatches > 0);
+    let each =
+        noticed.map(|(name, _)| format!("{name} has seen another running hash since its start"));
+    Some(CHECK.found(
+        Severity::Warning,
+        "Some members had different data",
+        list(each)?,
+    ))
 }
 
 fn damaged_values(cluster: &Cluster<'_>) -> Option<Finding> {

@@ -84,7 +84,12 @@ impl Applier {
         let checkpoints = storage.checkpoints.clone();
         let meta = match checkpoints.latest() {
             None => SnapshotMeta::default(),
-            Some(latest) => StoredSnapshot::open(&checkpoints, latest).await?.meta()?,
+            Some(latest) => {
+                let snapshot = StoredSnapshot::open(&checkpoints, latest).await?;
+                let (index, hash) = (latest.position.entry_index(), snapshot.running_hash()?);
+                replica.running_hash.restart(index, hash);
+                snapshot.meta()?
+            }
         };
         Ok(Self {
             replica,
@@ -184,6 +189,7 @@ impl Applier {
     async fn replace_state(&self, snapshot: StoredSnapshot) -> io::Result<()> {
         self.replica.metrics.set_restoring(true);
         let (position, bytes) = (snapshot.read().position(), snapshot.content().bytes);
+        let running_hash = snapshot.running_hash()?;
         let machine = snapshot.into_state(&self.replica.values).await?;
         check_version(machine.cluster_version(), self.version)?;
         let index = machine.applied_index();
@@ -194,6 +200,7 @@ impl Applier {
         );
         tracing::info!(index, bytes, "state replaced by a snapshot");
         probe!(SnapshotInstalled);
+        self.replica.running_hash.restart(index, running_hash);
         self.replica.replace(machine, bytes);
         self.replica.metrics.set_restoring(false);
         Ok(())
@@ -249,6 +256,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 last_log_id: self.last_applied,
                 last_membership: self.membership.clone(),
             },
+            running_hash: self.replica.running_hash.latest().map(|it| it.hash),
             view: Some(self.replica.view()),
         }
     }

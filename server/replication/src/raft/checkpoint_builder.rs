@@ -32,6 +32,8 @@ pub(super) struct CheckpointBuilder {
     pub(super) chunk_bytes: usize,
     pub(super) replica: Arc<Replica>,
     pub(super) meta: SnapshotMeta,
+    /// The running hash after the last entry of the view.
+    pub(super) running_hash: Option<u32>,
     /// `None` after the checkpoint is written. Dropping the view may free large parts of an old
     /// state.
     pub(super) view: Option<View>,
@@ -78,7 +80,8 @@ impl CheckpointBuilder {
             values.write_up_to(view.revision()).await?;
         }
         let mut writer = {
-            let membership = convert::stored_membership_to_wire(&self.meta.last_membership);
+            let mut membership = convert::stored_membership_to_wire(&self.meta.last_membership);
+            membership.running_hash = self.running_hash;
             snapshot::begin(&self.checkpoints, self.meta.last_log_id, &membership, large).await?
         };
         let (view, chunk_bytes) = (view.clone(), self.chunk_bytes);

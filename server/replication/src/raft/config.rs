@@ -13,11 +13,8 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3600);
 /// intervals.
 const APPEND_PATIENCE_HEARTBEATS: u32 = 10;
 
-/// Minimum of openraft's random election timeout, as a fraction of the configured one. The rest of
-/// the configured timeout is the maximum, and also the leader's lease. The closer minimum and
-/// maximum are, the sooner an election starts, but the more often two members start one at the same
-/// time: with 0.45, votes were split in 4 of 16 elections on a busy machine.
-const SHORTEST_TIMEOUT_ELECTIONS: f64 = 0.4;
+/// How long the answer to a heartbeat may take, in election timeouts. The next heartbeat waits for it.
+const HEARTBEAT_PATIENCE_ELECTIONS: f64 = 0.4;
 
 /// How long the answer to an append request may take.
 pub(super) fn append_patience(options: &ConsensusOptions) -> Duration {
@@ -57,20 +54,19 @@ pub struct ConsensusOptions {
 /// # Errors
 /// The intervals do not match.
 pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
-    // openraft waits for the leader's lease, which is as long as the maximum timeout, and then for
-    // a random timeout. So no member starts an election before a full election timeout without
-    // contact, as in etcd, and every member starts one after 1.2 election timeouts at the latest.
-    let shortest = options.election_timeout.mul_f64(SHORTEST_TIMEOUT_ELECTIONS);
-    let longest_ms = millis(options.election_timeout) - millis(shortest);
+    let timeout = options.election_timeout;
+    let heartbeat_patience = timeout.mul_f64(HEARTBEAT_PATIENCE_ELECTIONS);
     Config {
         cluster_name: "quorate".to_owned(),
-        // The `heartbeat` module sends heartbeats instead. openraft checks its election timers
-        // every 13/64 of this interval: twelve times per election timeout.
+        // The modules `heartbeat` and `election` have these timers.
         enable_heartbeat: false,
-        heartbeat_interval: millis(shortest) - 1,
-        election_timeout_min: millis(shortest),
-        election_timeout_max: longest_ms,
-        enable_pre_vote: Some(true),
+        enable_elect: false,
+        heartbeat_interval: millis(heartbeat_patience) - 1,
+        // How long a candidate waits for a vote.
+        election_timeout_min: millis(timeout) - 1,
+        // How long a member gives no vote after a message of its leader, as in etcd, and how long a leader
+        // accepts proposals without answers of a majority.
+        election_timeout_max: millis(timeout),
         // A restarted leader must be elected again. If it resumed its term after losing an unsynced
         // tail, it would write other entries under log ids that followers already have.
         enable_leader_restore: Some(false),
@@ -129,8 +125,7 @@ mod tests {
             let config = config(&options).expect("valid");
             // Answers to heartbeats must count even if they take longer than a heartbeat interval.
             assert!(config.heartbeat_interval >= heartbeat_ms, "{config:?}");
-            let earliest_ms = config.election_timeout_max + config.election_timeout_min;
-            assert_eq!(earliest_ms, election_ms, "{config:?}");
+            assert_eq!(config.election_timeout_max, election_ms, "{config:?}");
             assert!(append_patience(&options) >= Duration::from_millis(config.heartbeat_interval));
         }
     }

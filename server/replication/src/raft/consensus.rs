@@ -18,12 +18,15 @@ use super::{
     contact::LeaderContact,
     convert,
     disks::Disks,
+    divergence::Verdict,
+    election::ElectionTimer,
     failover::Failover,
     founding, heartbeat,
     leadership::{LeaderWatch, Leadership},
     log_store::LogStore,
     network::Network,
     progress::Acknowledged,
+    reach::Reach,
     service::RaftService,
     snapshot::{receive::Receiver, send::Transfers},
     traffic::{Tap, TracedService},
@@ -50,6 +53,8 @@ pub struct Consensus {
     pub(super) leaders: LeaderWatch,
     pub(super) log_store: LogStore,
     pub(super) disks: Disks,
+    pub(super) reach: Reach,
+    pub(super) verdict: Verdict,
     pub(super) witnesses: Witnesses,
     pub(super) tap: Tap,
     /// The last term in which this member has started to transfer its leadership.
@@ -89,49 +94,43 @@ impl Consensus {
             // The replay may need a repair already.
             task::spawn(repair::run(storage.values.clone(), peers.clone()));
             let snapshots = Receiver::new(storage.state_files());
-            let applier = Applier::new(replica, &peers, storage, &snapshots, &options);
+            let applier = Applier::new(replica.clone(), &peers, storage, &snapshots, &options);
             let mut applier = applier.await?;
             applier.replay(log_store.clone()).await?;
-            let transfers = Transfers::new(storage.state_files());
-            let acknowledged = Acknowledged::shown_by(log_store.saved_vote());
-            let (disks, metrics) = (Disks::default(), peers.metrics().clone());
-            let witnesses = Witnesses::default();
             let network = Network {
                 peers: peers.clone(),
-                disks: disks.clone(),
-                acknowledged: acknowledged.clone(),
-                witnesses: witnesses.clone(),
+                replica,
+                disks: Disks::default(),
+                reach: Reach::default(),
+                acknowledged: Acknowledged::shown_by(log_store.saved_vote()),
+                witnesses: Witnesses::default(),
                 log_store: log_store.clone(),
-                transfers: transfers.clone(),
-                tap: tap.clone(),
+                transfers: Transfers::new(storage.state_files()),
+                tap,
                 append_patience: append_patience(&options),
             };
             let applier_failure = applier.failure.clone();
-            let raft = Raft::new(member_id, config, network, log_store.clone(), applier);
+            let raft = Raft::new(member_id, config, network.clone(), log_store, applier);
             let raft = raft.await.map_err(std::io::Error::other)?;
             // No follower starts an election earlier than this.
             let contact = LeaderContact::new(options.election_timeout);
             let leaders = LeaderWatch::new(member_id, &raft, contact.clone());
-            let service = RaftService {
-                raft: raft.clone(),
-                snapshots,
-                transfers,
-                contact,
-                acknowledged,
-                disks: disks.clone(),
-            };
+            let service = RaftService::new(raft.clone(), network.clone(), snapshots, contact);
+            let (tap, metrics) = (network.tap, peers.metrics().clone());
             let consensus = Self {
                 member_id,
                 election_timeout: options.election_timeout,
                 catchup_entries: options.catchup_entries,
                 traced_service: TracedService::new(service.clone(), tap.clone(), metrics),
+                verdict: service.verdict.clone(),
                 service,
                 checkpoints: storage.checkpoints.clone(),
                 applier_failure,
                 leaders,
-                log_store,
-                disks,
-                witnesses,
+                log_store: network.log_store,
+                disks: network.disks,
+                reach: network.reach,
+                witnesses: network.witnesses,
                 tap,
                 raft,
                 transferred_term: Arc::default(),
@@ -148,7 +147,10 @@ impl Consensus {
     fn spawn_tasks(&self, heartbeat_interval: Duration, peers: Arc<Peers>) {
         task::spawn(self.leaders.clone().run());
         task::spawn(heartbeat::send(self.clone(), heartbeat_interval));
+        task::spawn(ElectionTimer::new(self.clone(), self.service.contact.clone()).run());
         task::spawn(self.clone().compare_disks());
+        task::spawn(self.clone().check_quorum());
+        task::spawn(self.clone().try_leader(peers.clone()));
         let failover = Failover {
             consensus: self.clone(),
             contact: self.service.contact.clone(),

@@ -132,6 +132,12 @@ impl LeaderContact {
         self.0.silence_max
     }
 
+    /// Returns when the last message from the leader of `term` has arrived.
+    pub(super) fn heard_at(&self, term: u64) -> Option<Instant> {
+        let last = (*self.last()).filter(|last| last.term == term);
+        last.map(|last| last.at)
+    }
+
     /// Returns the time since the last message from the leader of `term`; `None` if there was none,
     /// or if the leader was given up.
     pub(super) fn silence(&self, term: u64) -> Option<Duration> {

@@ -26,6 +26,7 @@ use super::{
         TypeConfig, Vote,
     },
 };
+use crate::replica::HashMark;
 
 /// First byte of a membership entry's payload.
 pub(super) const MEMBERSHIP_TAG: u8 = 0xff;
@@ -199,6 +200,7 @@ pub(super) fn stored_membership_to_wire(stored: &StoredMembership) -> peer::Stor
     peer::StoredMembership {
         log_id: stored.log_id().map(log_id_to_wire),
         membership: Some(membership_to_wire(stored.membership())),
+        running_hash: None,
     }
 }
 
@@ -213,6 +215,18 @@ pub(super) fn stored_membership_from_wire(
         wire.log_id.map(log_id_from_wire),
         membership,
     ))
+}
+
+impl From<HashMark> for peer::HashMark {
+    fn from(HashMark { index, hash }: HashMark) -> Self {
+        Self { index, hash }
+    }
+}
+
+impl From<peer::HashMark> for HashMark {
+    fn from(peer::HashMark { index, hash }: peer::HashMark) -> Self {
+        Self { index, hash }
+    }
 }
 
 pub(super) fn append_to_wire(request: AppendEntriesRequest<TypeConfig>) -> peer::AppendRequest {

@@ -67,6 +67,8 @@ struct Times {
     is_slow: AtomicBool,
     /// Whether a candidate had a shorter log than this member, since it last had a leader.
     has_seen_shorter: AtomicBool,
+    /// Whether this member leaves elections to faster ones.
+    is_restrained: AtomicBool,
 }
 
 impl Disks {
@@ -89,6 +91,10 @@ impl Disks {
 
     pub(super) fn is_slow(&self) -> bool {
         self.0.is_slow.load(Relaxed)
+    }
+
+    pub(super) fn may_stand(&self) -> bool {
+        !self.0.is_restrained.load(Relaxed)
     }
 
     /// Records that a candidate cannot get the vote of this member, which may then have to stand itself.
@@ -166,8 +172,8 @@ impl Consensus {
             }
             let is_needed = times.has_seen_shorter.load(Relaxed)
                 || led_at.elapsed() > RESTRAINT_ELECTIONS * self.election_timeout();
-            let may_stand = !evidence.is_slow || is_needed;
-            self.raft.runtime_config().elect(may_stand);
+            let is_restrained = evidence.is_slow && !is_needed;
+            times.is_restrained.store(is_restrained, Relaxed);
         }
     }
 

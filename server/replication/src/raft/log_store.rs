@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 
 use super::{
     convert,
+    election::Voting,
     types::{Entry, LogId, Payload, TypeConfig, Vote},
 };
 
@@ -38,6 +39,7 @@ pub(super) struct LogStore {
     log: Log,
     checkpoints: Checkpoints,
     state: Arc<Mutex<State>>,
+    voting: Voting,
 }
 
 /// Data that openraft has written and reads back. It is kept in memory because reading it must
@@ -76,6 +78,7 @@ impl LogStore {
             log: storage.log.clone(),
             checkpoints: storage.checkpoints.clone(),
             state: Arc::new(Mutex::new(state)),
+            voting: Voting::default(),
         })
     }
 
@@ -109,6 +112,13 @@ impl LogStore {
         }
     }
 
+    /// Returns the last entry that is known to be committed, in the log or in a checkpoint.
+    pub(super) fn committed(&self) -> Option<LogPosition> {
+        let logged = self.with_state(|state| state.committed);
+        let checkpoint = self.checkpoints.latest().map(|latest| latest.position);
+        logged.as_ref().map(convert::log_position).max(checkpoint)
+    }
+
     /// Returns the last durable entry of `term`, in which this member must lead. Such entries are
     /// not truncated.
     pub(super) fn durable_in(&self, term: u64) -> Option<LogId> {
@@ -118,6 +128,10 @@ impl LogStore {
 
     pub(super) fn pace(&self) -> &Pace {
         self.log.pace()
+    }
+
+    pub(super) fn voting(&self) -> &Voting {
+        &self.voting
     }
 
     /// Returns the durable vote.
@@ -252,8 +266,10 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let bytes = convert::vote_to_wire(vote).encode_to_vec();
         probe!(VoteCast);
+        let pending = self.voting.begin();
         self.log.save_vote(bytes.into()).await?;
         self.with_state(|state| state.vote = Some(*vote));
+        pending.saved();
         Ok(())
     }
 

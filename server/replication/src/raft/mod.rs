@@ -11,8 +11,10 @@
 //! * `snapshot`: checkpoints as Raft snapshots, and their transfer.
 //! * `leadership`: the current leader. `contact`: the time of the last contact with it.
 //!   `transfer`: makes another member the leader. `failover`: replaces one whose process is gone.
-//!   `disks`: finds out whether the disk of this member is too slow for a leader.
+//!   `disks`: finds out whether the disk of this member is too slow for a leader. `reach`: replaces a leader
+//!   that its followers cannot answer or call. `election`: when this member stands.
 //! * `read_index`: what must be applied before a linearizable read. `witnesses`: who has confirmed it.
+//! * `divergence`: stops a member whose committed entries are not those of its leader.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
 //! * `heartbeat`: sends heartbeats. `config`: openraft's configuration.
@@ -28,6 +30,8 @@ mod contact;
 mod convert;
 mod decoded;
 mod disks;
+mod divergence;
+mod election;
 mod failover;
 mod founding;
 mod heartbeat;
@@ -36,6 +40,7 @@ mod log_store;
 mod members;
 mod network;
 mod progress;
+mod reach;
 mod read_index;
 mod runtime;
 mod service;
@@ -50,6 +55,7 @@ mod witnesses;
 pub use config::ConsensusOptions;
 pub use consensus::{Consensus, NotAccepted};
 pub use disks::DiskTrouble;
+pub use divergence::Divergence;
 pub use founding::{FOUNDING_TERM, found_with, restore};
 pub use leadership::Leadership;
 pub use members::{LastChange, NotChanged};

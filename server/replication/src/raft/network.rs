@@ -20,6 +20,7 @@ use super::{
     disks::Disks,
     log_store::LogStore,
     progress::Acknowledged,
+    reach::Reach,
     snapshot::{
         StoredSnapshot,
         send::{self, Broken, Transfers},
@@ -28,7 +29,10 @@ use super::{
     types::{TypeConfig, Vote},
     witnesses::Witnesses,
 };
-use crate::peers::{PeerMetrics, Peers};
+use crate::{
+    peers::{PeerMetrics, Peers},
+    replica::Replica,
+};
 
 mod append;
 
@@ -36,13 +40,16 @@ mod append;
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Creates a [`Link`] to each peer.
+#[derive(Clone)]
 pub(super) struct Network {
     pub(super) peers: Arc<Peers>,
+    pub(super) replica: Arc<Replica>,
     pub(super) transfers: Transfers,
     pub(super) tap: Tap,
     pub(super) acknowledged: Acknowledged,
     pub(super) witnesses: Witnesses,
     pub(super) disks: Disks,
+    pub(super) reach: Reach,
     pub(super) log_store: LogStore,
     /// An append request that is not answered within this time fails its stream.
     pub(super) append_patience: Duration,
@@ -54,10 +61,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     async fn new_client(&mut self, target: u64, _node: &()) -> Link {
         Link {
             peer_id: target,
+            replica: self.replica.clone(),
             metrics: self.peers.metrics().of(target),
             acknowledged: self.acknowledged.clone(),
             witnesses: self.witnesses.clone(),
             disks: self.disks.clone(),
+            reach: self.reach.clone(),
             log_store: self.log_store.clone(),
             peer: TracedPeer::new(self.peers.clone(), target, self.tap.clone()),
             transfers: self.transfers.clone(),
@@ -78,10 +87,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 /// Client for one peer.
 pub(super) struct Link {
     peer_id: u64,
+    replica: Arc<Replica>,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
     witnesses: Witnesses,
     disks: Disks,
+    reach: Reach,
     log_store: LogStore,
     peer: TracedPeer,
     transfers: Transfers,
@@ -151,7 +162,7 @@ impl NetVote<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let request = convert::vote_request_to_wire(&request);
-        let call = self.peer.vote(request);
+        let (call, _pending) = (self.peer.vote(request), self.log_store.voting().begin());
         let response = self.counted(within(option.hard_ttl(), "vote", call).await)?;
         let response = convert::vote_response_from_wire(response).map_err(malformed)?;
         // The peer saves the vote in its answer before it answers, whether or not it grants the

@@ -1,10 +1,12 @@
 //! Handles Raft calls from other members.
 
+use std::sync::Arc;
+
 use futures_util::{
     Stream, StreamExt as _,
     stream::{self, BoxStream},
 };
-use quorate_proto::peer;
+use quorate_proto::peer::{self, snapshot_request::Part};
 use quorate_storage::Progress;
 use tonic::Status;
 
@@ -13,21 +15,29 @@ use super::{
     contact::LeaderContact,
     convert,
     disks::Disks,
+    divergence::Verdict,
     failover,
+    log_store::LogStore,
+    network::Network,
     progress::Acknowledged,
+    reach::Reach,
     snapshot::{receive::Receiver, send::Transfers},
 };
-use crate::peers::PeersMetrics;
+use crate::{peers::PeersMetrics, replica::Replica};
 
 /// Handles Raft calls from other members.
 #[derive(Clone)]
 pub(super) struct RaftService {
     pub(super) raft: Raft,
+    pub(super) replica: Arc<Replica>,
     pub(super) snapshots: Receiver,
     pub(super) transfers: Transfers,
     pub(super) contact: LeaderContact,
     pub(super) acknowledged: Acknowledged,
     pub(super) disks: Disks,
+    pub(super) reach: Reach,
+    pub(super) log_store: LogStore,
+    pub(super) verdict: Verdict,
 }
 
 fn stopped(error: impl std::fmt::Display) -> Status {
@@ -35,8 +45,29 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 }
 
 impl RaftService {
+    /// It shares what it knows of the other members with `network`.
+    pub(super) fn new(
+        raft: Raft,
+        network: Network,
+        snapshots: Receiver,
+        contact: LeaderContact,
+    ) -> Self {
+        Self {
+            raft,
+            replica: network.replica,
+            snapshots,
+            transfers: network.transfers,
+            contact,
+            acknowledged: network.acknowledged,
+            disks: network.disks,
+            reach: network.reach,
+            log_store: network.log_store,
+            verdict: Verdict::default(),
+        }
+    }
+
     /// Appends the entries of each request, and answers in order. A broken or malformed request
-    /// stream ends the answers.
+    /// stream ends the answers, and so does one that contradicts committed entries.
     pub(super) fn append(
         &self,
         requests: impl Stream<Item = Result<peer::AppendRequest, Status>> + Unpin + Send + 'static,
@@ -46,7 +77,15 @@ impl RaftService {
             let request = requests.next().await?.ok()?;
             let durable = request.leader_durable.map(convert::log_id_from_wire);
             service.disks.set_majority_us(request.majority_sync_us);
+            if let Some(applied) = request.applied {
+                service.replica.running_hash.compare(applied.into());
+            }
             let request = convert::append_from_wire(request).ok()?;
+            let entries = request.entries.iter().map(|entry| entry.log_id);
+            let others = [request.prev_log_id, request.leader_commit, durable];
+            let ids = entries.chain(others.into_iter().flatten());
+            let (verdict, log) = (&service.verdict, &service.log_store);
+            verdict.check_leader(log, &request.vote, ids).ok()?;
             let leader = request.vote.leader_id;
             let open = open.unwrap_or_else(|| service.contact.open(leader.term));
             service.contact.heard(leader.term);
@@ -58,10 +97,11 @@ impl RaftService {
             Some((request, (requests, service, Some(open))))
         });
         let answers = self.raft.stream_append(Box::pin(requests));
-        let disks = self.disks.clone();
+        let (disks, reach) = (self.disks.clone(), self.reach.clone());
         let to_wire = move |answer: Result<_, _>| {
             Ok(peer::AppendResponse {
                 sync_us: disks.own_us(),
+                is_cut_off: reach.is_cut_off(),
                 ..convert::appended_to_wire(answer.map_err(stopped)?)
             })
         };
@@ -73,6 +113,7 @@ impl RaftService {
         &self,
         request: peer::VoteRequest,
     ) -> Result<peer::VoteResponse, Status> {
+        self.verdict.check()?;
         let request = convert::vote_request_from_wire(request)?;
         let candidate = request.vote.leader_id;
         self.acknowledged
@@ -129,6 +170,15 @@ impl RaftService {
     where
         S: Stream<Item = Result<peer::SnapshotRequest, Status>> + Unpin + Send + 'static,
     {
+        let (verdict, log) = (self.verdict.clone(), self.log_store.clone());
+        let parts = parts.map(move |request| {
+            let request = request?;
+            if let Some(Part::Head(head)) = &request.part {
+                let last = head.last_log_id.map(convert::log_id_from_wire);
+                verdict.check_leader(&log, &convert::vote_from_wire(head.vote)?, last)?;
+            }
+            Ok(request)
+        });
         let mut answers = self.snapshots.serve(self.raft.clone(), peers, parts);
         stream::poll_fn(move |cx| answers.poll_recv(cx))
     }

@@ -53,12 +53,17 @@ impl Consensus {
         }
         probe!(TransferImpossible);
         tracing::info!(term, "no voter is left to take over; starting an election");
+        self.resign(term).await;
+        self.elect().await;
+    }
+
+    /// Ends the leadership of this member in `term`.
+    pub(super) async fn resign(&self, term: u64) {
         // A leader steps down only by voting for another member. Wasting a vote is always safe.
         let longer_log = convert::log_id(term + 1, 0);
         let mut request = VoteRequest::new(Vote::new(term + 1, NOBODY), Some(longer_log));
         request.leadership_transfer = true;
-        // Both calls fail only if Raft has stopped.
+        // This fails only if Raft has stopped.
         let _ = self.raft.vote(request).await;
-        let _ = self.raft.trigger().elect(false).await;
     }
 }

@@ -16,7 +16,7 @@ use quorate_core::{
 };
 use quorate_runtime::task;
 
-use super::{Outcome, Replica};
+use super::{DecodedProposal, Outcome, Replica, running_hash::outcome_digest};
 
 impl Replica {
     /// Applies an entry on another thread.
@@ -45,6 +45,19 @@ impl Replica {
         let (replaced, applied) = applied?;
         task::drop_in_background(replaced);
         Ok(applied)
+    }
+
+    /// Adds an entry with very many events to the running hash, on another thread.
+    pub(super) async fn hash_in_background(
+        &self,
+        proposal: &DecodedProposal,
+        applied: Applied,
+    ) -> Applied {
+        let (outcome, applied) =
+            task::run_blocking(move || (outcome_digest(&applied), applied)).await;
+        let entry = &proposal.entry;
+        self.add_to_hash(entry.index, entry.term, [proposal.digest, outcome]);
+        applied
     }
 
     /// Queues very many events of one revision for their watchers, on another thread.

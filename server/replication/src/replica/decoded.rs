@@ -12,6 +12,8 @@ pub(crate) struct DecodedProposal {
     pub(super) request_id: u64,
     /// Size of the encoded proposal.
     pub(super) bytes: u64,
+    /// Its CRC-32C.
+    pub(super) digest: u32,
 }
 
 impl DecodedProposal {
@@ -19,7 +21,7 @@ impl DecodedProposal {
     /// The proposal cannot be decoded, because this version has not written it. The member must
     /// stop, because otherwise its state would differ from that of the other members.
     pub(crate) fn new(index: u64, term: u64, encoded: Bytes) -> io::Result<Self> {
-        let bytes = encoded.len() as u64;
+        let (bytes, digest) = (encoded.len() as u64, crc32c::crc32c(&encoded));
         let proposal = Proposal::decode(encoded).map_err(io::Error::other)?;
         let (author, command) = decode_command(&proposal.command).map_err(io::Error::other)?;
         let entry = Entry {
@@ -33,6 +35,7 @@ impl DecodedProposal {
             entry,
             request_id: proposal.request_id,
             bytes,
+            digest,
         })
     }
 }

@@ -7,6 +7,7 @@
 //! * `leases`: the deadlines of leases, which the leader keeps. `cluster_clock`: the leader's time.
 //! * `apart`: commands that take long. `restore`: the state of a checkpoint.
 //! * `log_growth`: the entries since the last checkpoint. `metrics`: counts what was applied.
+//! * `running_hash`: what members compare.
 
 mod apart;
 mod applied_index;
@@ -19,6 +20,7 @@ mod log_growth;
 mod metrics;
 mod proposals;
 mod restore;
+mod running_hash;
 mod watches;
 
 use std::sync::{
@@ -46,6 +48,7 @@ pub use self::{
     leases::LeaseAnswer,
     metrics::{ApplyMetrics, KeyMetrics},
     proposals::{Lost, Outcome},
+    running_hash::{HashMark, RunningHash},
 };
 pub(crate) use self::{decoded::DecodedProposal, restore::restore};
 pub use self::{leases::LeaseTimes, watches::WatchStream};
@@ -90,6 +93,10 @@ pub struct Replica {
     pub leases: LeaderLeases,
     /// What was applied.
     pub metrics: ApplyMetrics,
+    /// The hash of what was applied.
+    pub running_hash: RunningHash,
+    /// Whether the cluster version has that hash.
+    is_hashed: AtomicBool,
     /// Size of the state. It is stored separately because every write needs it.
     size_bytes: AtomicU64,
     /// The same without the large values.
@@ -123,6 +130,8 @@ impl Replica {
             metrics: ApplyMetrics::default(),
             leases: LeaderLeases::new(clock.clone()),
             clock,
+            running_hash: RunningHash::default(),
+            is_hashed: AtomicBool::new(false),
             size_bytes: AtomicU64::new(0),
             memory_bytes: AtomicU64::new(0),
             log_growth: LogGrowth::new(checkpoint_bytes, state.applied_index()),
@@ -171,6 +180,14 @@ impl Replica {
         let (applied, was_heavy) = match self.apply_promptly(entry) {
             Some(applied) => (applied, false),
             None => (Box::pin(self.apply_in_background(entry)).await?, true),
+        };
+        let applied = match applied.events.len() > self.inline_keys_max {
+            true => Box::pin(self.hash_in_background(proposal, applied)).await,
+            false => {
+                let digests = [proposal.digest, running_hash::outcome_digest(&applied)];
+                self.add_to_hash(index, term, digests);
+                applied
+            }
         };
         self.metrics.applied(operation, &applied, begun.elapsed());
         probe::proposal(proposal.request_id, ProposalStep::Applied);
@@ -224,12 +241,19 @@ impl Replica {
         self.note_state(state);
     }
 
+    fn add_to_hash(&self, index: u64, term: u64, digests: [u32; 2]) {
+        if self.is_hashed.load(Ordering::Relaxed) {
+            self.running_hash.add(index, term, digests);
+        }
+    }
+
     /// Skips an entry of Raft itself, which does not change the state.
     pub fn skip(&self, index: u64, term: u64) {
         self.state
             .write()
             .expect("apply does not panic")
             .skip(index, term);
+        self.add_to_hash(index, term, [0, 0]);
         self.proposals.passed(term);
         self.applied_index.advance(index);
     }
@@ -285,6 +309,8 @@ impl Replica {
         if state.cluster_version() >= Some(Version::VALUE_FILES) {
             self.values.use_files();
         }
+        let is_hashed = state.cluster_version() >= Some(Version::RUNNING_HASH);
+        self.is_hashed.store(is_hashed, Ordering::Relaxed);
     }
 
     /// Checks the invariants of all data structures. This reads the whole state, and is meant for

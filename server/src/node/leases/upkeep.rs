@@ -92,13 +92,16 @@ impl LeaseUpkeep {
                 ids.len() <= self.batch_max,
                 "other members refuse a larger batch"
             );
-            let (replica, failed) = (self.replica.clone(), ids.clone());
-            let refused = move |_| {
-                probe!(ExpiryRefused);
-                replica.leases.expiries_failed(term, &failed);
-            };
-            let command = Command::LeaseExpire { term, ids };
-            self.log.propose(term, &command, refused).await;
+            let batches = self.replica.view().expiry_batches(&ids);
+            for ids in batches {
+                let (replica, failed) = (self.replica.clone(), ids.clone());
+                let refused = move |_| {
+                    probe!(ExpiryRefused);
+                    replica.leases.expiries_failed(term, &failed);
+                };
+                let command = Command::LeaseExpire { term, ids };
+                self.log.propose(term, &command, refused).await;
+            }
         }
     }
 

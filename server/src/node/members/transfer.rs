@@ -6,14 +6,24 @@ use quorate_runtime::clock;
 
 use crate::node::{Node, NodeError};
 
-/// How often a leader checks whether its disk is slow.
-const DISK_TICK: Duration = Duration::from_millis(200);
+/// How often a leader checks whether another member would lead better.
+const FITNESS_TICK: Duration = Duration::from_millis(200);
 
 impl Node {
-    /// Transfers leadership whenever this member leads with a slow disk. Runs until the server stops.
-    pub(in crate::node) async fn avoid_leading_slowly(self: Arc<Self>) {
+    /// Transfers leadership whenever this member leads with a slow disk, or with a peer port that its
+    /// followers cannot reach. Runs until the server stops.
+    pub(in crate::node) async fn avoid_leading_badly(self: Arc<Self>) {
         while !self.is_stopping() {
-            clock::sleep(DISK_TICK).await;
+            clock::sleep(FITNESS_TICK).await;
+            if let Some(to) = self.consensus.reachable_transferee() {
+                tracing::warn!(
+                    "the other members cannot reach the peer port of this one, so it hands its \
+                     leadership over; check its peer URL, and any proxy or firewall in front of it"
+                );
+                // The new leader cannot reach this member either, so there is nothing to wait for.
+                self.flush_lease_renewals().await;
+                self.consensus.transfer_leader(to).await;
+            }
             if let Some(to) = self.consensus.faster_transferee() {
                 let successor = format!("{to:x}");
                 match self.transfer_leader(to).await {

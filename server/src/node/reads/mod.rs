@@ -160,7 +160,7 @@ impl Reads {
             let reached = Box::pin(clock::timeout_at(begun + self.request_timeout, reached));
             reached.await.map_err(|_| NodeError::Timeout)?;
         }
-        match self.stopping.is_raised() {
+        match self.stopping.is_raised() || self.consensus.has_diverged() {
             true => Err(NodeError::Stopped),
             false => {
                 debug_assert!(

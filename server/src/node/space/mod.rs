@@ -5,8 +5,8 @@
 //! Alarms are part of the replicated state, not of this process. A member clears the alarm that it
 //! has raised itself since it was started. It also clears an alarm for itself that exists at its
 //! start, because its previous process may have raised it. So an alarm that was raised manually for
-//! a member with enough space must be raised again after that member restarts. Alarms for other
-//! members are never changed.
+//! a member with enough space must be raised again after that member restarts. The leader clears the
+//! alarm of a member that was removed. Other alarms are never changed.
 
 mod quota;
 
@@ -24,7 +24,7 @@ use quorate_core::{
     auth::Author,
     probe,
 };
-use quorate_replication::replica::Replica;
+use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Changes, Signal, clock};
 use quorate_storage::Space;
 
@@ -67,6 +67,7 @@ impl OwnAlarm {
 /// Refuses writes that need space while there is none, and maintains the alarm about it.
 pub(super) struct SpaceGuard {
     replica: Arc<Replica>,
+    consensus: Consensus,
     proposer: Arc<Proposer>,
     reads: Arc<Reads>,
     /// Space on the disk.
@@ -90,9 +91,10 @@ impl SpaceGuard {
         space: Space,
         proposer: Arc<Proposer>,
         reads: Arc<Reads>,
-    ) -> Self {
-        Self {
+    ) -> Arc<Self> {
+        Arc::new(Self {
             replica: setup.replica.clone(),
+            consensus: setup.consensus.clone(),
             proposer,
             reads,
             space,
@@ -106,7 +108,7 @@ impl SpaceGuard {
             raised: Changes::default(),
             request_timeout: setup.options.limits.request_timeout,
             stopping: setup.stopping.clone(),
-        }
+        })
     }
 
     /// Checks the available space until the server stops.
@@ -122,6 +124,28 @@ impl SpaceGuard {
             if let Some(action) = self.look_at_space(&mut own) {
                 self.set_own_alarm(action, &mut own).await;
             }
+            if self.consensus.leading_term().is_some() {
+                self.clear_alarm_of_removed().await;
+            }
+        }
+    }
+
+    /// A member is often replaced because its disk is too small. It then cannot clear its alarm itself.
+    async fn clear_alarm_of_removed(&self) {
+        let left = self.replica.with_state(|state| {
+            let mut alarms = state.alarms().filter(|it| it.kind == AlarmKind::NoSpace);
+            alarms.find(|it| state.members().is_removed(it.member_id))
+        });
+        let Some(alarm) = left else {
+            return;
+        };
+        probe!(AlarmOfRemovedMember);
+        let action = AlarmAction::Deactivate;
+        let command = Command::Alarm { action, alarm };
+        let cleared = self.proposer.propose(&Author::Member, &command).await;
+        if cleared.is_ok() {
+            let member = format!("{:x}", alarm.member_id);
+            tracing::info!(member, "NOSPACE alarm cleared: the member was removed");
         }
     }
 

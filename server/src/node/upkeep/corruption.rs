@@ -23,7 +23,7 @@ use crate::node::{Node, NodeError, Setup, proposals::Proposer, reads::Reads};
 const HASH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Stands for the whole cluster in an alarm, if it is unknown which members are wrong.
-const ALL_MEMBERS: u64 = 0;
+pub(super) const ALL_MEMBERS: u64 = 0;
 
 /// Compares the keys of the members.
 pub(in crate::node) struct CorruptionCheck {
@@ -73,7 +73,8 @@ impl CorruptionCheck {
         };
         let member_count = self.peers.ids().len();
         for member_id in corrupt_members(&hashes, member_count) {
-            self.raise_alarm(member_id).await;
+            self.raise_alarm(member_id, "the keys of the members differ")
+                .await;
         }
     }
 
@@ -117,7 +118,8 @@ impl CorruptionCheck {
         Ok(hash?)
     }
 
-    async fn raise_alarm(&self, member_id: u64) {
+    /// Logs the problem and raises the alarm, unless it is raised already.
+    pub(super) async fn raise_alarm(&self, member_id: u64, problem: &str) {
         let alarm = Alarm {
             kind: AlarmKind::Corrupt,
             member_id,
@@ -127,10 +129,7 @@ impl CorruptionCheck {
             return;
         }
         let member = format!("{member_id:x}");
-        tracing::error!(
-            member,
-            "found hash mismatch: the keys of the members differ"
-        );
+        tracing::error!(member, "found hash mismatch: {problem}");
         let action = AlarmAction::Activate;
         let command = Command::Alarm { action, alarm };
         match self.proposer.propose(&Author::Member, &command).await {

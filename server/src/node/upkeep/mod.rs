@@ -5,6 +5,7 @@ mod auto_compaction;
 mod checkpoints;
 mod cluster_version;
 mod compaction;
+mod comparison;
 mod corruption;
 mod value_files;
 
@@ -19,6 +20,7 @@ pub(super) use self::{
     checkpoints::{Checkpoints, SENDING_LOG_FACTOR},
     cluster_version::ClusterVersion,
     compaction::Compaction,
+    comparison::Comparison,
     corruption::CorruptionCheck,
     value_files::ValueFiles,
 };

@@ -13,6 +13,7 @@ use quorate_core::StateMachine;
 use quorate_doctor::units::bytes;
 use quorate_replication::raft::{self, Consensus};
 use quorate_runtime::disk::{Disk, Overlay, RealDisk};
+use quorate_server::server::AdmissionError;
 use quorate_storage::{
     Directory, Layout, LogOptions, LogPosition, Space, StateFiles, Storage, StorageError,
     ValueOptions,
@@ -69,6 +70,20 @@ impl StoppedMember {
             .await
     }
 
+    /// Returns the error with which a start would report that the log has lost its end. Read the log first.
+    pub(super) fn lost_end(&self) -> Option<StorageError> {
+        let directory = &self.directory;
+        directory.has_lost_end().then(|| directory.lost_end())
+    }
+
+    /// Says so if the member has stopped because it has other data than its cluster.
+    pub(super) fn warn_of_divergence(&self) {
+        if let Some(cause) = self.directory.identity().diverged.clone() {
+            let error = AdmissionError::Diverged { cause };
+            let _ = writeln!(io::stderr(), "warning: {error}");
+        }
+    }
+
     /// Opens the checkpoints and values without the log.
     pub(super) async fn state_files(&self) -> Result<StateFiles> {
         Ok(StateFiles::open(self.disk.clone(), ValueOptions::default(), Space::default()).await?)
@@ -101,6 +116,10 @@ impl StoppedMember {
                 (files, None)
             }
         };
+        self.warn_of_divergence();
+        if let Some(error) = self.lost_end() {
+            let _ = writeln!(io::stderr(), "warning: {error}");
+        }
         facts.extend(storage.as_ref().map(|it| ("log", describe_log(it))));
         let checkpoint = files.checkpoints.latest();
         facts.extend(checkpoint.map(|it| {

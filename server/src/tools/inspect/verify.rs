@@ -38,6 +38,8 @@ async fn member(path: &Path) -> Result {
         .await
         .map_err(|error| damage.push(error.to_string()))
         .ok();
+    member.warn_of_divergence();
+    damage.extend(member.lost_end().map(|error| error.to_string()));
     if let Some(cut) = storage.as_ref().and_then(|it| it.recovered.cut.as_ref()) {
         say(format!(
             "note: {}: the last write, at offset {}, is incomplete ({}); that is normal after a crash",
@@ -53,6 +55,10 @@ async fn member(path: &Path) -> Result {
         .map_err(|error| damage.push(error.to_string()))
         .ok()
         .map(ManuallyDrop::new);
+    // The remedies at the ends of these errors are for a start that could not repair the damage.
+    for error in &mut damage {
+        error.truncate(error.find("; ").unwrap_or(error.len()));
+    }
     if let Some(state) = &state {
         damage.extend(damaged_values(state, |reference| {
             files.values.read_blocking(reference).is_ok()
@@ -97,8 +103,9 @@ fn conclude(state: Option<&View>, damage: &[String]) -> Result {
         say(format!("DAMAGED: {message}"));
     }
     let Some(state) = state.filter(|_| damage.is_empty()) else {
-        return Err("the data is damaged; check the disk. A start repairs it from the other members if a majority \
-                    of them runs; otherwise restore a backup".into());
+        return Err("the data is damaged; check the disk. A member repairs itself at its start if a majority of \
+                    the cluster runs, so start the others; if it cannot, its log says what to do. If this \
+                    is a snapshot or a backup, use another one".into());
     };
     let (keys, hash) = (
         counted(state.live_keys() as u64, "key"),

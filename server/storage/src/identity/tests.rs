@@ -156,3 +156,18 @@ fn a_file_with_peers_has_format_3() {
     peers.insert(2, "x".repeat(PEER_URL_BYTES_MAX + 1));
     assert_eq!(identity.clone().with_peers(peers), identity);
 }
+
+#[test]
+fn a_divergence_needs_format_4() {
+    run(async {
+        let disk = disk(1);
+        let mut identity = join(&disk).await;
+        identity.diverged = Some("its running hash is 07".to_owned());
+        identity.write(&disk).await.unwrap();
+        let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
+        for line in ["format 4", "diverged its running hash is 07"] {
+            assert!(text.lines().any(|found| found == line), "{text}");
+        }
+        assert_eq!(Identity::load(&disk).await.unwrap(), Some(identity));
+    });
+}

@@ -77,7 +77,12 @@ impl BatchHeader {
 /// Whether a complete batch, including its header, matches its checksum. `seed` is that of the
 /// segment.
 pub(super) fn is_intact(seed: u32, header: &BatchHeader, batch: &[u8]) -> bool {
-    crc32c::crc32c_append(seed, &batch[CHECKED_FROM..]) == header.crc
+    checksum(seed, batch) == header.crc
+}
+
+/// The checksum of a complete batch, including its header.
+pub(super) fn checksum(seed: u32, batch: &[u8]) -> u32 {
+    crc32c::crc32c_append(seed, &batch[CHECKED_FROM..])
 }
 
 /// Length of a batch with these records, including its header.
@@ -106,7 +111,7 @@ pub(super) fn encode_batch<'a>(
     let body_bytes =
         u32::try_from(out.len() - BATCH_HEADER_BYTES).expect("append limits the size of batches");
     out[16..20].copy_from_slice(&body_bytes.to_le_bytes());
-    let crc = crc32c::crc32c_append(seed, &out[CHECKED_FROM..]);
+    let crc = checksum(seed, out);
     out[4..8].copy_from_slice(&crc.to_le_bytes());
     out.put_bytes(0, END_BYTES);
     crc

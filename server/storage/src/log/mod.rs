@@ -24,6 +24,8 @@ use super::{
 
 mod batch;
 mod cache;
+pub(super) mod end;
+mod flipped;
 mod flusher;
 mod index;
 mod operation;
@@ -36,6 +38,7 @@ mod record;
 mod recovery;
 mod segment;
 mod state;
+pub(super) mod synced;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests;
@@ -113,7 +116,17 @@ pub struct Recovered {
     pub tag_ends: BTreeMap<u8, u64>,
 }
 
-/// An incomplete write at the end of the log. Nothing in it had been acknowledged.
+/// What to do with a log whose last entries or vote were durable, and are damaged or missing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LostEnd {
+    /// Fail with [`StorageError::EndLost`], and change nothing.
+    Refuse,
+    /// Keep a copy of the damaged bytes, and go on without them. No later start notices the loss, so
+    /// record it first.
+    Accept,
+}
+
+/// What looks like an interrupted write at the end of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TruncatedTail {
     /// The segment.
@@ -145,18 +158,18 @@ pub struct Log {
 impl Log {
     /// Recovers the log of a directory, or creates a new one, and starts the log's threads.
     ///
-    /// Fails if acknowledged data is damaged or missing. The only exception is the last batch:
-    /// damage there cannot be distinguished from an interrupted write, so the batch is removed,
-    /// logged and reported in [`Recovered::cut`]. If there is no disk space for new segments, this
-    /// is recorded in `space`, and the log retries until it succeeds. Appends wait once the reserve
-    /// is used up.
+    /// Fails if acknowledged data is damaged or missing, except as `lost_end` allows. An interrupted
+    /// write is removed, logged and reported in [`Recovered::cut`]. If there is no disk space for new
+    /// segments, this is recorded in `space`, and the log retries until it succeeds. Appends wait once
+    /// the reserve is used up.
     pub async fn open(
         disk: Arc<dyn Disk>,
         options: LogOptions,
         space: Space,
         on_fatal: OnFatal,
+        lost_end: LostEnd,
     ) -> Result<(Self, Recovered), StorageError> {
-        Self::open_on(disk, options, space, on_fatal, on_thread).await
+        Self::open_on(disk, options, space, on_fatal, lost_end, on_thread).await
     }
 
     async fn open_on(
@@ -164,6 +177,7 @@ impl Log {
         options: LogOptions,
         space: Space,
         on_fatal: OnFatal,
+        lost_end: LostEnd,
         mut spawn: impl FnMut(&str, Background) -> Result<(), StorageError> + Send,
     ) -> Result<(Self, Recovered), StorageError> {
         let (offloaded, reads) = Offloaded::new(disk.clone());
@@ -172,7 +186,7 @@ impl Log {
             let space = space.clone();
             async move {
                 let (disk, space) = (&*disk, &space);
-                recover(Ballast { disk, space }).await
+                recover(Ballast { disk, space }, lost_end).await
             }
         });
         let Recovery {

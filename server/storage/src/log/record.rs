@@ -35,6 +35,11 @@ const POSITION_BYTES: usize = 16;
 pub(super) type Malformed = &'static str;
 
 impl Record {
+    /// Whether other members or clients are told when this record is durable.
+    pub(super) fn is_acknowledged(&self) -> bool {
+        matches!(self, Self::Entry(_) | Self::Vote(_))
+    }
+
     pub(super) fn encoded_bytes(&self) -> usize {
         match self {
             Self::State(state) => {

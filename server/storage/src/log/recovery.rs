@@ -11,18 +11,19 @@ use super::{
         ballast::Ballast,
         error::{Context, StorageError},
     },
-    LogEntry, LogPosition, Recovered, TruncatedTail,
+    LogEntry, LogPosition, LostEnd, Recovered, TruncatedTail,
     batch::{END_BYTES, Link, decode_records},
     cache::EntryCache,
+    end::Stop,
     index::{BatchPlace, LogIndex},
     preparer::NEW_SUFFIX,
     reader::read_entry_range,
     record::Record,
     segment::{
-        FoundBatch, SEGMENT_HEADER_BYTES, Scan, SegmentId, SegmentReader, segment_name,
-        segment_sequence,
+        FoundBatch, SEGMENT_HEADER_BYTES, Scan, SegmentReader, segment_name, segment_sequence,
     },
     state::LogState,
+    synced::{self, Synced},
     vote_copy,
     writer::{Tail, apply},
 };
@@ -38,7 +39,10 @@ pub(super) struct Recovery {
 }
 
 /// Recovers the log. All returned state is durable.
-pub(super) async fn recover(ballast: Ballast<'_>) -> Result<Recovery, StorageError> {
+pub(super) async fn recover(
+    ballast: Ballast<'_>,
+    lost_end: LostEnd,
+) -> Result<Recovery, StorageError> {
     let disk = ballast.disk;
     let (mut free, run) = find_segments(disk).await?;
     let mut replay = Replay::new(run.first().copied());
@@ -50,7 +54,10 @@ pub(super) async fn recover(ballast: Ballast<'_>) -> Result<Recovery, StorageErr
     if let Some(first) = run.first() {
         replay.check_beginning(disk, *first)?;
     }
+    replay.examine_end(disk, lost_end).await?;
     let cut = replay.repair_end(ballast).await?;
+    // The process may have ended between the sync of its last batch and this write.
+    Synced::open(disk).await?.set(replay.acknowledged).await?;
     let purged = replay.state.purged;
     free.extend(
         purged
@@ -114,24 +121,14 @@ struct Replay {
     /// The next index according to the state record of the first segment.
     opening_next_index: Option<u64>,
     last_batch: Option<BatchPlace>,
+    /// Number of the last batch with entries or a vote; 0 if there is none.
+    acknowledged: u64,
+    /// Whether a later such batch was complete, and is damaged or missing.
+    has_lost_end: bool,
     /// End of the last segment that contains batches.
     stop: Option<Stop>,
     /// Segments after that one, which contain no batches.
     empty: Vec<Stop>,
-}
-
-/// The end of the batches in a segment. `bad` is the reason if there is no empty header.
-struct Stop {
-    segment: SegmentId,
-    path: String,
-    offset: u64,
-    bad: Option<&'static str>,
-}
-
-impl Stop {
-    fn corrupt(&self, cause: &str) -> StorageError {
-        StorageError::corrupt(&self.path, self.offset, cause)
-    }
 }
 
 impl Replay {
@@ -148,6 +145,8 @@ impl Replay {
             }),
             opening_next_index: None,
             last_batch: None,
+            acknowledged: 0,
+            has_lost_end: false,
             stop: None,
             empty: Vec::new(),
         }
@@ -246,6 +245,9 @@ impl Replay {
             end: found.end,
         };
         self.index.note(place, &records);
+        if records.iter().any(Record::is_acknowledged) {
+            self.acknowledged = found.link.number;
+        }
         records
             .into_iter()
             .for_each(|record| self.update_cache(record));
@@ -300,6 +302,49 @@ impl Replay {
         })
     }
 
+    /// The places at which the batches end: in the last segment that has some, and in all later ones.
+    fn stops(&self) -> impl Iterator<Item = &Stop> {
+        self.stop.iter().chain(&self.empty)
+    }
+
+    /// Tells damage at the end of the log from an interrupted write, and keeps a copy of either.
+    async fn examine_end(
+        &mut self,
+        disk: &dyn Disk,
+        lost_end: LostEnd,
+    ) -> Result<(), StorageError> {
+        let Some(link) = self.link else {
+            return Ok(());
+        };
+        let invalid = self.stops().find(|stop| stop.bad.is_some());
+        let is_behind_mark = synced::recover(disk).await? >= link.number;
+        // Without any segment, the number is that of a log which a repair has set aside.
+        let mut is_lost = is_behind_mark && self.stops().next().is_some();
+        if let Some(invalid) = invalid.filter(|_| !is_lost) {
+            is_lost = invalid.has_flipped_bit(disk, link).await?;
+            probe!(LogEndFlipped if is_lost);
+        }
+        match (is_lost, lost_end, invalid) {
+            (true, LostEnd::Refuse, _) => {
+                probe!(LogEndLost);
+                let directory = disk.path("");
+                return Err(StorageError::EndLost { directory });
+            }
+            (true, LostEnd::Accept, _) => {
+                for stop in self.stops() {
+                    stop.keep_damaged(disk).await?;
+                }
+            }
+            (false, _, Some(invalid)) => invalid.keep_interrupted(disk).await?,
+            (false, _, None) => {}
+        }
+        if is_behind_mark {
+            synced::remove(disk).await?;
+        }
+        self.has_lost_end = is_lost;
+        Ok(())
+    }
+
     /// Removes an incomplete batch and makes the rest of the log durable.
     async fn repair_end(
         &mut self,
@@ -326,7 +371,10 @@ impl Replay {
         // The last process may have renamed or removed files without making this durable.
         disk.sync_dir().await.context("sync", &disk.path(""))?;
         probe!(LogRecovered);
-        let cut = self.stop.iter().chain(&self.empty).find_map(|stop| {
+        if self.has_lost_end {
+            return Ok(None);
+        }
+        let cut = self.stops().find_map(|stop| {
             let (file, offset) = (stop.path.clone(), stop.offset);
             stop.bad.map(|cause| TruncatedTail {
                 file,
@@ -342,8 +390,8 @@ impl Replay {
         {
             probe!(LogEndTorn);
             tracing::warn!(
-                "{file}: truncated at offset {offset}: {cause}; this batch was incomplete when \
-                 the process or the machine stopped, and had not been acknowledged"
+                "{file}: truncated at offset {offset}: {cause}; nothing shows that this batch \
+                 was complete when the process or the machine stopped"
             );
         }
         Ok(cut)

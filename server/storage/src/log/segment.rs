@@ -177,10 +177,15 @@ impl SegmentReader {
     /// Whether there is a valid batch with a number greater than `number` at or after the current
     /// offset. If so, the data at the current offset was once durable.
     pub(super) async fn has_later_batch(&mut self, number: u64) -> Result<bool, StorageError> {
-        let rest_bytes = self.file.file_bytes.saturating_sub(self.file.offset);
-        let rest = self.read(rest_bytes).await?;
+        let rest = self.rest().await?;
         // The current offset is aligned, so aligned offsets in `rest` are also aligned in the file.
         Ok(find_later_batch(self.id.seed(), number, &rest, 0).is_some())
+    }
+
+    /// Returns the segment from the current offset on.
+    pub(super) async fn rest(&mut self) -> Result<Bytes, StorageError> {
+        let rest_bytes = self.file.file_bytes.saturating_sub(self.file.offset);
+        self.read(rest_bytes).await
     }
 
     async fn read(&mut self, len: u64) -> Result<Bytes, StorageError> {

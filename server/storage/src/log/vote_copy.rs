@@ -28,7 +28,7 @@ const VOTE_BYTES_MAX: usize = CONTENT_BYTES - 20;
 
 /// Returns the copy, unless it is missing or damaged.
 pub(crate) async fn read(disk: &dyn Disk) -> Result<Option<Bytes>, StorageError> {
-    let content = file::read(disk, VOTE_FILE, CONTENT_BYTES).await?;
+    let content = file::read_dispensable(disk, VOTE_FILE, CONTENT_BYTES).await?;
     let Some((format, vote)) = content.as_ref().and_then(decode) else {
         return Ok(None);
     };

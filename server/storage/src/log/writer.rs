@@ -23,6 +23,7 @@ use super::{
     record::Record,
     segment::{SEGMENT_HEADER_BYTES, SegmentId},
     state::LogState,
+    synced::Synced,
     vote_copy, zeros,
 };
 
@@ -47,6 +48,7 @@ pub(super) struct Writer {
     syncs: Arc<SyncMetrics>,
     preparer: mpsc::UnboundedSender<Request>,
     active: ActiveSegment,
+    synced: Synced,
     /// Empty segments found by recovery. The next one is the last element.
     prepared: Vec<SegmentId>,
     /// Segments requested from the preparer, in order.
@@ -88,13 +90,14 @@ impl Writer {
         let mut active = ActiveSegment::new(&*disk, segment);
         active.offset = offset;
         prepared.sort_by_key(|id| std::cmp::Reverse(id.sequence));
-        let buffer = BytesMut::new();
+        let (buffer, synced) = (BytesMut::new(), Synced::open(&*disk).await?);
         let mut writer = Self {
             disk,
             space,
             syncs,
             preparer,
             active,
+            synced,
             prepared,
             requested: VecDeque::new(),
             link,
@@ -140,6 +143,9 @@ impl Writer {
             .synced(file_bytes - active.offset, began.elapsed());
         probe!(BatchDurable);
         active.offset = place.end;
+        if records.iter().any(Record::is_acknowledged) {
+            self.synced.set(self.link.number).await?;
+        }
         self.link = Link {
             number: self.link.number + 1,
             previous_crc: crc,

@@ -1,6 +1,6 @@
 //! A TCP proxy in front of a peer port, which can make the two sides of a connection disagree.
 
-use std::net::Ipv4Addr;
+use std::{net::Ipv4Addr, path::Path};
 
 use quorate_runtime::Signal;
 use tokio::{
@@ -9,7 +9,7 @@ use tokio::{
     task::{JoinHandle, JoinSet},
 };
 
-use super::Port;
+use super::{Cluster, Port};
 
 /// More than a request with the mark has, so that it is read at once.
 const READ_BYTES: usize = 16 << 10;
@@ -60,6 +60,32 @@ impl Proxy {
     /// Closes all connections, and refuses new ones.
     pub(crate) fn refuse(&self) {
         self.accepting.abort();
+    }
+}
+
+impl Cluster {
+    /// Starts members that reach each other through proxies, and returns these in the same order.
+    pub(crate) async fn behind_proxies(
+        directory: &Path,
+        count: usize,
+        flags: &[&str],
+    ) -> (Self, Vec<Proxy>) {
+        let mut cluster = Self::stopped(directory, count, flags);
+        let (mut proxies, mut named) = (Vec::new(), Vec::new());
+        for member in &cluster.members {
+            let proxy = Proxy::start(member.peer_port()).await;
+            named.push(format!("{}={}", member.name(), proxy.url()));
+            proxies.push(proxy);
+        }
+        for (member, proxy) in cluster.members.iter_mut().zip(&proxies) {
+            let advertised = format!("--initial-advertise-peer-urls={}", proxy.url());
+            member.add_flags(&[
+                &advertised,
+                &format!("--initial-cluster={}", named.join(",")),
+            ]);
+            member.start();
+        }
+        (cluster, proxies)
     }
 }
 

@@ -57,6 +57,18 @@ impl Injector {
                 self.switch_off(number);
             }
         }
+        self.found_restored((data, earlier), promised, bumps, founders)
+            .await;
+    }
+
+    /// Starts the first machines as a new cluster, with a snapshot or an earlier one.
+    pub(super) async fn found_restored(
+        &self,
+        (data, earlier): (Import, Import),
+        promised: i64,
+        bumps: bool,
+        founders: &[Founder],
+    ) {
         let flags = Flags::new(Start::New((1..=founders.len() as u64).collect()));
         let state = self.restored(1, &flags, &data, bumps).state().clone();
         let lineage = self.begin(Procedure::Restored, promised, &state, FOUNDING_INDEX);
@@ -99,9 +111,9 @@ impl Injector {
             return None;
         }
         let export = Export::new(&view).expect("names of users and roles are short");
-        let file = content(export.with_values(Arc::new(server.values().reader())));
-        let snapshot = Snapshot::read(Cursor::new(file));
-        Some(snapshot.expect("a snapshot can be read").data)
+        Some(read_back(
+            export.with_values(Arc::new(server.values().reader())),
+        ))
     }
 
     /// Builds a founder as `quorate restore` does.
@@ -121,23 +133,32 @@ impl Injector {
         };
         let member = self.cluster.member(number);
         // The flag has an effect only once.
-        let Some(flags) = member.flags().filter(|it| !it.is_forced && !it.is_closed) else {
+        if member.flags().is_none_or(|it| it.is_forced || it.is_closed) {
             return;
-        };
+        }
         let mut others: Vec<u64> = (1..=self.cluster.len()).collect();
         others.retain(|other| *other != number && self.runs(*other));
-        for (number, _) in self.cluster.members() {
-            self.switch_off(number);
-        }
-        member.disk().power_on();
-        let state = server::stored_state("".into(), Arc::new(member.disk().clone())).await;
-        let (_, state, values) = state.expect("the directory of a running member can be read");
-        let state = with_all_values(&state, &values);
-        let own = member.member_id().and_then(|id| state.members().get(id));
-        if own.is_none() {
-            // It has not received the entry that adds it, and has nothing to continue with.
+        self.switch_all_off();
+        if !self.force_member(number).await {
             return self.start_all();
         }
+        for other in others.into_iter().filter(|_| others_return) {
+            self.recorder.process(other, ProcessEvent::StartsAgain);
+            self.cluster.member(other).start_again();
+        }
+    }
+
+    /// Starts a machine with `--force-new-cluster`, while all are switched off. Returns `false` if it has
+    /// not received the entry that adds it, and so has nothing to continue with.
+    pub(super) async fn force_member(&self, number: u64) -> bool {
+        let member = self.cluster.member(number);
+        member.disk().power_on();
+        let state = server::stored_state("".into(), Arc::new(member.disk().clone())).await;
+        let (found, state, values) = state.expect("the directory has been read before");
+        let state = with_all_values(&state, &values);
+        let (Some(flags), Some(_)) = (member.flags(), state.members().get(found.member_id)) else {
+            return false;
+        };
         let promised = state.revision();
         let lineage = self.begin(Procedure::Forced, promised, &state, state.applied_index());
         self.take_over(&lineage, &state);
@@ -148,10 +169,7 @@ impl Injector {
         while member.server().is_none() && TimeHandle::current().elapsed() < self.patience {
             sleep(POLL).await;
         }
-        for other in others.into_iter().filter(|_| others_return) {
-            self.recorder.process(other, ProcessEvent::StartsAgain);
-            self.cluster.member(other).start_again();
-        }
+        true
     }
 
     /// Starts all members of the newest cluster again.
@@ -253,6 +271,9 @@ impl Injector {
 
     /// Makes a lineage that begins with this state the newest cluster, and starts its clients.
     pub(super) fn take_over(&self, lineage: &Arc<Lineage>, state: &View) {
+        if self.plan.needs_remedies() {
+            self.keep_backup(state);
+        }
         let parent = self.cluster.replace_lineage(lineage.clone());
         parent.recorder.push(What::Abandoned);
         let mut members = self.cluster.members();
@@ -274,6 +295,12 @@ impl Injector {
         self.recorder.process(number, ProcessEvent::StartsAgain);
         self.cluster.member(number).start_with(flags);
     }
+}
+
+/// Writes a snapshot, and reads it again.
+pub(super) fn read_back(export: Export) -> Import {
+    let snapshot = Snapshot::read(Cursor::new(content(export)));
+    snapshot.expect("a snapshot can be read").data
 }
 
 /// Returns the whole file.

@@ -136,6 +136,13 @@ impl Injector {
         }
     }
 
+    /// Removes a member that is switched off, if the leader agrees.
+    pub(super) async fn remove_by_id(&self, id: Option<u64>) {
+        if let Some(id) = id {
+            self.change_strictly(MemberChange::Remove { id }).await;
+        }
+    }
+
     /// Whether the leader has not heard from any dead member for an election timeout.
     fn has_noticed_the_dead(&self, members: &Members) -> bool {
         let Some(leader) = self.leading() else {

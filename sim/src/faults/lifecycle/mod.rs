@@ -3,10 +3,12 @@
 //! * `members`: joins, losses and removals within one lineage.
 //! * `beginnings`: restores, `--force-new-cluster` and lost directories, which begin new ones.
 //! * `takeover`: so does the switch from a cluster of `etcd`.
+//! * `remedies`: what the operator does about members that do not start.
 
 mod beginnings;
 mod etcd;
 mod members;
+mod remedies;
 mod takeover;
 
 use std::time::Duration;
@@ -158,6 +160,12 @@ impl Injector {
             && !others.any(|it| it.lineage().number() == lineage.number() && it.server().is_some())
         {
             lineage.recorder.close();
+        }
+    }
+
+    fn switch_all_off(&self) {
+        for (number, _) in self.cluster.members() {
+            self.switch_off(number);
         }
     }
 

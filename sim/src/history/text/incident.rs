@@ -38,6 +38,7 @@ text_form!(Incident(write, read) {
     Released { from, to } = "what n{} sends to n{} hangs no more",
     ConnectionFails(fault) = "connections fail: {}",
     ConnectionMended(fault) = "connections work again: {}",
+    HashFlips { member } = "a bit flips in the running hash of n{}",
     Harmless(text) = "harmless: {}",
     DelayEnds(links) = "no delay {}",
     Delayed { delay_ms, links } = "{} ms delay {}",
@@ -86,6 +87,9 @@ text_form!(DiskFault {
     StallsForGood = "no sync ends any more",
     IsFull(room_bytes) = "{} bytes are left",
     Rots { file, offset } = "a bit of {} flips at {}",
+    IsZeroed { file, offset } = "a sector of {} becomes zero at {}",
+    IsUnreadable { file, offset } = "reads of {} fail at {}",
+    IsSetBack = "its directory is set back",
     IsWiped = "its directory is gone",
     HasOldCopy = "it has an older copy of its directory",
     ReadsFail(percent) = "reads are slow, and {} percent fail",
@@ -160,6 +164,9 @@ disk of n2 breaks: no sync ends for 300 ms
 disk of n2 breaks: no sync ends any more
 disk of n2 breaks: 12 bytes are left
 disk of n2 breaks: a bit of log-01 flips at 7
+disk of n2 breaks: a sector of log-01 becomes zero at 7
+disk of n2 breaks: reads of log-01 fail at 7
+disk of n2 breaks: its directory is set back
 disk of n2 breaks: its directory is gone
 disk of n2 breaks: it has an older copy of its directory
 disk of n2 breaks: reads are slow, and 10 percent fail
@@ -184,6 +191,7 @@ what n1 sends to n2 hangs no more
 connections fail: those of n1 to n2 hang at n1
 connections fail: those of n1 to n2 end at n2
 connections work again: n1 refuses peers
+a bit flips in the running hash of n1
 harmless: n1 is asked to defragment
 40 ms delay from n1 to n2
 no delay around n1

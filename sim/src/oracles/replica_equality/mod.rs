@@ -1,14 +1,14 @@
 //! Checks that all members have the same state at the same log index: term, revision, and a hash of
 //! the complete replicated state. Applying an entry must also have the same result, events and
 //! lease changes on all members, and again after a restart. [`key_hashes`] compares the results of
-//! `HashKV` requests.
+//! `HashKV` requests. So no member may stop because it differs, unless a running hash was damaged.
 
 mod key_hashes;
 
 use std::collections::BTreeMap;
 
-use super::{Finding, ledger::Ledger};
-use crate::history::{History, Told, What};
+use super::{Finding, ledger::Ledger, recovery::may_set_back};
+use crate::history::{History, Incident, ProcessEvent, Told, What, reason};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
     let mut first: BTreeMap<u64, (&What, usize)> = BTreeMap::new();
@@ -32,8 +32,30 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             return Finding::err(text, [other_record, record]);
         }
     }
+    check_no_false_alarm(history)?;
     key_hashes::check(history)?;
     Ledger::of(history).map(drop)
+}
+
+fn check_no_false_alarm(history: &History) -> Result<(), Finding> {
+    for (record, entry) in history.records().iter().enumerate() {
+        match &entry.what {
+            What::Fault(Incident::HashFlips { .. }) => break,
+            // Later lineages see the faults of the first one, too.
+            What::Fault(incident) if history.beginning().is_some() && may_set_back(incident) => {
+                break;
+            }
+            What::Fault(Incident::Process {
+                member,
+                event: ProcessEvent::Halts(why),
+            }) if why.contains(reason::DIVERGED) => {
+                let text = format!("n{member} stops as if it had diverged, although no member has");
+                return Finding::err(text, [record]);
+            }
+            _ => {}
+        }
+    }
+    Ok(())
 }
 
 /// Describes the first difference between the states of two members at the same log index.

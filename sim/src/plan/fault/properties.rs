@@ -1,7 +1,7 @@
 //! Properties that all faults have: name, duration and members.
 
 use super::Fault;
-use crate::plan::Target;
+use crate::plan::{Harm, Part, Step, Target};
 
 impl Fault {
     /// Returns the name of the kind in a plan, the duration in milliseconds (0 if there is nothing
@@ -64,6 +64,22 @@ impl Fault {
             Self::Install {
                 target, down_ms, ..
             } => ("install", down_ms, vec![target]),
+            _ => self.further_properties(),
+        }
+    }
+
+    /// The same for faults without a budget.
+    fn further_properties(&self) -> (&'static str, u64, Vec<Target>) {
+        match *self {
+            Self::Damage {
+                target, down_ms, ..
+            } => ("damage", down_ms, vec![target]),
+            Self::FlipHash { target } => ("flip-hash", 0, vec![target]),
+            Self::SetBack {
+                target,
+                age_ms,
+                down_ms,
+            } => ("set-back", age_ms.saturating_add(down_ms), vec![target]),
             _ => self.network_properties(),
         }
     }
@@ -155,10 +171,35 @@ impl Fault {
                     | Self::BadReads { .. }
                     | Self::RotValues { .. }
                     | Self::DamageLog { .. }
+                    | Self::Damage { .. }
+                    | Self::SetBack { .. }
+                    | Self::FlipHash { .. }
                     | Self::ChangeMember { .. }
                     | Self::ReplaceMember { .. }
                     | Self::Restore { .. }
             )
+    }
+
+    /// Whether the fault can be in a plan with this step. The simulator itself reads and writes directories
+    /// to begin a lineage, and the oracles expect losses only in the first one.
+    pub(in crate::plan) fn suits_step(&self, step: &Step) -> bool {
+        match self {
+            Self::Damage { part, how, .. } if *part != Part::Values && *how != Harm::Zero => {
+                !matches!(step, Step::Wipe { .. } | Step::TakeOver(_))
+            }
+            Self::Damage { .. }
+            | Self::SetBack { .. }
+            | Self::FlipHash { .. }
+            | Self::BadReads { .. }
+            | Self::FailFsync { .. }
+            | Self::FullDisk { .. } => {
+                matches!(
+                    step,
+                    Step::Join { .. } | Step::Lose { .. } | Step::Remove { .. }
+                )
+            }
+            _ => self.suits_procedures(),
+        }
     }
 
     /// Whether the fault makes a member lose state that it had acknowledged.

@@ -32,6 +32,7 @@ use crate::{
         convert,
         disks::Disks,
         progress::Acknowledged,
+        reach::Reach,
         types::TypeConfig,
         witnesses::{Round, Witnesses},
     },
@@ -192,12 +193,14 @@ impl Link {
         });
         let (log_store, metrics) = (self.log_store.clone(), self.metrics.clone());
         let (disks, witnesses) = (self.disks.clone(), self.witnesses.clone());
+        let replica = self.replica.clone();
         let requests = whole.map(move |request| {
             let term = request.vote.leader_id.term;
             sent.sent(&request, witnesses.round());
             let mut request = convert::append_to_wire(request);
             request.leader_durable = log_store.durable_in(term).map(convert::log_id_to_wire);
             request.majority_sync_us = disks.majority_us();
+            request.applied = replica.running_hash.latest().map(Into::into);
             metrics.sent(&request);
             request
         });
@@ -219,6 +222,7 @@ impl Link {
                 acknowledged: self.acknowledged.clone(),
                 witnesses: self.witnesses.clone(),
                 disks: self.disks.clone(),
+                reach: self.reach.clone(),
                 answers,
                 unanswered,
                 patience,
@@ -239,6 +243,7 @@ struct AppendAnswers<A> {
     acknowledged: Acknowledged,
     witnesses: Witnesses,
     disks: Disks,
+    reach: Reach,
     answers: A,
     unanswered: Unanswered,
     patience: Duration,
@@ -256,6 +261,7 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                 Ok(Some(Ok(answer))) => {
                     self.metrics.received(&answer);
                     self.disks.report(self.peer_id, answer.sync_us);
+                    self.reach.answered(self.peer_id, answer.is_cut_off);
                     let request = self.unanswered.answered();
                     if let Some(heartbeat) = request.filter(|request| request.is_heartbeat) {
                         let round_trip = heartbeat.sent_at.elapsed();

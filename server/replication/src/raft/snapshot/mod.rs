@@ -87,6 +87,11 @@ impl StoredSnapshot {
         })
     }
 
+    /// Returns the running hash after the last entry, if the cluster had one.
+    pub(super) fn running_hash(&self) -> io::Result<Option<u32>> {
+        Ok(self.membership()?.running_hash)
+    }
+
     /// Returns the membership as it is stored in the file.
     pub(super) fn membership(&self) -> io::Result<peer::StoredMembership> {
         Ok(convert::checkpoint_membership(self.reader.meta())?)

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const FATES: &str = "refused, cut, or harmless";
+const FATES: &str = "refused, lost with a report, or harmless";
 
 /// A log with several segments, some of them recycled, after the process was killed.
 async fn sample() -> (MemoryDisk, Model, Model) {
@@ -59,6 +59,8 @@ fn detects_a_flipped_bit_at_any_offset() {
     run(async {
         let (original, whole, without_last) = sample().await;
         let (mut refused, mut cut, mut harmless) = (0, 0, 0);
+        // A power failure can undo all writes to this file, so it must not be needed.
+        original.remove_file(synced::SYNCED_FILE).unwrap();
         for name in segments(&original) {
             for offset in (0..original.content(&name).unwrap().len()).step_by(3) {
                 let damaged = copy(&original);
@@ -70,17 +72,16 @@ fn detects_a_flipped_bit_at_any_offset() {
                         refused += 1;
                         continue;
                     }
+                    Err(StorageError::EndLost { .. }) => {
+                        assert_eq!(accept_loss(&damaged).await, without_last);
+                        cut += 1;
+                        continue;
+                    }
                     Err(error) => panic!("{name} byte {offset}: {error}"),
                 };
                 let observed = process.observe().await;
-                if observed == whole {
-                    harmless += 1;
-                } else {
-                    assert_eq!(observed, without_last, "{name} byte {offset}: {FATES}");
-                    let at = process.recovered.cut.as_ref().expect("a cut is reported");
-                    assert_eq!(at.file, name);
-                    cut += 1;
-                }
+                assert_eq!(observed, whole, "{name} byte {offset}: {FATES}");
+                harmless += 1;
                 process.kill().await;
             }
         }
@@ -88,6 +89,42 @@ fn detects_a_flipped_bit_at_any_offset() {
             refused > 500 && cut > 5 && harmless > 100,
             "{refused} {cut} {harmless}: {FATES}"
         );
+    });
+}
+
+/// Opens a log that has lost its end. The next start is a usual one.
+async fn accept_loss(disk: &MemoryDisk) -> Model {
+    let process = Process::start_with(disk, &small_options(), LostEnd::Accept).await;
+    process.unwrap().kill().await;
+    let process = Process::start(disk, &small_options()).await.unwrap();
+    let observed = process.observe().await;
+    process.kill().await;
+    observed
+}
+
+#[test]
+fn notices_a_last_batch_that_has_become_zero_or_unreadable() {
+    run(async {
+        let (original, _, without_last) = sample().await;
+        let (name, end) = segment_in_use(&original).await;
+        let content = original.content(&name).unwrap();
+        let mut batches = content[..end as usize].windows(4);
+        let start = batches.rposition(|it| it == b"QBAT").unwrap();
+        for byte in [0, 0xaa] {
+            let damaged = copy(&original);
+            let file = damaged.open_file(&name, false).unwrap();
+            let garbage = vec![byte; end as usize - start];
+            file.write(start as u64, garbage.into()).unwrap();
+            for _ in 0..2 {
+                let error = Process::start(&damaged, &small_options()).await.err();
+                assert!(matches!(error, Some(StorageError::EndLost { .. })));
+            }
+            assert_eq!(accept_loss(&damaged).await, without_last);
+            if byte != 0 {
+                let kept = damaged.content(&format!("damaged-{name}-{start}"));
+                assert!(kept.expect("a copy").starts_with(&[byte; 24]));
+            }
+        }
     });
 }
 
@@ -192,6 +229,8 @@ fn ignores_stale_batches_in_a_recycled_segment() {
                 process.recovered.cut.is_some(),
                 "the invalid data is reported"
             );
+            let kept = damaged.content(end::INTERRUPTED_FILE).expect("a copy");
+            assert!(kept.starts_with(&former[start..start + 24]));
             process.kill().await;
         }
     });

@@ -44,6 +44,14 @@ struct Process {
 
 impl Process {
     async fn start(disk: &MemoryDisk, options: &LogOptions) -> Result<Self, StorageError> {
+        Self::start_with(disk, options, LostEnd::Refuse).await
+    }
+
+    async fn start_with(
+        disk: &MemoryDisk,
+        options: &LogOptions,
+        lost_end: LostEnd,
+    ) -> Result<Self, StorageError> {
         let fatal_errors = Arc::<AtomicUsize>::default();
         let counter = fatal_errors.clone();
         let on_fatal = Arc::new(move |_: &StorageError| {
@@ -56,8 +64,15 @@ impl Process {
         };
         let disk = Arc::new(disk.clone());
         let space = Space::default();
-        let opened = Log::open_on(disk, options.clone(), space.clone(), on_fatal, spawn).await;
-        let (log, recovered) = opened?;
+        let opened = Log::open_on(
+            disk,
+            options.clone(),
+            space.clone(),
+            on_fatal,
+            lost_end,
+            spawn,
+        );
+        let (log, recovered) = opened.await?;
         Ok(Self {
             log,
             recovered,

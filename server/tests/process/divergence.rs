@@ -1,0 +1,88 @@
+//! A member that has committed writes which the others have lost stops, and keeps its files.
+
+use std::{fs, process::Command, time::Duration};
+
+use crate::{
+    harness::{Cluster, FAST, Member, QUORATE, copy_directory, eventually, run},
+    snapshots::execute,
+};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+pub(crate) const DIVERGED: &str = "this member has other data than its cluster";
+
+async fn put(member: &Member, key: &str) {
+    eventually("a put", LIMIT, async || {
+        member.client().put(key, "v").await.ok()
+    })
+    .await;
+}
+
+async fn keys(member: &Member) -> Vec<Vec<u8>> {
+    put(member, "barrier").await;
+    let kvs = member.client().local("k/").await.expect("it answers");
+    kvs.iter().map(|kv| kv.key.to_vec()).collect()
+}
+
+#[test]
+fn a_member_with_writes_that_a_majority_has_lost_stops_and_keeps_them() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let a = cluster.leader().await;
+        let [b, c] = [1, 2].map(|next| (a + next) % 3);
+        let copy = |member: usize| directory.join(format!("copy-{member}"));
+        for member in [b, c] {
+            assert!(cluster.members[member].stop().await.success());
+            copy_directory(&cluster.members[member].data_dir(), &copy(member));
+            cluster.members[member].start();
+            cluster.wait_until_caught_up().await;
+        }
+        put(&cluster.members[a], "k/lost").await;
+        let term = cluster.members[a].serves().await.raft_term;
+        for member in [b, c] {
+            cluster.members[member].kill();
+        }
+        assert!(cluster.members[a].stop().await.success());
+        for member in [b, c] {
+            let data_dir = cluster.members[member].data_dir();
+            fs::remove_dir_all(&data_dir).expect("replace the directory");
+            fs::rename(copy(member), &data_dir).expect("replace the directory");
+            cluster.members[member].start();
+        }
+        // In a term that the first member has seen, it would refuse the old copies instead.
+        while cluster.members[b].serves().await.raft_term <= term + 1 {
+            let leader = cluster.leader().await;
+            cluster.members[leader].crash().await;
+        }
+        put(&cluster.members[b], "k/new").await;
+
+        let member = &mut cluster.members[a];
+        member.start();
+        assert_eq!(member.ends(LIMIT).await.code(), Some(1));
+        assert!(member.log().contains("have lost acknowledged writes"));
+        let error = member.fails_to_start().await;
+        assert!(error.contains(DIVERGED), "{error}");
+        assert_eq!(keys(&cluster.members[b]).await, [b"k/new"]);
+
+        // Both remedies of the error work.
+        let mut export = Command::new(QUORATE);
+        export.args(["export", "--allow-minority", "--output"]);
+        export.args([directory.join("saved.db"), cluster.members[a].data_dir()]);
+        execute(export).await.expect("the directory can be read");
+        cluster.members[a].add_flags(&["--force-new-cluster"]);
+        let error = cluster.members[a].fails_to_start().await;
+        assert!(error.contains("stop all other members first"), "{error}");
+        for member in [b, c] {
+            cluster.members[member].kill();
+        }
+        let mut export = Command::new(QUORATE);
+        export
+            .args(["export", "--output"])
+            .arg(directory.join("all.db"));
+        export.args(cluster.members.iter().map(Member::data_dir));
+        let error = execute(export).await.expect_err("the data differs");
+        assert!(error.contains("export it by itself"), "{error}");
+        cluster.members[a].start();
+        assert_eq!(keys(&cluster.members[a]).await, [b"k/lost"]);
+    });
+}

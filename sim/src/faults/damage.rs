@@ -1,0 +1,76 @@
+//! Faults of data directories and of the memory that are never skipped, and that nobody undoes.
+
+use std::time::Duration;
+
+use madsim::time::sleep;
+
+use super::Injector;
+use crate::{
+    history::{DiskFault, ProcessEvent},
+    plan::{Harm, Part, Target},
+};
+
+impl Injector {
+    pub(super) async fn damage(
+        &self,
+        target: Target,
+        (part, how): (Part, Harm),
+        power: bool,
+        down: Duration,
+    ) {
+        // The state with which a lineage begins is read before its members start.
+        drop(self.member_changes.read().await);
+        let number = self.resolve(target);
+        let damage = || {
+            if let Some(fault) = self.cluster.member(number).disk().damage(part, how) {
+                self.disk_breaks(number, fault);
+                if part == Part::Values {
+                    self.disk_is_well(number);
+                }
+            }
+        };
+        self.while_down(number, power, down, damage).await;
+    }
+
+    pub(super) async fn set_back(&self, target: Target, age: Duration, down: Duration) {
+        let number = self.resolve(target);
+        let member = self.cluster.member(number);
+        // An empty directory is a fault of another kind.
+        if member.member_id().is_none() {
+            return;
+        }
+        let copy = member.disk().copy();
+        self.recorder
+            .harmless(format!("the directory of n{number} is copied"));
+        sleep(age).await;
+        let replace = || {
+            member.disk().crash();
+            member.disk().restore_files(copy);
+            self.disk_breaks(number, DiskFault::IsSetBack);
+        };
+        self.while_down(number, true, down, replace).await;
+    }
+
+    pub(super) fn flip_hash(&self, target: Target) {
+        let member = self.cluster.member(self.resolve(target));
+        member.set_flips_hash(true);
+    }
+
+    /// Ends the process of a member, and changes its files. If it is down already, whatever has caused that
+    /// starts it again.
+    async fn while_down(&self, number: u64, power: bool, down: Duration, change: impl FnOnce()) {
+        let member = self.cluster.member(number);
+        let (was_up, event) = match power {
+            true => (member.crash(), ProcessEvent::LosesPower),
+            false => (member.kill(), ProcessEvent::IsKilled),
+        };
+        if !was_up {
+            return change();
+        }
+        self.recorder.process(number, event);
+        change();
+        sleep(down).await;
+        self.recorder.process(number, ProcessEvent::StartsAgain);
+        member.restart();
+    }
+}

@@ -1,0 +1,225 @@
+//! The operator of a plan without a budget. A supervisor starts each member that exits. After the last
+//! fault, the operator does what the errors of these members say, and nothing else.
+
+use std::{sync::Arc, time::Duration};
+
+use madsim::time::{TimeHandle, sleep};
+use quorate_core::{Import, StateMachine, View, alarm::AlarmKind, members::Members};
+use quorate_server::server;
+use quorate_snapshot::Export;
+
+use super::{Injector, POLL, beginnings::read_back, numbers};
+use crate::{
+    cluster::{Flags, Remedy},
+    history::ProcessEvent,
+    plan::{AlarmName, Founder},
+};
+
+/// Pause before the supervisor starts a member again.
+const SUPERVISOR_PAUSE: Duration = Duration::from_millis(500);
+
+/// How long a cluster must work before the operator leaves. A member may learn only from its leader that
+/// it has to stop.
+const WATCH_TIME: Duration = Duration::from_secs(3);
+
+/// How long the operator waits for a majority that is in doubt, in election timeouts, and at least. Members
+/// that repair themselves wait for each other.
+const PATIENCE_ELECTIONS: u32 = 15;
+const PATIENCE_MIN: Duration = Duration::from_secs(15);
+
+/// The operator gives up after this many times that long.
+const STEPS_MAX: u32 = 8;
+
+/// How often the operator disarms the CORRUPT alarm before other steps.
+const DISARMS_MAX: u32 = 3;
+
+impl Injector {
+    /// Starts members again that have exited. Makes backups until the first fault.
+    pub(in crate::faults) async fn supervise_all(self) {
+        self.cluster.members().for_each(|(_, it)| it.excuse());
+        self.keep_backup(&StateMachine::new());
+        let first_ms = self.plan.schedule.faults.first().map_or(0, |it| it.at_ms);
+        loop {
+            sleep(SUPERVISOR_PAUSE).await;
+            if TimeHandle::current().elapsed() < Duration::from_millis(first_ms)
+                && let Some(snapshot) = self.snapshot()
+            {
+                *self.backup() = Some(snapshot);
+            }
+            for (number, member) in self.cluster.current_members() {
+                if !member.has_failed() && !member.may_join() && member.restart_halted() {
+                    self.recorder.process(number, ProcessEvent::StartsAgain);
+                }
+            }
+        }
+    }
+
+    /// Makes a state without value files the backup.
+    pub(super) fn keep_backup(&self, state: &View) {
+        let export = Export::new(state).expect("names of users and roles are short");
+        *self.backup() = Some(read_back(export));
+    }
+
+    fn backup(&self) -> std::sync::MutexGuard<'_, Option<Import>> {
+        self.backup.lock().expect("lock is not poisoned")
+    }
+
+    /// Returns when all members of the newest cluster work, or when no remedy helps.
+    pub(in crate::faults) async fn apply_remedies(&self) {
+        let now = || TimeHandle::current().elapsed();
+        (self.cluster.members()).for_each(|(_, it)| it.set_flips_hash(false));
+        let patience = PATIENCE_MIN.max(PATIENCE_ELECTIONS * self.election);
+        let (deadline, mut worked_at, mut sound_since) =
+            (now() + STEPS_MAX * patience, now(), now());
+        let mut values_due = self.plan.may_lose_values().then(|| now() + 2 * patience);
+        let mut disarmed = 0;
+        while now() < deadline && now() < sound_since + WATCH_TIME {
+            let members = self.written_members().await;
+            let is_sound = |it: &Members| numbers(it).into_iter().all(|it| self.is_sound(it));
+            let mut was_sound = members.as_ref().is_some_and(is_sound);
+            if was_sound && self.has_alarm() {
+                self.end_corruption(&mut disarmed).await;
+                was_sound = false;
+            }
+            if !was_sound && values_due.take_if(|due| now() > *due).is_some() {
+                self.restore_backup().await;
+                worked_at = now();
+                continue;
+            }
+            match members {
+                Some(members) => {
+                    self.replace_one(&members);
+                    worked_at = now();
+                }
+                None if now() > worked_at + patience && self.has_lost_majority() => {
+                    self.recover_majority().await;
+                    worked_at = now();
+                }
+                None => {}
+            }
+            if !was_sound {
+                sound_since = now();
+            }
+            sleep(5 * POLL).await;
+        }
+    }
+
+    /// Whether a member runs, and has all of its values.
+    fn is_sound(&self, number: u64) -> bool {
+        let server = self.cluster.member(number).server();
+        self.runs(number) && server.is_some_and(|it| it.values().usage().damaged == 0)
+    }
+
+    /// What the manual says about a member of the newest cluster that does not run.
+    fn remedy(&self, number: u64) -> Option<Remedy> {
+        match self.is_dead(number) {
+            true => Some(Remedy::Replace),
+            false => self.cluster.member(number).remedy(),
+        }
+    }
+
+    /// Disarms the alarm. If it keeps coming back although all members run, one of them goes on alone.
+    async fn end_corruption(&self, disarmed: &mut u32) {
+        if *disarmed == DISARMS_MAX {
+            *disarmed = 0;
+            return self.recover_majority().await;
+        }
+        let operator = self.clients().operator.clone();
+        let mut operator = operator.lock().await;
+        match operator.alarm(false, AlarmName::Corrupt, 0).await {
+            Ok(_) => *disarmed += 1,
+            Err(_) => operator.go_on(),
+        }
+    }
+
+    /// Whether members have differed without a majority.
+    fn has_alarm(&self) -> bool {
+        let view = self.newest_server().map(|server| server.view());
+        view.is_some_and(|it| it.alarms().any(|alarm| alarm.kind == AlarmKind::Corrupt))
+    }
+
+    /// Replaces a member whose error says so, unless a replacement is under way.
+    fn replace_one(&self, members: &Members) {
+        let mut spares = self.plan.cluster.members + 1..=self.cluster.len();
+        let is_joining = |it: u64| {
+            self.cluster.is_current(it)
+                && !self.is_dead(it)
+                && self.cluster.member(it).member_id().is_none()
+        };
+        let stuck = numbers(members)
+            .into_iter()
+            .find(|it| self.remedy(*it) == Some(Remedy::Replace));
+        let Some(stuck) = stuck.filter(|_| !spares.clone().any(is_joining)) else {
+            return;
+        };
+        self.switch_off(stuck);
+        match spares.find(|it| !self.cluster.member(*it).was_invited()) {
+            Some(spare) => self.join(members, spare, true, 0),
+            // The plan has no further machine, so the cluster goes on with fewer members.
+            None => {
+                let (injector, id) = (self.clone(), self.cluster.member(stuck).member_id());
+                madsim::task::spawn(async move { injector.remove_by_id(id).await });
+            }
+        }
+    }
+
+    /// Whether the members that have reported no damage are no majority.
+    fn has_lost_majority(&self) -> bool {
+        let is_damaged =
+            |it| matches!(self.remedy(it), Some(Remedy::StartOthers | Remedy::Replace));
+        let voters = numbers(&self.newest_members());
+        if voters.is_empty() {
+            return self.cluster.current_members().any(|(it, _)| is_damaged(it));
+        }
+        let has_not_joined =
+            |it| it > self.plan.cluster.members && self.cluster.member(it).member_id().is_none();
+        let stuck = voters
+            .iter()
+            .filter(|it| is_damaged(**it) || has_not_joined(**it));
+        2 * stuck.count() >= voters.len()
+    }
+
+    /// Goes on with the newest directory that can be read, or else with the backup.
+    async fn recover_majority(&self) {
+        let mut machines: Vec<u64> = (1..=self.cluster.len()).collect();
+        // A directory cannot be read without the values that its log needs.
+        machines.retain(|it| !self.is_dead(*it) && !self.plan.may_lose_values());
+        self.switch_all_off();
+        let mut survivors = Vec::new();
+        for number in machines {
+            let member = self.cluster.member(number);
+            member.disk().power_on();
+            let disk = Arc::new(member.disk().clone());
+            if let Ok((found, state, _)) = server::stored_state("".into(), disk).await
+                && state.members().get(found.member_id).is_some()
+            {
+                survivors.push((found.last, number));
+            }
+        }
+        let Some((_, number)) = survivors.into_iter().max() else {
+            return self.restore_backup().await;
+        };
+        // After a start without the flag, it has an effect again.
+        if let Some(flags) = self
+            .cluster
+            .member(number)
+            .flags()
+            .filter(|it| it.is_forced)
+        {
+            let is_forced = false;
+            self.start_machine(number, Flags { is_forced, ..flags });
+            sleep(WATCH_TIME).await;
+            self.switch_off(number);
+        }
+        self.force_member(number).await;
+    }
+
+    async fn restore_backup(&self) {
+        self.switch_all_off();
+        let backup = self.backup().clone().expect("each lineage has one");
+        let promised = backup.revision;
+        let data = (backup.clone(), backup);
+        self.found_restored(data, promised, false, &[Founder::Restored])
+            .await;
+    }
+}
