@@ -195,7 +195,9 @@ impl Values {
     fn wasteful(&self) -> Vec<FileUse> {
         let catalog = self.catalog();
         let is_small = |it: &FileUse| it.used_bytes < self.0.options.file_bytes / SMALL_DIVISOR;
-        let merges = catalog.files().filter(|it| is_small(it)).count() >= SMALL_FILES_MAX;
+        // A damaged file stays as long as its values are not repaired, so no merge would reduce their number.
+        let intact = catalog.files().filter(|it| !it.file.is_damaged());
+        let merges = intact.filter(|it| is_small(it)).count() >= SMALL_FILES_MAX;
         let is_wasteful = |it: &&FileUse| {
             2 * it.used_bytes <= it.file.bytes || it.file.is_damaged() || merges && is_small(it)
         };

@@ -310,3 +310,19 @@ fn refuses_a_newer_format() {
         assert_eq!(disk.names(), [FIRST_FILE]);
     });
 }
+
+#[test]
+fn cleaning_ends_although_many_files_have_a_value_that_nobody_repairs() {
+    run(async {
+        let member = Member::with(1, 0..91).await;
+        for number in 1..=9 {
+            assert!(member.disk.flip_bits(&file::name(number), 400, 1));
+        }
+        assert_eq!(member.unreadable(&member.state).len(), 9);
+        for _ in 0..20 {
+            member.values.clean().await.unwrap();
+        }
+        assert!(!member.values.clean().await.unwrap());
+        assert_eq!(member.unreadable(&member.state).len(), 9);
+    });
+}

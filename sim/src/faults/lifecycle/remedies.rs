@@ -10,7 +10,7 @@ use quorate_snapshot::Export;
 
 use super::{Injector, POLL, beginnings::read_back, numbers};
 use crate::{
-    cluster::{Flags, Remedy},
+    cluster::{Flags, Remedy, Start},
     history::ProcessEvent,
     plan::{AlarmName, Founder},
 };
@@ -141,10 +141,18 @@ impl Injector {
     /// Replaces a member whose error says so, unless a replacement is under way.
     fn replace_one(&self, members: &Members) {
         let mut spares = self.plan.cluster.members + 1..=self.cluster.len();
+        // A member that is only added has to wait for the replacement.
         let is_joining = |it: u64| {
-            self.cluster.is_current(it)
-                && !self.is_dead(it)
-                && self.cluster.member(it).member_id().is_none()
+            let member = self.cluster.member(it);
+            let start = member.flags().map(|flags| flags.start);
+            let replaces = matches!(
+                start,
+                Some(Start::Join {
+                    replaced: Some(_),
+                    ..
+                })
+            );
+            replaces && !self.is_dead(it) && member.member_id().is_none()
         };
         let stuck = numbers(members)
             .into_iter()
