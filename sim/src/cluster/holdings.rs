@@ -80,6 +80,11 @@ fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
     for load in all.iter_mut().filter(|it| plan.has_dns() && is_watch(it)) {
         load.now = load.now.saturating_sub(1);
     }
+    // A response always fits if it is the only one, even with a value that is larger than the limit.
+    let largest = plan.workload.large.map_or(0, |it| it.value_bytes.max());
+    for load in all.iter_mut().filter(|it| it.name == "response-bytes") {
+        load.max = load.max.map(|limit| limit + largest as usize);
+    }
     all.into_iter().chain([Load {
         name: "wasted-value-bytes",
         now: usize::try_from(values::wasted_bytes(node, plan)).unwrap_or(usize::MAX),

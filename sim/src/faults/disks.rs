@@ -83,9 +83,7 @@ impl Injector {
         member.disk().set_room_bytes(None, false);
         self.disk_is_well(number);
         sleep(LATE_END).await;
-        while member.server().is_none() && !member.is_down() {
-            sleep(START_POLL).await;
-        }
+        self.await_start(member).await;
         self.start_again(member, number, false);
     }
 
@@ -108,9 +106,7 @@ impl Injector {
         let excuses = member.halting_faults();
         self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
-        while member.server().is_none() && !member.is_down() {
-            sleep(START_POLL).await;
-        }
+        self.await_start(member).await;
         let older_will_do = rot
             .as_ref()
             .and_then(|rot| rot.newest_of_two)
@@ -157,6 +153,14 @@ impl Injector {
     pub(super) fn start_again(&self, member: &Member, number: u64, power: bool) {
         if member.pardon(power) {
             self.recorder.process(number, ProcessEvent::StartsAgain);
+        }
+    }
+
+    /// Waits until a member runs or has stopped, but not for ever: its log may need a value that is lost.
+    async fn await_start(&self, member: &Member) {
+        let is_starting = || member.server().is_none() && !member.is_down();
+        while is_starting() && TimeHandle::current().elapsed() < self.patience {
+            sleep(START_POLL).await;
         }
     }
 

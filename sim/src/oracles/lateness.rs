@@ -190,12 +190,14 @@ impl<'a> Lateness<'a> {
         Some((entry.term, entry.index))
     }
 
-    /// When the leader that granted the lease last reported that it has not applied the grant.
+    /// When a leader last reported that it has not applied the grant. A successor may lag, too, for example
+    /// while it repairs values.
     fn unknown_until_ns(&self, life: &Life) -> Option<u64> {
-        let grant = self.position(life.grant)?;
-        let is_earlier = |report: &Report| (report.term, report.applied) < grant;
-        let last = self.reports[..self.reports.partition_point(is_earlier)].last()?;
-        (last.term == grant.0).then_some(last.at_ns)
+        let (term, index) = self.position(life.grant)?;
+        let later = &self.reports[self.reports.partition_point(|it| it.term < term)..];
+        let during = later.iter().take_while(|it| it.at_ns <= life.ended_ns);
+        let lagging = during.filter(|it| it.applied < index);
+        lagging.map(|it| it.at_ns).max()
     }
 
     /// When a leader first reported that its log contains the entry that ends the lease.

@@ -234,6 +234,14 @@ impl Recorder {
         }
     }
 
+    /// The voters after the last change of the members that any of them has applied.
+    pub fn last_voters(&self) -> Vec<u64> {
+        self.known(|known| {
+            let last = known.member_changes.last_key_value();
+            last.map_or_else(Vec::new, |(_, (voters, _))| voters.clone())
+        })
+    }
+
     /// Notes the last entry that a member has applied.
     pub fn applied(&self, member: u64, index: u64) {
         self.known(|known| known.applied.insert(member, index));

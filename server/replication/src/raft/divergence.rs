@@ -52,6 +52,23 @@ pub enum Divergence {
         /// The other one.
         leader_id: u64,
     },
+    /// The leader has led in its term before, and has lost entries that it had sent then.
+    #[error(
+        "it has entry {} of term {}, but the leader of this term, {leader_id:x}, has entry {} of term {}, so \
+         the other members have lost their votes, and possibly acknowledged writes",
+        own.entry_index(),
+        own.term,
+        offered.entry_index(),
+        offered.term
+    )]
+    Term {
+        /// The last entry of this member.
+        own: LogPosition,
+        /// The leader.
+        leader_id: u64,
+        /// An entry of the leader that cannot be in the same log.
+        offered: LogPosition,
+    },
     /// A majority has applied other entries, or with other outcomes.
     #[error(
         "after entry {}, its running hash is {:08x}, but that of a majority is {majority:08x}, because of \
@@ -93,7 +110,7 @@ impl Verdict {
         &self,
         log: &LogStore,
         leader: &Vote,
-        ids: impl IntoIterator<Item = LogId>,
+        ids: impl IntoIterator<Item = LogId> + Clone,
     ) -> Result<(), Status> {
         let (term, leader_id) = (leader.leader_id.term, leader.leader_id.voted_for);
         let own = log.saved_vote();
@@ -108,15 +125,24 @@ impl Verdict {
             });
         }
         // A leader that was replaced may rightly lack later entries. Raft refuses it.
-        if let Some(committed) = log.committed().filter(|it| it.term <= term)
-            && own.is_none_or(|it| it.leader_id.term <= term)
-            && let Some(offered) = (ids.into_iter())
-                .map(|id| convert::log_position(&id))
-                .find(|offered| contradicts(*offered, committed))
+        let is_current = own.is_none_or(|it| it.leader_id.term <= term);
+        let offered = || ids.clone().into_iter().map(|id| convert::log_position(&id));
+        if let Some(committed) = log.committed().filter(|it| is_current && it.term <= term)
+            && let Some(offered) = offered().find(|offered| contradicts(*offered, committed))
         {
             probe!(CommittedContradicted);
             self.reach(Divergence::Entry {
                 committed,
+                leader_id,
+                offered,
+            });
+        }
+        // A leader never removes its own entries.
+        if let Some(own) = (log.progress().last).filter(|it| is_current && it.term == term)
+            && let Some(offered) = offered().find(|offered| contradicts(*offered, own))
+        {
+            self.reach(Divergence::Term {
+                own,
                 leader_id,
                 offered,
             });

@@ -179,7 +179,8 @@ impl RaftService {
             }
             Ok(request)
         });
-        let mut answers = self.snapshots.serve(self.raft.clone(), peers, parts);
+        let mut answers =
+            (self.snapshots).serve(self.raft.clone(), self.log_store.clone(), peers, parts);
         stream::poll_fn(move |cx| answers.poll_recv(cx))
     }
 }

@@ -76,10 +76,13 @@ impl Injector {
         while now() < deadline && now() < sound_since + WATCH_TIME {
             let members = self.written_members().await;
             let is_sound = |it: &Members| numbers(it).into_iter().all(|it| self.is_sound(it));
-            let mut was_sound = members.as_ref().is_some_and(is_sound);
-            if was_sound && self.has_alarm() {
+            let was_sound = members.as_ref().is_some_and(is_sound);
+            if was_sound && !self.corrupt_members().is_empty() {
+                // This may begin another cluster, with other members.
                 self.end_corruption(&mut disarmed).await;
-                was_sound = false;
+                (worked_at, sound_since) = (now(), now());
+                sleep(5 * POLL).await;
+                continue;
             }
             if !was_sound && values_due.take_if(|due| now() > *due).is_some() {
                 self.restore_backup().await;
@@ -118,7 +121,7 @@ impl Injector {
         }
     }
 
-    /// Disarms the alarm. If it keeps coming back although all members run, one of them goes on alone.
+    /// Disarms the alarms. If they keep coming back although all members run, one of them goes on alone.
     async fn end_corruption(&self, disarmed: &mut u32) {
         if *disarmed == DISARMS_MAX {
             *disarmed = 0;
@@ -126,16 +129,21 @@ impl Injector {
         }
         let operator = self.clients().operator.clone();
         let mut operator = operator.lock().await;
-        match operator.alarm(false, AlarmName::Corrupt, 0).await {
-            Ok(_) => *disarmed += 1,
-            Err(_) => operator.go_on(),
+        for member_id in self.corrupt_members() {
+            let disarm = operator.alarm(false, AlarmName::Corrupt, member_id);
+            if disarm.await.is_err() {
+                return operator.go_on();
+            }
         }
+        *disarmed += 1;
     }
 
-    /// Whether members have differed without a majority.
-    fn has_alarm(&self) -> bool {
+    /// The IDs in the CORRUPT alarms. 0 means that members have differed without a majority.
+    fn corrupt_members(&self) -> Vec<u64> {
         let view = self.newest_server().map(|server| server.view());
-        view.is_some_and(|it| it.alarms().any(|alarm| alarm.kind == AlarmKind::Corrupt))
+        let alarms = view.iter().flat_map(|it| it.alarms());
+        let corrupt = alarms.filter(|alarm| alarm.kind == AlarmKind::Corrupt);
+        corrupt.map(|alarm| alarm.member_id).collect()
     }
 
     /// Replaces a member whose error says so, unless a replacement is under way.
@@ -181,10 +189,14 @@ impl Injector {
         }
         let has_not_joined =
             |it| it > self.plan.cluster.members && self.cluster.member(it).member_id().is_none();
-        let stuck = voters
-            .iter()
-            .filter(|it| is_damaged(**it) || has_not_joined(**it));
-        2 * stuck.count() >= voters.len()
+        let is_lost = |voters: &[u64]| {
+            let stuck = voters
+                .iter()
+                .filter(|it| is_damaged(**it) || has_not_joined(**it));
+            !voters.is_empty() && 2 * stuck.count() >= voters.len()
+        };
+        // The members that run may not have applied the operator's last change.
+        is_lost(&voters) || is_lost(&self.cluster.lineage().recorder.last_voters())
     }
 
     /// Goes on with the newest directory that can be read, or else with the backup.

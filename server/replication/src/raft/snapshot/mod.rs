@@ -25,6 +25,7 @@ use crate::peers::PeerClient;
 mod missing;
 pub(super) mod receive;
 pub(super) mod send;
+mod superseded;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests;

@@ -19,12 +19,15 @@ use quorate_storage::{Checkpoint, CheckpointWriter, Extent, LargeValues, StateFi
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 use tonic::Status;
 
-use super::{Snapshot, StoredSnapshot, begin, extent_from_wire, extent_to_wire, missing};
+use super::{
+    Snapshot, StoredSnapshot, begin, extent_from_wire, extent_to_wire, missing, superseded,
+};
 use crate::{
     peers::{PeerClient, PeersMetrics},
     raft::{
         applier::Raft,
         convert, founding,
+        log_store::LogStore,
         types::{SnapshotMeta, Vote},
     },
 };
@@ -80,13 +83,16 @@ impl Receiver {
     pub(in crate::raft) fn serve(
         &self,
         raft: Raft,
+        log: LogStore,
         peers: PeersMetrics,
         mut parts: impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin + Send + 'static,
     ) -> mpsc::Receiver<Answer> {
         let (answers, queue) = mpsc::channel(ANSWERS_WAITING_MAX);
         let receiver = self.clone();
         task::spawn(async move {
-            let end = receiver.install(&raft, &peers, &mut parts, &answers).await;
+            let end = receiver
+                .install(&raft, &log, &peers, &mut parts, &answers)
+                .await;
             let end = end.map(|vote| SnapshotResponse {
                 progress: Some(Progress::Installed(convert::vote_to_wire(&vote))),
             });
@@ -99,6 +105,7 @@ impl Receiver {
     async fn install(
         &self,
         raft: &Raft,
+        log: &LogStore,
         peers: &PeersMetrics,
         parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
         answers: &mpsc::Sender<Answer>,
@@ -111,6 +118,7 @@ impl Receiver {
         // A snapshot contains only committed entries. So it may be stored even if Raft then refuses
         // it because its sender is no longer the leader.
         let snapshot = self.receive(&offer, parts, answers).await?;
+        superseded::truncate(raft, log, vote, snapshot.read().position()).await;
         let snapshot = Snapshot {
             meta: offer.meta,
             snapshot,
