@@ -190,8 +190,8 @@ impl<'a> Lateness<'a> {
         Some((entry.term, entry.index))
     }
 
-    /// When a leader last reported that it has not applied the grant. A successor may lag, too, for example
-    /// while it repairs values.
+    /// Returns the last time at which a leader had not yet applied the grant of this lease. This includes
+    /// later leaders, which can lag while they repair values.
     fn unknown_until_ns(&self, life: &Life) -> Option<u64> {
         let (term, index) = self.position(life.grant)?;
         let later = &self.reports[self.reports.partition_point(|it| it.term < term)..];

@@ -78,7 +78,7 @@ impl Injector {
             let is_sound = |it: &Members| numbers(it).into_iter().all(|it| self.is_sound(it));
             let was_sound = members.as_ref().is_some_and(is_sound);
             if was_sound && !self.corrupt_members().is_empty() {
-                // This may begin another cluster, with other members.
+                // This may use --force-new-cluster, after which `members` is outdated.
                 self.end_corruption(&mut disarmed).await;
                 (worked_at, sound_since) = (now(), now());
                 sleep(5 * POLL).await;
@@ -138,7 +138,7 @@ impl Injector {
         *disarmed += 1;
     }
 
-    /// The IDs in the CORRUPT alarms. 0 means that members have differed without a majority.
+    /// Returns the member ID of each CORRUPT alarm. It is 0 if no majority had the same hash.
     fn corrupt_members(&self) -> Vec<u64> {
         let view = self.newest_server().map(|server| server.view());
         let alarms = view.iter().flat_map(|it| it.alarms());

@@ -1,14 +1,14 @@
 //! Removes uncommitted entries that a snapshot replaces although they have a newer term.
 //!
-//! openraft does this only if the log reaches the index of the snapshot. Otherwise it asserts that the last
-//! entry is older than the snapshot, which need not be so: a later leader can commit entries of an earlier term.
+//! openraft removes them only if the log has an entry at the snapshot's index. For a shorter log, it asserts that
+//! no entry has a newer term. That can be false, because a later leader can commit entries of an earlier term.
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use quorate_storage::LogPosition;
 
 use crate::raft::{applier::Raft, convert, log_store::LogStore, types::Vote};
 
-/// Lets Raft find a conflict at each such entry, as it would if the leader still had these indexes.
+/// Removes these entries, last one first. For each, it gives Raft an append request that conflicts with it.
 pub(super) async fn truncate(raft: &Raft, log: &LogStore, leader: Vote, snapshot: LogPosition) {
     let is_superseded =
         |last: &LogPosition| last.term > snapshot.term && last.index < snapshot.index;
