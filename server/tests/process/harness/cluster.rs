@@ -389,7 +389,7 @@ impl Cluster {
     }
 
     /// Waits until all members have a leader and their names are published.
-    async fn serves(&self) {
+    pub(super) async fn serves(&self) {
         self.leader().await;
         for member in &self.members {
             member.serves().await;

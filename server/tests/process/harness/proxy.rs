@@ -64,7 +64,8 @@ impl Proxy {
 }
 
 impl Cluster {
-    /// Starts members that reach each other through proxies, and returns these in the same order.
+    /// Starts members that reach each other through proxies, and waits until all serve. Returns the proxies in
+    /// the same order.
     pub(crate) async fn behind_proxies(
         directory: &Path,
         count: usize,
@@ -85,6 +86,7 @@ impl Cluster {
             ]);
             member.start();
         }
+        cluster.serves().await;
         (cluster, proxies)
     }
 }
