@@ -114,10 +114,6 @@ points! {
     LogReadFromDisk = "log-read-from-disk",
     /// At startup, the last batch of the log is incomplete.
     LogEndTorn = "log-end-torn",
-    /// At startup, a last batch that was complete is damaged or missing.
-    LogEndLost = "log-end-lost",
-    /// Only its checksum shows that it was complete.
-    LogEndFlipped = "log-end-flipped",
     /// At startup, the end of the log was repaired.
     LogRecovered = "log-recovered",
     /// An append waits because the log's queue is full.
@@ -154,16 +150,6 @@ points! {
     EntryApplied = "entry-applied",
     /// A leader transfers leadership on request.
     LeaderHandsOver = "leader-hands-over",
-    /// A leader steps down, because a majority does not answer.
-    LeaderResigns = "leader-resigns",
-    /// A leader hands over, because a majority cannot call it.
-    LeaderUnreachable = "leader-unreachable",
-    /// A member stands for election, after a vote that it has needed long to save.
-    ElectionAfterSlowVote = "election-after-slow-vote",
-    /// The log or the snapshot of a leader contradicts a committed entry.
-    CommittedContradicted = "committed-contradicted",
-    /// A majority has another running hash than this member.
-    HashOutvoted = "hash-outvoted",
 
     // Proposals and reads.
     /// A follower forwards a proposal to the leader.
@@ -306,6 +292,26 @@ points! {
     // Cluster time.
     /// A new leader applies a lease change of an earlier term, and has already stamped a later time.
     StampedBeforeCatchingUp = "stamped-before-catching-up",
+
+    // Damage, bad leaders, and members that differ.
+    /// At startup, a last batch that was complete is damaged or missing.
+    LogEndLost = "log-end-lost",
+    /// Only its checksum shows that it was complete.
+    LogEndFlipped = "log-end-flipped",
+    /// A leader steps down, because a majority does not answer.
+    LeaderResigns = "leader-resigns",
+    /// A leader hands over, because a majority cannot call it.
+    LeaderUnreachable = "leader-unreachable",
+    /// A member stands for election, after a vote that it has needed long to save.
+    ElectionAfterSlowVote = "election-after-slow-vote",
+    /// The log or the snapshot of a leader contradicts a committed entry.
+    CommittedContradicted = "committed-contradicted",
+    /// A majority has another running hash than this member.
+    HashOutvoted = "hash-outvoted",
+
+    // Changes of the voters.
+    /// A leader confirms a read with voters that Raft's metrics do not show yet.
+    ReadWithNewVoters = "read-with-new-voters",
 }
 
 impl Point {

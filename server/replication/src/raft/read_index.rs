@@ -102,9 +102,10 @@ impl Consensus {
                     committed: *state.local_committed()?,
                     members: state.membership_state.effective().membership(),
                 };
-                Some((leader.term, leader.read_index(both, term)?))
+                let index = leader.read_index(both, term)?;
+                Some((leader.term, index, audited.begun_with(leader.members)))
             });
-            let (led_term, index) = confirmed.await.ok()??;
+            let (led_term, index, audited) = confirmed.await.ok()??;
             let basis = Basis::Leads {
                 term: led_term,
                 asker: Some((follower, term)),

@@ -6,10 +6,11 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
+use quorate_core::probe;
 use quorate_proto::peer::{AppendRequest, AppendResponse, append_response};
 
 use super::Tap;
-use crate::raft::Consensus;
+use crate::raft::{Consensus, types::Membership};
 
 /// A position in the order of the events of one member.
 pub type Moment = u64;
@@ -66,6 +67,18 @@ impl Basis {
 /// A confirmation that has begun. Empty without an [`Audit`].
 #[must_use]
 pub struct Audited(Option<Box<Confirmation>>);
+
+impl Audited {
+    /// Corrects the voters at the beginning. They come from Raft's metrics, which lag behind its state.
+    pub(in crate::raft) fn begun_with(mut self, members: &Membership) -> Self {
+        if let Some(confirmation) = &mut self.0 {
+            let voters: Vec<u64> = members.voter_ids().collect();
+            probe!(ReadWithNewVoters if voters != confirmation.voters[0]);
+            confirmation.voters[0] = voters;
+        }
+        self
+    }
+}
 
 impl Consensus {
     /// The present moment; 0 without an [`Audit`].
