@@ -296,21 +296,21 @@ points! {
     // Damage, bad leaders, and members that differ.
     /// At startup, a last batch that was complete is damaged or missing.
     LogEndLost = "log-end-lost",
-    /// Only its checksum shows that it was complete.
+    /// At startup, only the checksum of a damaged last batch shows that it was complete.
     LogEndFlipped = "log-end-flipped",
     /// A leader steps down, because a majority does not answer.
     LeaderResigns = "leader-resigns",
     /// A leader hands over, because a majority cannot call it.
     LeaderUnreachable = "leader-unreachable",
-    /// A member stands for election, after a vote that it has needed long to save.
+    /// A member starts an election, and its last vote took a long time to save.
     ElectionAfterSlowVote = "election-after-slow-vote",
     /// The log or the snapshot of a leader contradicts a committed entry.
     CommittedContradicted = "committed-contradicted",
-    /// A majority has another running hash than this member.
+    /// The running hash of this member differs from that of a majority.
     HashOutvoted = "hash-outvoted",
 
     // Changes of the voters.
-    /// A leader confirms a read with voters that Raft's metrics do not show yet.
+    /// A leader confirms a read just after the voters have changed, before Raft's metrics show the change.
     ReadWithNewVoters = "read-with-new-voters",
 }
 

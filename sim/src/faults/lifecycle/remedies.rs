@@ -138,7 +138,7 @@ impl Injector {
         *disarmed += 1;
     }
 
-    /// Returns the member ID of each CORRUPT alarm. It is 0 if no majority had the same hash.
+    /// Returns the member IDs of all CORRUPT alarms. An alarm has the ID 0 if no majority had the same hash.
     fn corrupt_members(&self) -> Vec<u64> {
         let view = self.newest_server().map(|server| server.view());
         let alarms = view.iter().flat_map(|it| it.alarms());

@@ -69,7 +69,7 @@ impl Basis {
 pub struct Audited(Option<Box<Confirmation>>);
 
 impl Audited {
-    /// Corrects the voters at the beginning. They come from Raft's metrics, which lag behind its state.
+    /// Replaces the initial voters, which came from Raft's metrics, with those in Raft's state. Metrics lag.
     pub(in crate::raft) fn begun_with(mut self, members: &Membership) -> Self {
         if let Some(confirmation) = &mut self.0 {
             let voters: Vec<u64> = members.voter_ids().collect();
