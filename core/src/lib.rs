@@ -40,7 +40,7 @@ mod view;
 pub mod watch;
 mod weight;
 
-pub use checkpoint::{Checkpoint, Import, ImportedAuth, Restore};
+pub use checkpoint::{Checkpoint, Forgotten, Import, ImportedAuth, Restore};
 pub use command::{Command, Entry};
 pub use error::Error;
 pub use lease::LeaseChange;

@@ -312,6 +312,14 @@ points! {
     // Changes of the voters.
     /// A leader confirms a read just after the voters have changed, before Raft's metrics show the change.
     ReadWithNewVoters = "read-with-new-voters",
+
+    // Ways out of damage and of a full disk.
+    /// A start skips damage in a part of the log that a checkpoint contains.
+    LogDamageSkipped = "log-damage-skipped",
+    /// A member with a full disk raises no alarm, because the others can do without it.
+    DiskFullAlone = "disk-full-alone",
+    /// Values that a checkpoint refers to are freed, because there is no space for the next one.
+    ValuesFreedEarly = "values-freed-early",
 }
 
 impl Point {

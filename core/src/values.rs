@@ -122,6 +122,11 @@ impl StoredValue {
         self.0.reference().expect("the value is stored")
     }
 
+    /// The key of the version.
+    pub fn key(&self) -> &[u8] {
+        self.0.key()
+    }
+
     /// Whether anything else has this version, and so may still need its value. Once this is
     /// `false`, it never becomes `true` again.
     pub fn is_used(&self) -> bool {

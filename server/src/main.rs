@@ -48,7 +48,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
         Subcommand::Dev(command) => finish(tools::run(tools::dev::run(command))),
         Subcommand::Doctor(command) => exit(tools::run(tools::doctor::run(*command))),
-        Subcommand::Export(command) => finish(tools::run(tools::export::run(command))),
+        Subcommand::Export(command) => exit(tools::run(tools::export::run(command))),
         Subcommand::Gateway(command) => {
             logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
             finish(process::run_gateway(&command))

@@ -28,6 +28,7 @@ mod opening;
 mod options;
 mod recovery;
 mod restore;
+mod salvage;
 mod serving;
 mod takeover;
 
@@ -36,6 +37,7 @@ pub use error::StartError;
 pub use inspection::{Survivor, compare, inspect, is_same_history, stored_state};
 pub use options::{Hooks, Tuning};
 pub use restore::{RestoreError, RestoredMember};
+pub use salvage::{AnyValues, Losses, SalvageError, Salvaged, salvage};
 pub use takeover::TakeoverError;
 
 use certificates::Certificates;
@@ -57,6 +59,9 @@ const RETURN_CHECK_ELECTIONS: f64 = 0.5;
 /// Time between the announcement that a connection will be closed and the end of its streams. A
 /// client that reopens its streams immediately then connects to another member.
 const GOING_AWAY_TIME: Duration = Duration::from_millis(100);
+
+/// How long shutdown waits for files that make the next start more robust.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long shutdown waits for Raft to stop. It takes longer only if the disk is blocked.
 const RAFT_STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -272,6 +277,9 @@ impl Server {
     async fn stop_member(mut self) {
         self.hand_over_leadership().await;
         self.finish_calls().await;
+        if self.node.consensus().disk_trouble().is_none() {
+            let _ = clock::timeout(PREPARE_TIMEOUT, self.node.prepare_next_start()).await;
+        }
         // The next leader may have failed in the meantime.
         self.hand_over_leadership().await;
         // If no other member can take over, this one may lead again after its next start.

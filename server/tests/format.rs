@@ -11,7 +11,6 @@ use std::{
     fmt::Write as _,
     fs,
     path::{Path, PathBuf},
-    sync::Arc,
     time::Duration,
 };
 
@@ -23,39 +22,17 @@ use quorate_core::{
     members::{MemberChange, Rules},
     request::{DeleteRangeRequest, PutRequest},
 };
-use quorate_runtime::{clock, disk::RealDisk};
-use quorate_server::{
-    config::Config,
-    node::Node,
-    server::{self, Hooks, Server, StartError, Tuning},
-};
-use quorate_storage::{LogOptions, ValueOptions};
+use quorate_runtime::clock;
+use quorate_server::node::Node;
+
+use self::small_member::{copy_directory, with_member};
+
+mod small_member;
 
 /// The sample in the current formats.
 const NEWEST: &str = "v10";
 
 const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10"];
-
-/// Small, so that a few entries fill several segments.
-const SEGMENT_BYTES: u64 = 4096;
-
-/// Length of the log after which a checkpoint is written.
-const CHECKPOINT_LOG_BYTES: u64 = 3000;
-
-/// Longer values are stored in files, also those of samples that have none.
-const THRESHOLD_BYTES: usize = 40;
-
-const FLAGS: &[&str] = &[
-    "--listen-client-urls=http://127.0.0.1:0",
-    "--advertise-client-urls=http://clients:2379",
-    "--listen-peer-urls=http://127.0.0.1:0",
-    "--initial-advertise-peer-urls=http://one:2380",
-    "--initial-cluster=default=http://one:2380",
-    "--heartbeat-interval=20",
-    "--election-timeout=100",
-];
-
-const LIMIT: Duration = Duration::from_secs(60);
 
 fn sample(version: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -69,58 +46,6 @@ fn copy(version: &str) -> PathBuf {
         .join(format!("format-{version}-{}", std::process::id()));
     copy_directory(&sample(version), &scratch);
     scratch
-}
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("create a directory");
-    for entry in fs::read_dir(from).expect("read the sample") {
-        let entry = entry.expect("read the sample");
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
-        match from.is_dir() {
-            true => copy_directory(&from, &to),
-            false => drop(fs::copy(from, to).expect("copy a file")),
-        }
-    }
-}
-
-/// Starts a member with this data directory, runs `f`, and stops the member.
-fn with_member<T>(data_dir: &Path, f: impl AsyncFnOnce(&Server) -> T) -> Result<T, StartError> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    runtime.expect("build a runtime").block_on(async {
-        let config = Config::from_flags(FLAGS.iter().copied()).expect("valid flags");
-        let disk = Arc::new(RealDisk::open(data_dir).expect("open the data directory"));
-        let tuning = Tuning {
-            checkpoint_log_bytes: CHECKPOINT_LOG_BYTES,
-            catchup_entries: Some(0),
-            log: LogOptions {
-                segment_bytes: SEGMENT_BYTES,
-                ..LogOptions::new(1)
-            },
-            values: ValueOptions {
-                threshold: THRESHOLD_BYTES,
-                ..ValueOptions::default()
-            },
-            ..Tuning::production().expect("random numbers are available")
-        };
-        let hooks = Hooks {
-            observer: None,
-            traffic: None,
-            audit: None,
-            on_fatal: Arc::new(|reason| panic!("{reason}")),
-        };
-        let server = server::start(&config, disk, tuning, hooks).await?;
-        let done = async {
-            while server.node().leader().is_none() {
-                clock::sleep(Duration::from_millis(5)).await;
-            }
-            f(&server).await
-        };
-        let done = clock::timeout(LIMIT, done).await.expect("finish in time");
-        server.stop().await;
-        Ok(done)
-    })
 }
 
 fn with_all_values(node: &Node) -> StateMachine {

@@ -318,7 +318,7 @@ impl DiskFile for SimFile {
         if let Err(error) = self.disk.check_sectors(&self.name, offset, len) {
             return Box::pin(future::ready(Err(error)));
         }
-        // The index is at offset 0. A member that cannot read it does not start.
+        // The index is at offset 0. Only a bad sector makes it unreadable.
         if !self.has_values || offset == 0 {
             return self.file.read_at(offset, len);
         }

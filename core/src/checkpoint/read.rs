@@ -26,7 +26,7 @@ mod frames;
 mod import;
 mod keys;
 
-pub use import::{Import, ImportedAuth};
+pub use import::{Forgotten, Import, ImportedAuth};
 
 const MISPLACED: DecodeError = DecodeError::Inconsistent("a version is out of order or invalid");
 

@@ -240,6 +240,11 @@ impl Hub {
         )
     }
 
+    /// Forgets the events up to a compaction. Otherwise an idle store would keep their previous values for ever.
+    pub fn compacted(&mut self, compact_revision: i64) {
+        self.recent.forget(compact_revision);
+    }
+
     /// Cancels a watcher whose next revision has been compacted. Its watch id stays in use.
     pub(super) fn cancel_compacted(&mut self, id: WatcherId, compact_revision: i64) {
         let Some(watcher) = self.watchers.get_mut(&id) else {

@@ -30,6 +30,13 @@ impl Recent {
         }
     }
 
+    /// Removes the revisions up to this one.
+    pub(super) fn forget(&mut self, revision: i64) {
+        while let Some(oldest) = self.published.pop_front_if(|it| it.revision <= revision) {
+            self.bytes -= oldest.bytes;
+        }
+    }
+
     /// Removes all revisions, because the next one will not directly follow them.
     pub(super) fn clear(&mut self) {
         *self = Self::default();

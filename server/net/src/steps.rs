@@ -17,7 +17,7 @@ use quorate_runtime::{
     clock::{self, Instant},
     task,
 };
-use tonic::{Status, body::Body};
+use tonic::{Code, Status, body::Body};
 
 /// Size of the length before a gRPC message.
 const PREFIX_BYTES: usize = 5;
@@ -39,6 +39,7 @@ pub struct WeakSteps(Weak<Mutex<Message>>);
 struct Message {
     prefix: Option<Bytes>,
     is_large: bool,
+    is_repeatable: bool,
     rest: Rest,
     /// When the client last read a part.
     read_at: Instant,
@@ -65,9 +66,16 @@ impl Steps {
         Self(Arc::new(Mutex::new(Message {
             prefix: Some(Bytes::copy_from_slice(&prefix)),
             is_large,
+            is_repeatable: false,
             rest: Rest::Waiting(Box::pin(parts)),
             read_at: clock::now(),
         })))
+    }
+
+    /// Declares that the call has changed nothing. If a part is then `Unavailable`, the stream is reset as
+    /// refused, and clients repeat the call. They would report a status in the middle of a message as `Internal`.
+    pub fn allow_repetition(&self) {
+        self.lock().is_repeatable = true;
     }
 
     /// Returns a reference for [`WeakSteps::discard`].
@@ -188,6 +196,13 @@ impl http_body::Body for StepsBody {
         };
         let end = match ready!(message.poll_part(context)) {
             Some(Ok(part)) => return Poll::Ready(Some(Ok(Frame::data(part)))),
+            Some(Err(mut status))
+                if status.code() == Code::Unavailable && message.steps.lock().is_repeatable =>
+            {
+                self.message = None;
+                status.set_source(Arc::new(h2::Error::from(h2::Reason::REFUSED_STREAM)));
+                return Poll::Ready(Some(Err(status)));
+            }
             Some(Err(status)) => status,
             None => Status::ok(""),
         };

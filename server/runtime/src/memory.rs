@@ -37,11 +37,11 @@ fn group_bytes(groups: &str, read: impl Fn(&Path) -> Option<String>) -> Option<u
 fn limit_files(group: &str) -> Vec<PathBuf> {
     let mut parts = group.splitn(3, ':').skip(1);
     let (controllers, path) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
-    let (root, file) = match controllers {
-        // Version 2 has a single hierarchy.
-        "" => ("/sys/fs/cgroup", "memory.max"),
+    let (root, files): (&str, &[&str]) = match controllers {
+        // Version 2 has a single hierarchy. Above `memory.high`, the kernel almost stops the process.
+        "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
         _ if controllers.split(',').any(|name| name == "memory") => {
-            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
+            ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
         }
         _ => return Vec::new(),
     };
@@ -49,7 +49,8 @@ fn limit_files(group: &str) -> Vec<PathBuf> {
     // root directory.
     let groups = Path::new(path.trim_start_matches('/')).ancestors();
     groups
-        .map(|group| Path::new(root).join(group).join(file))
+        .map(|group| Path::new(root).join(group))
+        .flat_map(|group| files.iter().map(move |file| group.join(file)))
         .collect()
 }
 
@@ -69,6 +70,7 @@ mod tests {
         let read = |file: &Path| {
             let limit = match file.to_str()? {
                 "/sys/fs/cgroup/pods/one/memory.max" => "max\n",
+                "/sys/fs/cgroup/pods/two/memory.high" => "2048\n",
                 "/sys/fs/cgroup/pods/memory.max" => "4096\n",
                 "/sys/fs/cgroup/memory/memory.limit_in_bytes" => "1024\n",
                 _ => return None,
@@ -77,6 +79,7 @@ mod tests {
         };
         assert_eq!(group_bytes("0::/other\n", read), None);
         assert_eq!(group_bytes("0::/pods/one\n", read), Some(4096));
+        assert_eq!(group_bytes("0::/pods/two\n", read), Some(2048));
         let groups = "5:cpu:/\n4:hugetlb,memory:/unknown\n0::/pods/one\n";
         assert_eq!(group_bytes(groups, read), Some(1024));
     }

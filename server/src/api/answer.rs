@@ -7,7 +7,7 @@ use quorate_core::{
     kv::KeyValue,
     response::{DeleteRangeResponse, OpResponse, RangeResponse, TxnResponse},
     selection::{AppliedTxn, DeferredRange, Selection},
-    values::Pairs,
+    values::{Load, Pairs},
 };
 use quorate_net::Steps;
 use quorate_proto::etcdserverpb::{self as pb, ResponseHeader};
@@ -113,6 +113,8 @@ impl Size {
 pub(super) struct Effort {
     /// For a response that may take long.
     memory: Option<Reservation>,
+    /// Whether the request may have changed something, so that its client must not repeat it.
+    is_write: bool,
 }
 
 impl Effort {
@@ -137,7 +139,16 @@ impl Effort {
         let memory = Box::pin(context.node.reserve_memory(bytes as u64)).await;
         Ok(Self {
             memory: Some(memory.ok_or(ApiError::NoMemory)?),
+            is_write: false,
         })
+    }
+
+    /// Marks the response as that of a write.
+    pub(super) fn of_write(self) -> Self {
+        Self {
+            is_write: true,
+            ..self
+        }
     }
 }
 
@@ -174,21 +185,47 @@ pub(super) async fn send<R: Pairs + Send, T: Default>(
         Answer::Steps(encoding) => encoding,
     };
     let mut response = Response::new(T::default());
-    let steps = steps(context, effort, encoding)?;
+    let is_write = effort.is_write;
+    let steps = Box::pin(steps(context, effort, encoding)).await?;
+    if !is_write {
+        steps.allow_repetition();
+    }
     response.extensions_mut().insert(steps);
     Ok(response)
+}
+
+/// An error in the middle of a message cannot say what is wrong. So this waits for the values that are known
+/// to be damaged. For a write, whose client cannot ask again, it also reads all others.
+async fn check_values(
+    context: &Context,
+    encoding: Encoding,
+    is_write: bool,
+) -> Result<Encoding, ApiError> {
+    let values = context.node.values();
+    if !encoding.has_references() || !is_write && values.damaged().next().is_none() {
+        return Ok(encoding);
+    }
+    let (references, encoding) =
+        task::run_blocking(move || (encoding.references(), encoding)).await;
+    values.await_repairs(&references).await?;
+    if is_write {
+        let read = move |load: Load<'_>| references.iter().try_for_each(|it| load(*it).map(drop));
+        values.compute(read).await?;
+    }
+    Ok(encoding)
 }
 
 /// Returns a message that is encoded while it is sent.
 ///
 /// # Errors
-/// [`ApiError::ResponseTooLarge`].
-pub(super) fn steps(
+/// [`ApiError::ResponseTooLarge`], or a value cannot be read.
+pub(super) async fn steps(
     context: &Context,
     effort: Effort,
     encoding: Encoding,
 ) -> Result<Steps, ApiError> {
     let bytes = u32::try_from(encoding.bytes()).map_err(|_| ApiError::ResponseTooLarge)?;
+    let encoding = check_values(context, encoding, effort.is_write).await?;
     let (memory, needed) = (context.node.memory(), encoding.memory_bytes());
     let is_slow = effort.memory.is_some();
     let mut reservation = effort.memory.unwrap_or_else(|| memory.take(needed));

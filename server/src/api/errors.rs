@@ -1,12 +1,15 @@
 //! Maps every error to etcd's gRPC code and exact text. Clients match on both.
 
 use quorate_auth::{JwtError, PasswordError};
-use quorate_core::{
-    Error, auth::AuthError, members::MemberError, values::NotLoaded, version::DowngradeError,
-};
+use quorate_core::{Error, auth::AuthError, members::MemberError, version::DowngradeError};
+use quorate_storage::Unreadable;
 use tonic::{Code, Status};
 
 use crate::node::NodeError;
+
+/// What to do if a damaged value is not repaired.
+pub(super) const LOST_VALUE_REMEDY: &str =
+    "if no member has it, overwrite or delete the key, and then compact at the current revision";
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,9 +62,10 @@ impl From<Error> for ApiError {
     }
 }
 
-impl From<NotLoaded> for ApiError {
-    fn from(_: NotLoaded) -> Self {
-        Self::Node(NodeError::DamagedValue)
+/// Values are read only after the permission for their keys was checked, so the error may name the key.
+impl From<Unreadable> for ApiError {
+    fn from(value: Unreadable) -> Self {
+        Self::Node(value.into())
     }
 }
 
@@ -93,7 +97,13 @@ impl From<JwtError> for ApiError {
 impl From<ApiError> for Status {
     fn from(error: ApiError) -> Self {
         let (code, text) = code_and_text(&error);
-        Self::new(code, text)
+        match error {
+            ApiError::Node(NodeError::DamagedValue(value)) => {
+                let value = value.name();
+                Self::new(code, format!("{text}; it is {value}; {LOST_VALUE_REMEDY}"))
+            }
+            _ => Self::new(code, text),
+        }
     }
 }
 
@@ -290,7 +300,11 @@ fn of_node(error: &NodeError) -> (Code, &'static str) {
             Code::Unavailable,
             "etcdserver: request timed out, possibly due to previous leader failure",
         ),
-        NodeError::DamagedValue => (
+        NodeError::DiskFull => (
+            Code::Unavailable,
+            "quorate: the disk of this member is full; use another member, and free space here",
+        ),
+        NodeError::DamagedValue(_) => (
             Code::Unavailable,
             "quorate: a value is damaged on this member's disk, and was not repaired yet; try another member, but a write may have taken effect",
         ),

@@ -6,7 +6,7 @@ use quorate_core::{
     auth::{AuthError, Author},
     kv::KeyRange,
     request::{Op, TxnRequest as CoreTxn},
-    values::{self, Load, ReadError},
+    values::{self, Load, NotLoaded, ReadError},
     version::Version,
 };
 use quorate_proto::etcdserverpb::{
@@ -97,7 +97,7 @@ impl Kv for KvService {
         };
         let context = self.0.clone();
         let build = move || Ok(answer::delete_range(deleted, &context));
-        Ok(answer::respond(&self.0, effort, build).await?)
+        Ok(answer::respond(&self.0, effort.of_write(), build).await?)
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
@@ -223,7 +223,11 @@ impl KvService {
         };
         let answer = match is_long || needs_values {
             true => self.0.with_values(read).await?,
-            false => values::refusal(read(&mut self.0.node.values().prompt()))??,
+            false => {
+                let values = self.0.node.values();
+                let read = values::refusal(read(&mut values.prompt()));
+                read.map_err(|NotLoaded(reference)| values.unreadable(reference))??
+            }
         };
         answer::send(&self.0, effort, answer?).await
     }
@@ -241,7 +245,7 @@ impl KvService {
             true => Box::pin(self.check_reads(request)).await?,
             false => request,
         };
-        let effort = Effort::new(&self.0, is_long).await?;
+        let effort = Effort::new(&self.0, is_long).await?.of_write();
         let sorts_by_value = request.sorts_by_value();
         let command = match compares_range(&request) {
             true => Box::pin(self.bounded(caller, request)).await?,

@@ -7,15 +7,15 @@ use futures_util::{StreamExt as _, stream};
 use quorate_proto::etcdserverpb::SnapshotResponse;
 use quorate_runtime::{clock, task};
 use quorate_snapshot::Export;
+use quorate_storage::Unreadable;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
 use super::{
     ResponseStream,
     context::Context,
-    errors::{self, ApiError},
+    errors::{ApiError, LOST_VALUE_REMEDY},
 };
-use crate::node::NodeError;
 
 /// Size of the blobs, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
@@ -68,7 +68,17 @@ impl Sending {
             match self.encode().await {
                 Ok(part) if part.is_empty() => return None,
                 Ok(part) => self.part = part.into(),
-                Err(_) => return Some((Err(errors::status(NodeError::DamagedValue)), self)),
+                Err(error) => {
+                    let status = match error.downcast::<Unreadable>() {
+                        // Clients would repeat the call for ever if it were `Unavailable`.
+                        Ok(value) => Status::data_loss(format!(
+                            "quorate: {value} on this member's disk; try again, or use another member; \
+                             {LOST_VALUE_REMEDY}"
+                        )),
+                        Err(error) => Status::internal(format!("quorate: {error}")),
+                    };
+                    return Some((Err(status), self));
+                }
             }
         }
         let blob = self.part.split_to(self.part.len().min(BLOB_BYTES));

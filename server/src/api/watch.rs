@@ -1,6 +1,6 @@
 //! The Watch service. Each stream of requests and responses can have many watchers.
 
-use std::{pin::Pin, time::Duration};
+use std::{collections::BTreeSet, pin::Pin, time::Duration};
 
 use futures_util::stream;
 use quorate_core::{
@@ -85,6 +85,8 @@ struct Session {
     /// Number of steps since other tasks could run.
     steps: u32,
     large: SteppedMessages,
+    /// Watchers that were cancelled because of a lost value. Their queued responses are dropped.
+    given_up: BTreeSet<i64>,
 }
 
 /// The requests of one call.
@@ -123,6 +125,7 @@ impl Session {
             requests_first: false,
             steps: 0,
             large: SteppedMessages::default(),
+            given_up: BTreeSet::new(),
         }
     }
 
@@ -144,23 +147,11 @@ impl Session {
                     return Some((Err(to_grpc_go_status(status)), None));
                 }
                 Step::Request(None) => session.requests.stream = None,
-                Step::Response(Some(mut response)) => {
-                    let header = session.context.header(response.revision);
-                    let many = response.events.len() > WATCH_INLINE_EVENTS_MAX;
-                    if !many && data_bytes(&response) <= WHOLE_BYTES_MAX {
-                        let values = session.context.node.values();
-                        if let Err(error) = values.load(&mut response.events).await {
-                            return Some((Err(ApiError::from(error).into()), None));
-                        }
-                        let response = convert::watch_response(response, header);
-                        return Some((Ok(response), Some(session)));
-                    }
-                    if let Err(error) =
-                        send_large(&session.context, &session.large, response, header, many).await
-                    {
-                        return Some((Err(error.into()), None));
-                    }
-                }
+                Step::Response(Some(response)) => match session.deliver(response).await {
+                    Ok(Some(response)) => return Some((Ok(response), Some(session))),
+                    Ok(None) => {}
+                    Err(error) => return Some((Err(error.into()), None)),
+                },
                 Step::Response(None) => {
                     return Some((Err(ApiError::from(NodeError::Stopped).into()), None));
                 }
@@ -170,6 +161,46 @@ impl Session {
                     session.progress = progress_timer(&session.context);
                 }
             }
+        }
+    }
+
+    /// Returns the message for a response, unless it was sent in steps or dropped.
+    ///
+    /// An error ends the stream, and its client resumes it, perhaps with another member. That would go on for
+    /// ever if no member has a value. So after a while, only the watcher that needs it is cancelled.
+    async fn deliver(
+        &mut self,
+        mut response: quorate_core::watch::WatchResponse,
+    ) -> Result<Option<WatchResponse>, ApiError> {
+        let (watch_id, header) = (response.watch_id, self.context.header(response.revision));
+        if self.given_up.contains(&watch_id) {
+            if response.canceled {
+                self.given_up.remove(&watch_id);
+            }
+            return Ok(None);
+        }
+        let many = response.events.len() > WATCH_INLINE_EVENTS_MAX;
+        let sent = if !many && data_bytes(&response) <= WHOLE_BYTES_MAX {
+            let loaded = self.context.node.values().load(&mut response.events).await;
+            let loaded = loaded.map_err(ApiError::from);
+            loaded.map(|()| Some(convert::watch_response(response, header)))
+        } else {
+            let sent = send_large(&self.context, &self.large, response, header, many);
+            Box::pin(sent).await.map(|()| None)
+        };
+        match sent {
+            Err(ApiError::Node(NodeError::DamagedValue(value))) if value.is_lasting => {
+                self.given_up.insert(watch_id);
+                self.watch.cancel(watch_id);
+                Ok(Some(WatchResponse {
+                    header: Some(header),
+                    watch_id,
+                    canceled: true,
+                    cancel_reason: format_like_go(&ApiError::from(*value).into()),
+                    ..WatchResponse::default()
+                }))
+            }
+            sent => sent,
         }
     }
 
@@ -240,7 +271,7 @@ async fn send_large(
         true => task::run_blocking(encode).await,
         false => encode(),
     };
-    let message = answer::steps(context, effort, encoding)?;
+    let message = answer::steps(context, effort, encoding).await?;
     messages.send(message).await;
     Ok(())
 }

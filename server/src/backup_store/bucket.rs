@@ -1,6 +1,6 @@
 //! Connects to an S3 bucket with the settings in the `AWS_…` environment variables.
 
-use std::{collections::BTreeMap, env, ffi::OsString, fs, io};
+use std::{collections::BTreeMap, env, ffi::OsString, fs, io, time::Duration};
 
 use object_store::{
     Certificate, ClientOptions,
@@ -25,6 +25,9 @@ const REGIONS: [&str; 2] = ["AWS_DEFAULT_REGION", "AWS_REGION"];
 /// Those that become a header.
 const CREDENTIALS: [&str; 3] = ["AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_TOKEN"];
 
+/// How long a server may send nothing. A transfer that makes progress has no time limit.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
 type Variables = BTreeMap<String, String>;
 
 /// Returns the client for a bucket whose backups are below a prefix with this many parts. The bucket
@@ -34,6 +37,7 @@ pub(super) fn client(name: &str, prefix_parts: usize) -> io::Result<AmazonS3> {
     check(name, &variables).map_err(io::Error::other)?;
     // As in other tools for S3, the scheme of the endpoint decides whether TLS is used.
     let options = authorities(&variables)?.with_allow_http(true);
+    let options = (options.with_timeout_disabled()).with_read_timeout(READ_TIMEOUT);
     let mut builder = AmazonS3Builder::new()
         .with_client_options(options)
         .with_http_connector(OnlyBackups { prefix_parts })

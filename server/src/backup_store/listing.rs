@@ -1,6 +1,8 @@
 //! Removes foreign objects from the listings of a bucket before object_store sees them. It fails
 //! the whole listing if one key is not a path, such as `main//notes.txt`, and has no option to skip it.
 
+use std::time::Duration;
+
 use async_trait::async_trait;
 use http::header::CONTENT_LENGTH;
 use object_store::{
@@ -11,7 +13,12 @@ use object_store::{
     },
 };
 
-/// Creates clients whose listings contain only objects that may be backups.
+/// The time limit for an answer includes the upload, so a request with more than this many bytes gets a long
+/// one: enough for a part at 32 kbit/s. The kernel ends a connection on which nothing moves for 30 s.
+const SHORT_REQUEST_BYTES_MAX: usize = 64 << 10;
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(35 * 60);
+
+/// Creates clients whose listings contain only objects that may be backups, and whose uploads may be slow.
 #[derive(Debug)]
 pub(super) struct OnlyBackups {
     /// Number of parts of the listed prefix.
@@ -21,12 +28,15 @@ pub(super) struct OnlyBackups {
 #[derive(Debug)]
 struct Filtering {
     client: HttpClient,
+    uploads: HttpClient,
     prefix_parts: usize,
 }
 
 impl HttpConnector for OnlyBackups {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
+        let patient = options.clone().with_read_timeout(UPLOAD_TIMEOUT);
         Ok(HttpClient::new(Filtering {
+            uploads: ReqwestConnector::default().connect(&patient)?,
             client: ReqwestConnector::default().connect(options)?,
             prefix_parts: self.prefix_parts,
         }))
@@ -36,6 +46,9 @@ impl HttpConnector for OnlyBackups {
 #[async_trait]
 impl HttpService for Filtering {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        if request.body().content_length() > SHORT_REQUEST_BYTES_MAX {
+            return self.uploads.execute(request).await;
+        }
         let query = request.uri().query().unwrap_or_default();
         let is_listing = query.split('&').any(|pair| pair == "list-type=2");
         let response = self.client.execute(request).await?;

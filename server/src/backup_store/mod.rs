@@ -164,11 +164,19 @@ impl Objects {
         Ok(files)
     }
 
-    async fn upload(&self, path: Path, mut content: Parts) -> io::Result<()> {
-        if let Some((directory, series)) = self.directory.as_ref().zip(path.parts().next()) {
-            create_private(&directory.join(series.as_ref()))?;
-            fs::File::open(directory)?.sync_all()?;
-        }
+    async fn upload(&self, path: Path, content: Parts) -> io::Result<()> {
+        let Some((directory, series)) = self.directory.as_ref().zip(path.parts().next()) else {
+            return self.put(&path, content).await;
+        };
+        let series = directory.join(series.as_ref());
+        create_private(&series)?;
+        fs::File::open(directory)?.sync_all()?;
+        let put = self.put(&path, content).await;
+        // This fails if the series has files.
+        put.inspect_err(|_| drop(fs::remove_dir(series)))
+    }
+
+    async fn put(&self, path: &Path, mut content: Parts) -> io::Result<()> {
         let mut rest = Vec::new();
         // Some servers require that all parts but the last have the same size.
         let mut next_part = move || {
@@ -183,10 +191,10 @@ impl Objects {
         };
         let mut part = next_part()?;
         if part.len() < PART_BYTES {
-            self.store.put(&path, part.into()).await.map_err(causes)?;
+            self.store.put(path, part.into()).await.map_err(causes)?;
             return Ok(());
         }
-        let mut upload = self.store.put_multipart(&path).await.map_err(causes)?;
+        let mut upload = self.store.put_multipart(path).await.map_err(causes)?;
         let sent = async {
             while !part.is_empty() {
                 upload.put_part(part.into()).await.map_err(causes)?;

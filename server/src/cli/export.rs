@@ -17,4 +17,7 @@ pub struct ExportCommand {
     /// Accept fewer directories, although the last writes may be missing in them
     #[arg(long)]
     pub allow_minority: bool,
+    /// Save what can be read of damaged directories, however few. Exits with 3 if anything is missing
+    #[arg(long)]
+    pub salvage: bool,
 }

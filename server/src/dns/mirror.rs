@@ -6,11 +6,11 @@ use quorate_core::{
     View,
     kv::{Event, KeyRange, KeyValue},
     request::PageRequest,
-    values::NotLoaded,
     watch::CreateRequest,
 };
 use quorate_dns::{Catalog, Malformed, VALUE_BYTES_MAX};
 use quorate_runtime::clock;
+use quorate_storage::Unreadable;
 
 use super::{NameServer, Warnings};
 use crate::browse::with_prefix;
@@ -46,7 +46,7 @@ impl NameServer {
     }
 
     /// Returns when events were compacted before they were read, as after a snapshot from the leader.
-    async fn follow(&self) -> Result<(), NotLoaded> {
+    async fn follow(&self) -> Result<(), Unreadable> {
         let (view, watch) = (self.node.view(), self.node.watch());
         for range in self.ranges() {
             watch.create(CreateRequest {
@@ -76,7 +76,7 @@ impl NameServer {
         std::future::pending().await
     }
 
-    async fn replace_catalog(&self, view: View) -> Result<(), NotLoaded> {
+    async fn replace_catalog(&self, view: View) -> Result<(), Unreadable> {
         let mut catalog = Catalog::new(self.config.settings.clone());
         for range in self.ranges() {
             let mut request = PageRequest {
@@ -105,7 +105,7 @@ impl NameServer {
         Ok(())
     }
 
-    async fn load(&self, kv: &mut KeyValue) -> Result<(), NotLoaded> {
+    async fn load(&self, kv: &mut KeyValue) -> Result<(), Unreadable> {
         match is_too_large(kv) {
             true => Ok(()),
             false => self.node.values().load(kv).await,

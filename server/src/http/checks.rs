@@ -24,9 +24,11 @@ enum Check {
     LinearizableRead,
     /// This member can vote.
     NonLearner,
-    /// The log is not stalled, and not much slower than those of a majority. etcd has no such check, so
+    /// The log is not stalled, and neither much slower nor fuller than those of a majority. etcd has no such check, so
     /// it is listed only if it fails.
     Disk,
+    /// Few values wait for their repair. This is listed only if it fails, too.
+    Values,
 }
 
 /// A process that fails these checks should be restarted. A full disk or a lost leader is no reason
@@ -40,6 +42,7 @@ const READINESS: &[Check] = &[
     Check::LinearizableRead,
     Check::NonLearner,
     Check::Disk,
+    Check::Values,
 ];
 
 /// Adds both pages, and one below them for each of their checks.
@@ -74,7 +77,7 @@ async fn respond(
         let health = &node.metrics().health;
         health.checked(page, check.name(), result.is_ok());
         let line = match result {
-            Ok(()) if *check == Check::Disk => continue,
+            Ok(()) if matches!(check, Check::Disk | Check::Values) => continue,
             Ok(()) => format!("[+]{} ok\n", check.name()),
             Err(reason) => {
                 has_failed = true;
@@ -101,6 +104,7 @@ impl Check {
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
             Self::Disk => "disk",
+            Self::Values => "values",
         }
     }
 
@@ -131,6 +135,14 @@ impl Check {
                 true => Err("not supported for learner".to_owned()),
                 false => Ok(()),
             },
+            Self::Values => match node.values().lacks_much() {
+                true => Err(format!(
+                    "{} values are missing",
+                    node.values().usage().damaged
+                )),
+                false => Ok(()),
+            },
+            Self::Disk if node.is_disk_full() => Err("the disk is full".to_owned()),
             Self::Disk => match node.consensus().disk_trouble() {
                 Some(trouble) => Err(trouble.to_string()),
                 None => Ok(()),

@@ -56,6 +56,9 @@ async fn unhealthy_because(node: &Node, serializable: bool) -> Option<String> {
     if serializable {
         return None;
     }
+    if node.is_disk_full() {
+        return Some("DISK ERROR:the disk is full".to_owned());
+    }
     if let Some(stall @ DiskTrouble::Stalled(_)) = node.consensus().disk_trouble() {
         return Some(format!("DISK ERROR:{stall}"));
     }

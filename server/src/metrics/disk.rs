@@ -80,8 +80,8 @@ fn add_values(page: &mut Page, values: &Values) {
     );
     page.gauge(
         "quorate_values_damaged",
-        "Number of values that cannot be read until another member has sent them.",
-        usage.damaged,
+        "Number of values that are damaged or missing on the disk.",
+        usage.damaged + usage.unsaved_repairs,
     );
     page.counter(
         "quorate_values_written_bytes_total",

@@ -409,6 +409,21 @@ impl Node {
         self.checkpoints.defragment().await
     }
 
+    /// Whether the disk of this member is full, and the others go on without it.
+    pub fn is_disk_full(&self) -> bool {
+        self.space.is_full_alone()
+    }
+
+    /// Saves what the next start might not find elsewhere: repaired values, those of removed files, and the
+    /// effects of entries that have read values. Failures are ignored.
+    pub(crate) async fn prepare_next_start(&self) {
+        let values = self.values();
+        let _ = (values.replace_removed().await, values.write_repairs().await);
+        if self.replica.log_growth().needs_values() && !values.space().is_out() {
+            let _ = self.checkpoints.defragment().await;
+        }
+    }
+
     /// Starts a checkpoint that contains `index`, unless there is one. Has no effect while another one is
     /// being written, or before the entry is applied.
     pub(crate) async fn start_checkpoint_for(&self, index: u64) {

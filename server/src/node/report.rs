@@ -33,6 +33,9 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(60);
 /// A report does not wait longer for a stalled disk.
 const DISK_TIMEOUT: Duration = Duration::from_millis(200);
 
+/// Number of damaged values that a report names.
+const DAMAGED_NAMED_MAX: usize = 5;
+
 /// What a report needs from the server around the node.
 pub(crate) struct Surroundings {
     pub(crate) started: Instant,
@@ -107,6 +110,10 @@ impl Node {
             hash_mismatches: self.hash_mismatches(),
             is_cut_off: self.consensus.is_cut_off(),
             damaged_values: self.values().usage().damaged as u64,
+            first_damaged: (self.values().damaged().take(DAMAGED_NAMED_MAX))
+                .map(|it| self.values().unreadable(it).name())
+                .collect(),
+            is_disk_full: self.is_disk_full(),
             election_ages_s: election_ages.iter().map(Duration::as_secs).collect(),
             backups: self.backups(),
             has_authentication: view.auth_enabled(),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::Error;
+use quorate_storage::Unreadable;
 
 use super::upkeep::Retention;
 
@@ -29,8 +30,11 @@ pub enum NodeError {
     TooLarge,
     /// A value cannot be read from its file, and no other member has sent it in time. A write may have
     /// taken effect.
-    #[error("a value is damaged")]
-    DamagedValue,
+    #[error("{0}")]
+    DamagedValue(Box<Unreadable>),
+    /// The disk of this member is full, but the others take writes. Nothing was proposed.
+    #[error("the disk is full")]
+    DiskFull,
     /// All members would have to read too many values to apply the command.
     #[error("the transaction compares too many values")]
     TooManyValues,
@@ -52,6 +56,12 @@ pub enum NodeError {
     /// The server is stopping.
     #[error("server stopped")]
     Stopped,
+}
+
+impl From<Unreadable> for NodeError {
+    fn from(value: Unreadable) -> Self {
+        Self::DamagedValue(Box::new(value))
+    }
 }
 
 /// Limits of client requests.

@@ -27,7 +27,7 @@ pub enum StartError {
         "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
          other members, and then this one again; if a majority is damaged or lost for good, follow \
          \"Recover from the loss of a majority\" in docs/members.md, which can lose acknowledged \
-         writes; if a majority runs and the repair still fails: {damage}"
+         writes, or use `quorate export --salvage` with all directories, which loses least; if a majority runs and the repair still fails: {damage}"
     )]
     NotRepaired {
         /// The damage, with its remedy.

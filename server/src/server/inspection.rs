@@ -42,16 +42,18 @@ pub struct Survivor {
 /// # Errors
 /// The directory does not contain the data of a member, or is damaged.
 pub async fn inspect(directory: PathBuf, disk: Arc<dyn Disk>) -> Result<Survivor, StartError> {
-    Ok(stored_state(directory, disk).await?.0)
+    Ok(stored_state(directory, disk, &[]).await?.0)
 }
 
-/// Like [`inspect`], and also returns the state after all entries of the log, and its values.
+/// Like [`inspect`], and also returns the state after all entries of the log, and its values. Those
+/// that an entry needs may come from `others`.
 ///
 /// # Errors
 /// As for [`inspect`].
 pub async fn stored_state(
     directory: PathBuf,
     disk: Arc<dyn Disk>,
+    others: &[Values],
 ) -> Result<(Survivor, StateMachine, Values), StartError> {
     let Some(mut data) = Directory::open_joined(Layout::open(disk).await?).await? else {
         return Err(StartError::NoData(directory));
@@ -62,7 +64,7 @@ pub async fn stored_state(
         .open(LogOptions::new(1), ValueOptions::default(), on_fatal)
         .await?;
     let state = recovery::restore(&storage).await?;
-    let state = Consensus::replay(&storage, state).await;
+    let state = Consensus::replay(&storage, state, others).await;
     let state = state.map_err(StartError::Restore)?;
     let closed = storage.log.close().await;
     closed.map_err(StartError::Restore)?;

@@ -8,22 +8,31 @@
 //! takeover chooses among these logs.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    io,
     path::{self, Path, PathBuf},
+    process::ExitCode,
     sync::Arc,
 };
 
 use quorate_core::StateMachine;
-use quorate_runtime::disk::RealDisk;
+use quorate_runtime::disk::{Overlay, RealDisk};
 use quorate_server::{
     cli::ExportCommand,
     import::{EtcdLog, winner},
-    server::{StartError, is_same_history, stored_state},
+    server::{AnyValues, StartError, is_same_history, stored_state},
 };
 use quorate_snapshot::{ReadValue, WalPosition};
-use quorate_storage::{IDENTITY_FILE, InitialData, Provenance};
+use quorate_storage::{
+    IDENTITY_FILE, InitialData, MEMBER_DIRECTORY, Provenance, Space, Unreadable, ValueOptions,
+    Values,
+};
 
-use super::{Result, at, etcd_dir, say, snapshot_file};
+use super::{Result, at, data_dir, etcd_dir, salvage, say, snapshot_file};
+
+/// What to do if a directory is damaged.
+const SALVAGE: &str =
+    "add the directories of other members, or give --salvage to save what is left";
 
 /// A stopped member.
 struct Stopped {
@@ -42,13 +51,18 @@ struct Stopped {
 /// The state after all entries of a log, and the values that it refers to.
 type State = (StateMachine, ReadValue);
 
-pub(crate) async fn run(command: ExportCommand) -> Result {
+pub(crate) async fn run(command: ExportCommand) -> Result<ExitCode> {
     check_output(&command)?;
+    check_distinct(&command.directories)?;
+    if command.salvage {
+        return salvage::run(&command).await;
+    }
+    let all_values = open_values(&command.directories).await;
     // Only one state is in memory at a time, and the last one is often the right one.
     let (mut members, mut last) = (BTreeMap::new(), None);
     for directory in &command.directories {
         drop(last.take());
-        let (id, member, state) = read(directory).await?;
+        let (id, member, state) = read(directory, &all_values).await?;
         check_fits(id, &member, &members)?;
         members.insert(id, member);
         last = Some((id, state));
@@ -57,16 +71,53 @@ pub(crate) async fn run(command: ExportCommand) -> Result {
     let directory = &members[&id].directory;
     let (state, values) = match last.filter(|(read, _)| *read == id) {
         Some((_, state)) => state,
-        None => read(directory).await?.2,
+        None => read(directory, &all_values).await?.2,
     };
-    snapshot_file::write(&command.output, &state, values)?;
+    let read = move |reference| {
+        let own = values(reference);
+        own.or_else(|error| all_values.read(reference).map_err(|_| with_remedy(error)))
+    };
+    snapshot_file::write(&command.output, &state, Arc::new(read))?;
     say(format!(
         "exported revision {} from {} to {}",
         state.revision(),
         directory.display(),
         command.output.display()
     ));
-    Ok(())
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Opens the value files of all directories, because each may have what another one has lost. What is wrong
+/// with a directory is reported when it is read.
+async fn open_values(directories: &[PathBuf]) -> AnyValues {
+    data_dir::allow_open_files();
+    let mut all = AnyValues::default();
+    for directory in directories.iter().filter(|_| directories.len() > 1) {
+        let files = match directory.join(IDENTITY_FILE).exists() {
+            true => directory.clone(),
+            false => directory.join(MEMBER_DIRECTORY),
+        };
+        let disk = Arc::new(Overlay::new(Arc::new(RealDisk::read_only(&files))));
+        let opened = Values::open(disk, ValueOptions::default(), Space::default());
+        all.0.extend(opened.await);
+    }
+    all
+}
+
+fn with_remedy(error: io::Error) -> io::Error {
+    match error.downcast::<Unreadable>() {
+        Ok(value) => io::Error::other(format!("{value}; {SALVAGE}")),
+        Err(error) => error,
+    }
+}
+
+fn check_distinct(directories: &[PathBuf]) -> Result {
+    let mut seen = BTreeSet::new();
+    let is_repeated = |path: &&PathBuf| path.canonicalize().is_ok_and(|it| !seen.insert(it));
+    match directories.iter().find(is_repeated) {
+        Some(path) => Err(at(path)("given twice; give each directory once").into()),
+        None => Ok(()),
+    }
 }
 
 /// Checks that the snapshot replaces nothing, and is not removed together with a data directory.
@@ -85,7 +136,7 @@ fn check_output(command: &ExportCommand) -> Result {
 }
 
 /// Returns the ID of the member in a directory, and its state after all entries.
-async fn read(directory: &Path) -> Result<(u64, Stopped, State)> {
+async fn read(directory: &Path, values: &AnyValues) -> Result<(u64, Stopped, State)> {
     let no_data =
         || at(directory)("not a data directory of Quorate or etcd; give the one that has member/");
     // Opening it would create it.
@@ -107,7 +158,7 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, State)> {
             "has the files of Quorate, and others of etcd in member/; move the outdated ones away";
         return Err(at(directory)(both).into());
     }
-    match stored_state(directory.to_owned(), disk.clone()).await {
+    match stored_state(directory.to_owned(), disk.clone(), &values.0).await {
         Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
             let (term, index) = found.last.map_or((0, 0), |it| (it.term, it.entry_index()));
             let log = EtcdLog {
@@ -140,6 +191,12 @@ async fn read(directory: &Path) -> Result<(u64, Stopped, State)> {
             let member = stopped(found.owner.cluster_id, None, found.log);
             Ok((found.owner.member_id, member, state))
         }
+        Err(StartError::Storage(error)) if error.is_damage() => Err(format!(
+            "{}; leave this directory out, or give --salvage",
+            error.finding()
+        )
+        .into()),
+        Err(StartError::Restore(error)) => Err(at(directory)(format!("{error}; {SALVAGE}")).into()),
         Err(error) => Err(error.into()),
     }
 }

@@ -14,6 +14,7 @@ pub(crate) mod migrate;
 mod progress;
 pub(crate) mod register;
 pub(crate) mod restore;
+mod salvage;
 pub(crate) mod services;
 mod snapshot_file;
 mod source;

@@ -27,6 +27,9 @@ pub(super) async fn reconcile(
     let Some(covered) = checkpoint.map(|checkpoint| checkpoint.position) else {
         return Ok(());
     };
+    if recovered.skipped.is_some() {
+        return close_gap(log, recovered, covered).await;
+    }
     let begins_behind = recovered.purged.map(|purged| purged.index) == Some(covered.index);
     if begins_behind || holds(log, covered).await? {
         return Ok(());
@@ -48,6 +51,31 @@ pub(super) async fn reconcile(
     recovered.purged = Some(covered);
     recovered.last = Some(covered);
     recovered.committed = Some(covered);
+    Ok(())
+}
+
+/// Writes again what the damaged part of a log may have had, so that its segment can be recycled.
+async fn close_gap(
+    log: &Log,
+    recovered: &mut Recovered,
+    covered: LogPosition,
+) -> Result<(), StorageError> {
+    probe!(LogDamageSkipped);
+    tracing::warn!(
+        damage = recovered.skipped,
+        "an old part of the log is damaged; nothing is lost, because a checkpoint has its entries; \
+         check the disk"
+    );
+    log.purge(covered).context("purge", THE_LOG)?;
+    if let (None, Some(vote)) = (&recovered.vote, &recovered.vote_copy) {
+        let saved = log.save_vote(vote.clone()).await;
+        saved.context("write", THE_LOG)?;
+        recovered.vote = Some(vote.clone());
+    }
+    log.flush().await.context("purge", THE_LOG)?;
+    recovered.purged = Some(covered);
+    recovered.last = recovered.last.max(Some(covered));
+    recovered.committed = recovered.committed.max(Some(covered));
     Ok(())
 }
 

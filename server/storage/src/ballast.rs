@@ -5,7 +5,8 @@
 //! those that do not store zeros (compression, thin provisioning). On a full disk, a member could
 //! then neither delete keys nor start. To prevent this, the ballast file is removed when a batch
 //! cannot be written. The freed space is reserved for the log: no other files are created until the
-//! ballast has been recreated.
+//! ballast has been recreated. The one exception is work that frees more space than it takes; see
+//! [`Values::spend_ballast`](crate::Values::spend_ballast).
 
 use std::io;
 
@@ -63,7 +64,7 @@ impl Ballast<'_> {
     }
 
     /// Removes the ballast. Returns `false` if it does not exist.
-    async fn remove(self) -> Result<bool, StorageError> {
+    pub(super) async fn remove(self) -> Result<bool, StorageError> {
         let path = self.disk.path(BALLAST_FILE);
         match self.disk.remove(BALLAST_FILE).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
@@ -71,7 +72,7 @@ impl Ballast<'_> {
         }
         probe!(BallastRemoved);
         self.space.note(Need::Ballast);
-        tracing::info!("{path}: removed to free disk space for the log");
+        tracing::info!("{path}: removed to free disk space");
         Ok(true)
     }
 

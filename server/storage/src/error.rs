@@ -41,7 +41,7 @@ pub enum StorageError {
 
     /// A log segment is missing.
     #[error(
-        "{file}: missing, and its entries are still needed; if it was moved, move it back; otherwise {REPLACE_REMEDY}"
+        "{file}: missing, and its entries are still needed; if it was moved, move it back; or, {REPLACE_REMEDY}"
     )]
     SegmentMissing {
         /// The missing file.
@@ -112,7 +112,7 @@ pub enum StorageError {
 
     /// The directory contains data, but its identity file is missing.
     #[error(
-        "{file}: missing, but {data} exists; if it was moved, move it back; otherwise {REPLACE_REMEDY}"
+        "{file}: missing, but {data} exists; if it was moved, move it back; or, {REPLACE_REMEDY}"
     )]
     IdentityMissing {
         /// The identity file.
@@ -142,6 +142,13 @@ impl StorageError {
         )
     }
 
+    /// The message without its remedy.
+    pub fn finding(&self) -> String {
+        let mut text = self.to_string();
+        text.truncate(text.find("; ").unwrap_or(text.len()));
+        text
+    }
+
     /// Whether the cause is a lack of disk space, which may be temporary.
     pub fn is_out_of_space(&self) -> bool {
         matches!(self, Self::Io { source, .. } if is_out_of_space(source))
@@ -168,8 +175,8 @@ pub fn is_out_of_space(error: &io::Error) -> bool {
 
 /// The remedy for damaged or lost data. An older copy of the data directory is no remedy: the
 /// member would forget votes and entries that it has acknowledged, and the cluster could lose
-/// acknowledged writes. Only a cluster with a single member has no other option.
-pub const REPLACE_REMEDY: &str = "remove the member from the cluster, empty its data directory and add it again (if it is the only member, restore a backup instead: writes since the backup are lost)";
+/// acknowledged writes.
+pub const REPLACE_REMEDY: &str = "if a majority of the members is intact, remove the member from the cluster, empty its data directory and add it again; otherwise keep all directories, save what is left with `quorate export --salvage`, and restore that";
 
 fn remedy_of(error: &io::Error) -> &'static str {
     match error.kind() {
@@ -211,6 +218,18 @@ pub(super) fn read_failure(file: &str, offset: u64, source: io::Error) -> Storag
         action: "read",
         file: file.to_owned(),
         source,
+    }
+}
+
+/// Converts the error of opening a file that exists. The disk may be unable to read its inode.
+pub(super) fn open_failure(file: &str, source: io::Error) -> StorageError {
+    match source.raw_os_error() {
+        Some(UNREADABLE_ERRNO) => read_failure(file, 0, source),
+        _ => StorageError::Io {
+            action: "open",
+            file: file.to_owned(),
+            source,
+        },
     }
 }
 

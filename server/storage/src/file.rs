@@ -4,7 +4,7 @@ use bytes::Bytes;
 use quorate_core::probe;
 use quorate_runtime::disk::Disk;
 
-use super::error::{Context, StorageError, read_failure};
+use super::error::{Context, StorageError, open_failure, read_failure};
 
 /// Suffix of incomplete files.
 pub(super) const TEMPORARY_SUFFIX: &str = ".tmp";
@@ -52,7 +52,7 @@ pub(super) async fn read(
     let path = disk.path(name);
     let file = match disk.open(name, false).await {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        opened => opened.context("open", &path)?,
+        opened => opened.map_err(|error| open_failure(&path, error))?,
     };
     let content = file.read_at(0, len_max).await;
     content
@@ -74,7 +74,9 @@ pub(super) async fn read_dispensable(
 
 /// Removes a file. A failure only wastes space, and the next start tries again.
 pub(super) async fn remove(disk: &dyn Disk, name: &str) {
-    if let Err(error) = disk.remove(name).await {
+    if let Err(error) = disk.remove(name).await
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
         tracing::warn!("cannot remove {}: {error}", disk.path(name));
     }
 }

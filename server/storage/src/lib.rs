@@ -42,6 +42,7 @@ mod verify;
 
 pub use checkpoint::{
     Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues,
+    newest_checkpoint,
 };
 pub use error::StorageError;
 pub use error::{REPLACE_REMEDY, UNREADABLE_ERRNO, is_out_of_space};
@@ -50,8 +51,8 @@ pub use layout::{
     ETCD_WAL, EtcdFiles, FENCE_FILE, LOCK_FILE, Layout, MEMBER_DIRECTORY, REPLACES_FILE, lock_soon,
 };
 pub use log::{
-    Log, LogEntry, LogOptions, LogPosition, LostEnd, OnDurable, OnFatal, Pace, Recovered,
-    TruncatedTail,
+    Log, LogEntry, LogOptions, LogPosition, LostEnd, OnDurable, OnFatal, Pace, Recovered, Remains,
+    Tolerance, TruncatedTail,
 };
 pub use metrics::SyncMetrics;
 pub use origin::{Ballot, InitialData, NotAnOrigin, Origin, Pledge, Provenance};
@@ -59,7 +60,7 @@ pub use progress::{Acknowledgements, Progress};
 pub use repair::DAMAGED_PREFIX;
 pub use space::Space;
 pub use space::{Need, SPACE_RETRY_INTERVAL};
-pub use values::{Usage, ValueMetrics, ValueOptions, Values, read_value};
+pub use values::{Unreadable, Usage, ValueMetrics, ValueOptions, Values, read_value};
 pub use verify::find_damage;
 
 /// The data directory of a member: its identity, and the saved progress of other members.
@@ -89,10 +90,17 @@ impl Directory {
         })
     }
 
+    /// Returns the identity of a directory, even if the member may not use it any more.
+    pub fn identity_of(
+        disk: Arc<dyn Disk>,
+    ) -> BoxFuture<'static, Result<Option<Identity>, StorageError>> {
+        Box::pin(async move { Identity::load(&offloaded(&disk)?).await })
+    }
+
     /// Returns the instance number of a directory that was claimed.
     pub fn instance(disk: Arc<dyn Disk>) -> BoxFuture<'static, Result<Option<u64>, StorageError>> {
         Box::pin(async move {
-            let identity = Identity::load(&offloaded(&disk)?).await?;
+            let identity = Self::identity_of(disk).await?;
             Ok(identity.map(|identity| identity.instance))
         })
     }
@@ -287,7 +295,8 @@ impl Directory {
                     cause,
                 ));
             }
-            let (log, mut recovered) = self.open_log(options, &space, on_fatal).await?;
+            let covered = checkpoints.latest().map(|latest| latest.position);
+            let (log, mut recovered) = self.open_log(options, &space, on_fatal, covered).await?;
             let reconciled = agreement::reconcile(&log, &mut recovered, checkpoints.latest()).await;
             if reconciled.as_ref().is_err_and(StorageError::is_damage) {
                 // A repair may follow, so the threads of the log must not use the disk any more.
@@ -392,6 +401,7 @@ fn is_own_file(name: &str) -> bool {
         log::vote_copy::VOTE_FILE,
         log::synced::SYNCED_FILE,
         log::end::INTERRUPTED_FILE,
+        values::NUMBERED_FILE,
     ];
     is_data(name) || small.contains(&complete)
 }

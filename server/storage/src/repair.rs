@@ -6,8 +6,8 @@ use quorate_core::probe;
 use quorate_runtime::{BoxFuture, disk::Disk};
 
 use super::{
-    Directory, Identity, Log, LogOptions, LostEnd, OnFatal, Recovered, Repair, Space, StorageError,
-    checkpoint,
+    Directory, Identity, Log, LogOptions, LogPosition, LostEnd, OnFatal, Recovered, Repair, Space,
+    StorageError, Tolerance, checkpoint,
     error::Context as _,
     file,
     log::{self, vote_copy},
@@ -41,11 +41,13 @@ impl Directory {
         options: LogOptions,
         space: &Space,
         on_fatal: OnFatal,
+        covered: Option<LogPosition>,
     ) -> Result<(Log, Recovered), StorageError> {
         let disk = self.disk.clone();
         let open = |lost_end| {
             let (options, on_fatal) = (options.clone(), on_fatal.clone());
-            Log::open(disk.clone(), options, space.clone(), on_fatal, lost_end)
+            let tolerance = Tolerance { lost_end, covered };
+            Log::open(disk.clone(), options, space.clone(), on_fatal, tolerance)
         };
         match open(LostEnd::Refuse).await {
             Err(StorageError::EndLost { .. }) => {

@@ -16,6 +16,7 @@ use std::{
 };
 
 use quorate_core::probe;
+use quorate_runtime::Changes;
 
 /// Delay before an operation that failed for lack of space is retried.
 pub const SPACE_RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -40,17 +41,20 @@ pub enum Need {
 /// The set of operations that failed for lack of space and are being retried. Clones share the
 /// state.
 #[derive(Clone, Debug, Default)]
-pub struct Space(Arc<AtomicU8>);
+pub struct Space {
+    lacking: Arc<AtomicU8>,
+    noted: Arc<Changes>,
+}
 
 impl Space {
     /// Whether any operation lacks space.
     pub fn is_out(&self) -> bool {
-        self.0.load(Ordering::Relaxed) != 0
+        self.lacking.load(Ordering::Relaxed) != 0
     }
 
     /// Whether this operation lacks space.
     pub fn is_lacking(&self, need: Need) -> bool {
-        self.0.load(Ordering::Relaxed) & need as u8 != 0
+        self.lacking.load(Ordering::Relaxed) & need as u8 != 0
     }
 
     /// Records that an operation failed for lack of space. Logs `error` if this is new.
@@ -66,12 +70,20 @@ impl Space {
 
     /// Records the same without logging it. Returns whether this is new.
     pub fn note(&self, need: Need) -> bool {
-        self.0.fetch_or(need as u8, Ordering::Relaxed) & need as u8 == 0
+        let before = self.lacking.fetch_or(need as u8, Ordering::Relaxed);
+        self.noted.announce();
+        before & need as u8 == 0
+    }
+
+    /// Waits until this operation lacks space.
+    pub(super) async fn until_lacking(&self, need: Need) {
+        let is_lacking = || self.is_lacking(need).then_some(());
+        self.noted.until(is_lacking).await;
     }
 
     /// Records that an operation has succeeded.
     pub fn has(&self, need: Need) {
-        let before = self.0.fetch_and(!(need as u8), Ordering::Relaxed);
+        let before = self.lacking.fetch_and(!(need as u8), Ordering::Relaxed);
         if before & need as u8 != 0 {
             let what = match need {
                 Need::Segment => "log segments",

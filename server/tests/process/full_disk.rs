@@ -11,7 +11,8 @@ use tonic::Code;
 
 use crate::harness::{Client, Cluster, ERROR, FAST_ALONE, eventually, lease_id, run, skip};
 
-mod images;
+pub(crate) mod images;
+mod ways_out;
 
 /// Initial size of a data directory: three log segments of 16 MiB, and the ballast of the same
 /// size.

@@ -15,7 +15,7 @@ use crate::{
         Client, Cluster, FAST_ALONE, Member, QUORATE, copy_directory, eventually, peers, run, skip,
     },
     snapshots::{create, creating, execute, save, text},
-    storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip},
+    storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip, flip_in_last},
     tokens,
 };
 
@@ -192,6 +192,9 @@ fn damage_in_each_kind_of_file_is_found() {
         fill(member.client()).await;
         save(member.client(), &directory.join("snapshot.db")).await;
         value_file(member).await;
+        for value in ["recent", "last"] {
+            member.client().put("/a/same", value).await.expect("put");
+        }
         let has_copy = async || files(&member.files(), "vote").pop();
         eventually("the vote is stored twice", LIMIT, has_copy).await;
         member.stop().await;
@@ -213,7 +216,10 @@ fn damage_in_each_kind_of_file_is_found() {
             );
             assert_eq!(survey(&copy), before);
         }
-        let said = inspect(&directory.join(format!("copy-{FIRST_SEGMENT}")), "keys").await;
+        // A checkpoint has the first entry, but not this one.
+        let copy = directory.join(format!("copy-{FIRST_SEGMENT}"));
+        flip_in_last(&copy.join("member").join(FIRST_SEGMENT), b"recent");
+        let said = inspect(&copy, "keys").await;
         let said = said.expect("the checkpoint is intact");
         assert!(
             said.contains("/c/d/large\n") && said.contains("later writes are missing"),

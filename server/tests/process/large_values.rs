@@ -3,9 +3,11 @@
 use std::{fs, os::unix::fs::FileExt as _, path::PathBuf, time::Duration};
 
 use quorate_proto::etcdserverpb::{CompactionRequest, DefragmentRequest, HashKvRequest};
-use tonic::Code;
 
 use crate::harness::{Client, Cluster, Member, eventually, run};
+
+mod lost;
+mod repair;
 
 const VALUE_BYTES: usize = 16 << 10;
 const KEYS: usize = 100;
@@ -75,6 +77,11 @@ fn damage(member: &Member) {
     written.expect("writable");
 }
 
+async fn metric_becomes(member: &Member, name: &str, expected: u64) {
+    let has_value = async || (member.client().metric(name).await as u64 == expected).then_some(());
+    eventually(&format!("{name} is {expected}"), LIMIT, has_value).await;
+}
+
 /// Starts members with all keys, whose values are in files.
 async fn filled(directory: &std::path::Path, members: usize) -> Cluster {
     let cluster = Cluster::start(directory, members, &[SMALL_MEMORY]).await;
@@ -134,10 +141,7 @@ fn damaged_and_lost_files_are_repaired_from_other_members() {
         let mut cluster = filled(&directory, 3).await;
         damage(&cluster.members[0]);
         assert_has_all(&cluster.members[0], 0).await;
-        let repaired = cluster.members[0]
-            .client()
-            .metric("quorate_values_repaired_total");
-        assert_eq!(repaired.await as u64, 1);
+        metric_becomes(&cluster.members[0], "quorate_values_repaired_total", 1).await;
 
         let member = &mut cluster.members[1];
         member.kill();
@@ -149,26 +153,6 @@ fn damaged_and_lost_files_are_repaired_from_other_members() {
         member.wait_for_log("values are missing").await;
         let is_stored = async || (value_file_bytes(member) >= KEYS * VALUE_BYTES).then_some(());
         eventually("new files", LIMIT, is_stored).await;
-    });
-}
-
-#[test]
-fn a_damaged_value_without_a_copy_is_refused_and_can_be_overwritten() {
-    run(async |directory| {
-        let cluster = filled(&directory, 1).await;
-        let (member, last) = (&cluster.members[0], format!("k/{:04}", KEYS - 1));
-        damage(member);
-        let refused = member.client().get(&last).await.expect_err("not served");
-        assert_eq!(refused.code(), Code::Unavailable, "{refused}");
-        member.wait_for_log("a value file is damaged").await;
-        assert_eq!(
-            member.client().metric("quorate_values_damaged").await as u64,
-            1
-        );
-
-        let put = member.client().put(&last, value(KEYS - 1, 0)).await;
-        put.expect("a put needs no old value");
-        assert_has_all(member, 0).await;
     });
 }
 

@@ -32,6 +32,21 @@ fn damage_first_batch(member: &Member) {
     flip(&member.files().join(FIRST_SEGMENT), HEADER_BYTES + 30);
 }
 
+/// Puts a new value, and returns it when the first segment of this member has it.
+async fn put_in_log(member: &Member, word: &str) -> String {
+    let value = format!("{word} value of {}", member.name());
+    let put = async || member.client().put("a", value.clone()).await.ok();
+    eventually("a put", LIMIT, put).await;
+    eventually("the log has the put", LIMIT, async || {
+        let log = fs::read(member.files().join(FIRST_SEGMENT)).ok()?;
+        (log.windows(value.len())
+            .position(|it| it == value.as_bytes()))
+        .map(drop)
+    })
+    .await;
+    value
+}
+
 async fn assert_repairs(member: &mut Member, acknowledged: &Acknowledged) {
     let repairs = member.log().matches(REPAIRED).count();
     member.start();
@@ -45,8 +60,11 @@ fn all_members_repair_their_logs_one_after_the_other() {
     run(async |directory| {
         let (mut cluster, acknowledged) = start(&directory).await;
         for member in &mut cluster.members {
+            // Each repair lets the others write checkpoints, which make earlier damage harmless.
+            let recent = put_in_log(member, "recent").await;
+            put_in_log(member, "last").await;
             member.kill();
-            damage_first_batch(member);
+            flip_in_last(&member.files().join(FIRST_SEGMENT), recent.as_bytes());
             let damaged = fs::read(member.files().join(FIRST_SEGMENT)).expect("readable");
             assert_repairs(member, &acknowledged).await;
             let aside = fs::read(member.files().join(format!("damaged-{FIRST_SEGMENT}")));
@@ -139,7 +157,7 @@ fn without_the_vote_or_a_majority_the_files_stay_as_they_are() {
         flip(&vote, 20);
         let error = damaged.fails_to_start().await;
         assert!(
-            error.contains(cause) && !error.contains("majority"),
+            error.contains(cause) && !error.contains("needs a majority"),
             "{error}"
         );
         flip(&vote, 20);

@@ -20,9 +20,9 @@ const CHECKPOINTS_MIN: usize = 2;
 
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
-const REMEDY: &str = "remove the member from the cluster, empty its data directory and add it \
-                      again (if it is the only member, restore a backup instead: writes since the \
-                      backup are lost)";
+const REMEDY: &str = "if a majority of the members is intact, remove the member from the cluster, \
+                      empty its data directory and add it again; otherwise keep all directories, \
+                      save what is left with `quorate export --salvage`, and restore that";
 
 pub(crate) const FIRST_SEGMENT: &str = "log-0000000000000001";
 
@@ -158,7 +158,11 @@ fn a_damaged_log_is_refused() {
         flip(&stopped.restore().join(FIRST_SEGMENT), 20);
         stopped.assert_refused(&[&header, REMEDY]).await;
         let batch = at(HEADER_BYTES) + "batch checksum mismatch";
-        flip(&stopped.restore().join(FIRST_SEGMENT), HEADER_BYTES + 30);
+        let data_dir = stopped.restore();
+        flip(&data_dir.join(FIRST_SEGMENT), HEADER_BYTES + 30);
+        for checkpoint in files(&data_dir, "checkpoint-") {
+            fs::remove_file(checkpoint).expect("removed");
+        }
         stopped.assert_refused(&[&batch, REMEDY]).await;
         for len in [100, 4096] {
             truncate(&stopped.restore().join(FIRST_SEGMENT), len);
@@ -185,6 +189,18 @@ fn a_damaged_log_is_refused() {
         let file = format!("/{FIRST_SEGMENT}: Is a directory");
         let remedy = "check the disk and the system log, then restart";
         stopped.assert_refused(&["open ", &file, remedy]).await;
+    });
+}
+
+#[test]
+fn damage_to_entries_that_a_checkpoint_has_stops_nothing() {
+    run(async |directory| {
+        let mut stopped = Stopped::new(&directory).await;
+        flip(&stopped.restore().join(FIRST_SEGMENT), HEADER_BYTES + 30);
+        let skipped = ["an old part of the log is damaged", FIRST_SEGMENT, WARN];
+        stopped.assert_starts(&skipped).await;
+        stopped.cluster.members[0].add_flags(&["--force-new-cluster"]);
+        stopped.assert_starts(&skipped).await;
     });
 }
 
@@ -253,9 +269,7 @@ fn damaged_checkpoint_is_replaced_by_the_previous_one() {
             let name = newest.file_name().expect("a name").to_string_lossy();
             let place = format!("/{name}: corrupt at offset ");
             let older = "the previous checkpoint is used if the log has all entries after it";
-            stopped
-                .assert_starts(&[&place, cause, REMEDY, older, ERROR])
-                .await;
+            stopped.assert_starts(&[&place, cause, older, ERROR]).await;
         }
     });
 }

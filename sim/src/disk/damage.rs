@@ -10,7 +10,7 @@ use crate::{
     plan::{Harm, Part},
 };
 
-const SECTOR_BYTES: usize = 512;
+pub(super) const SECTOR_BYTES: usize = 512;
 
 /// Share of the values that [`Part::Values`] stands for, in percent.
 const VALUES_PERCENT: u64 = 60;

@@ -3,11 +3,15 @@
 use std::{io, time::Duration};
 
 use quorate_runtime::disk::Disk as _;
+use quorate_storage::UNREADABLE_ERRNO;
 
-use super::{Pause, SimDisk};
+use super::{Pause, SimDisk, damage::SECTOR_BYTES};
 
 /// How the paths of value files begin.
 pub(super) const VALUES: &str = "member/values-";
+
+/// How their paths begin while they are moved away.
+const MOVED_VALUES: &str = "member/moved-values-";
 
 /// The layout of these files (`server/storage/FORMAT.md`).
 const HEADER_BYTES: usize = 16;
@@ -62,7 +66,7 @@ impl SimDisk {
             .last()
             .map_or(0, |bad| bad.1.failures_percent);
         match percent > 0 && health.reads.chance(percent) {
-            true => Err(io::Error::other("injected: read failed")),
+            true => Err(io::Error::from_raw_os_error(UNREADABLE_ERRNO)),
             false => Ok(()),
         }
     }
@@ -108,6 +112,40 @@ impl SimDisk {
     pub async fn lose(&self, name: &str) {
         let removed = self.content.remove(name).await;
         removed.expect("the file was just listed");
+    }
+
+    /// Makes reads of a sector of a file fail. Every second time, it is the first one.
+    pub fn break_sector(&self, name: &str) {
+        let bytes = self.content.content(name).unwrap_or_default().len();
+        let mut health = self.health();
+        let any = health.rot.between(0, (bytes / SECTOR_BYTES) as u64);
+        let sector = health.rot.pick(&[0, any]);
+        health.unreadable.insert((name.to_owned(), sector));
+    }
+
+    /// Renames all value files, so that the member does not find them. Call [`Self::crash`] first.
+    pub async fn move_values_away(&self) {
+        self.move_files(VALUES, MOVED_VALUES).await;
+    }
+
+    /// Undoes [`Self::move_values_away`]. Call [`Self::crash`] first.
+    pub async fn move_values_back(&self) {
+        self.move_files(MOVED_VALUES, VALUES).await;
+    }
+
+    /// Fails the run if a file would replace another one.
+    async fn move_files(&self, from: &str, to: &str) {
+        let names = self.content.names();
+        for old in (names.iter()).filter(|name| name.starts_with(from) && !name.contains('.')) {
+            let new = old.replace(from, to);
+            assert!(!names.contains(&new), "two files have the number of {new}");
+            let renamed = self.content.rename(old, &new).await;
+            renamed.expect("the file was just listed");
+            self.forget_sectors(&[old]);
+        }
+        let mark = self.content.begin_sync_names();
+        let synced = self.content.finish_sync_names("member", mark);
+        synced.expect("a power failure cancels injected failures");
     }
 
     fn value_files(&self) -> Vec<String> {

@@ -231,6 +231,7 @@ impl Injector {
                 target, percent, ..
             } => self.rot_values(target, percent, time).await,
             Fault::LoseValueFile { target, .. } => self.lose_value_file(target, time).await,
+            Fault::HarmValueFiles { target, how, .. } => self.harm_files(target, how, time).await,
 
             Fault::FlipHash { target } => self.flip_hash(target),
             Fault::Node { node, fault, .. } => self.disturb_node(&node, fault, time).await,

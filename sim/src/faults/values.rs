@@ -8,7 +8,7 @@ use super::Injector;
 use crate::{
     disk::BadReads,
     history::{DiskFault, ProcessEvent},
-    plan::Target,
+    plan::{FileHarm, Target},
 };
 
 impl Injector {
@@ -59,6 +59,37 @@ impl Injector {
             self.disk_is_well(number);
         }
         self.restart_after(number, down).await;
+    }
+
+    /// Files that were moved away stay there if the member has no power at the end.
+    pub(super) async fn harm_files(&self, target: Target, how: FileHarm, time: Duration) {
+        let number = self.resolve(target);
+        let disk = self.cluster.member(number).disk();
+        let Some(file) = disk.some_value_file() else {
+            return;
+        };
+        match how {
+            FileHarm::Unreadable => {
+                disk.break_sector(&file);
+                self.disk_breaks(number, DiskFault::HasBadSector(file));
+            }
+            FileHarm::Removed => {
+                disk.lose(&file).await;
+                self.disk_breaks(number, DiskFault::LosesFile(file));
+            }
+            FileHarm::Moved if self.cut_power_if_on(number) => {
+                disk.move_values_away().await;
+                self.disk_breaks(number, DiskFault::LosesFile("values-*".to_owned()));
+                self.restart_after(number, Duration::ZERO).await;
+            }
+            FileHarm::Moved => return,
+        }
+        self.disk_is_well(number);
+        sleep(time).await;
+        if self.cut_power_if_on(number) {
+            disk.move_values_back().await;
+            self.restart_after(number, Duration::ZERO).await;
+        }
     }
 
     /// Returns whether the member had power.

@@ -186,6 +186,8 @@ pub enum DiskFault {
     ValuesRot(u64),
     /// The value file with this name is gone.
     LosesFile(String),
+    /// A sector of the value file with this name cannot be read.
+    HasBadSector(String),
     /// The data directory is gone.
     IsWiped,
     /// The data directory was replaced by an older copy.

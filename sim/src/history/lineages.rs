@@ -39,6 +39,10 @@ pub enum Procedure {
     Founded(u64),
     /// A cluster of etcd began with the promised revision, and was taken over after further writes.
     TakenOver,
+    /// What was left in the directories was salvaged and restored.
+    Salvaged,
+    /// The same, and the salvage has said that nothing is missing.
+    SalvagedWhole,
 }
 
 /// Returns the key and the value of the put to such a cluster that takes this revision in this term.

@@ -286,6 +286,8 @@ pub mod reason {
     pub const DIVERGED: &str = "has other data than its cluster";
     /// The user lacks the permission.
     pub const DENIED: &str = "etcdserver: permission denied";
+    /// A value cannot be read on this member.
+    pub const DAMAGED_VALUE: &str = "quorate: a value is damaged";
     /// The request has no token.
     pub const NO_TOKEN: &str = "etcdserver: user name is empty";
     /// The token is unknown, expired or revoked.

@@ -3,6 +3,8 @@
 //!
 //! * No Raft message of one lineage reaches Raft in another one.
 //! * A lineage begins with the keys that its parent had at the promised revision.
+//!   After a salvage, it may lack keys, but only if values were damaged. If the salvage says that nothing is
+//!   missing, it has every committed revision.
 //! * After a takeover, it also has every write that etcd has acknowledged, and its leaders have later
 //!   terms than those writes.
 //! * A founder that has lost its directory and begun a second cluster stops, if the real one recovers
@@ -13,10 +15,12 @@
 
 use std::collections::BTreeSet;
 
+use quorate_core::kv::KeyValue;
+
 use super::{Finding, ledger::Ledger, recovery, seconds};
 use crate::history::{
-    Beginning, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _, What,
-    etcd_write, reason,
+    Beginning, DiskFault, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _,
+    What, etcd_write, reason,
 };
 
 /// Time limit for the refusal of a token after the last fault. It is enough for an election, and
@@ -76,19 +80,33 @@ fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<
     };
     let promised = beginning.promised;
     // After a loss, a directory can have uncommitted entries at the places of committed ones.
-    if beginning.how == Procedure::Forced && recovery::before_set_back(parent).is_some() {
+    let keeps_uncommitted = matches!(
+        beginning.how,
+        Procedure::Forced | Procedure::Salvaged | Procedure::SalvagedWhole
+    );
+    if keeps_uncommitted && recovery::before_set_back(parent).is_some() {
         return Ok(());
     }
+    if beginning.how == Procedure::SalvagedWhole && promised < ledger.last() {
+        let last = ledger.last();
+        let text = format!("the salvage lacks revision {last}, but says that nothing is missing");
+        return Finding::err(text, [record]);
+    }
     if promised > ledger.last() {
-        // `--force-new-cluster` keeps entries that were not committed.
-        return match beginning.how {
-            Procedure::Forced => Ok(()),
-            _ => Finding::err(format!("revision {promised} was never committed"), [record]),
+        return match keeps_uncommitted {
+            true => Ok(()),
+            false => Finding::err(format!("revision {promised} was never committed"), [record]),
         };
     }
     let mut kvs = beginning.kvs.clone();
     if beginning.how == Procedure::TakenOver {
         kvs.retain(|kv| kv.create_revision <= promised);
+    }
+    if beginning.how == Procedure::Salvaged && has_damaged_values(parent) {
+        let mut states = ledger.states();
+        let is_left_out = |kv: &&KeyValue| !beginning.kvs.iter().any(|it| it.key == kv.key);
+        kvs.extend(states.at(promised).iter().filter(is_left_out).cloned());
+        kvs.sort_by(|one, other| one.key.cmp(&other.key));
     }
     match ledger.difference(promised, &kvs) {
         None => Ok(()),
@@ -98,6 +116,13 @@ fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<
             Finding::err(text, [record])
         }
     }
+}
+
+fn has_damaged_values(history: &History) -> bool {
+    history.incidents().any(|(_, incident)| match incident {
+        Incident::DiskBreaks { fault, .. } => matches!(fault, DiskFault::ValuesRot(_)),
+        _ => false,
+    })
 }
 
 /// Checks the writes that etcd has acknowledged, also those after the takeover.

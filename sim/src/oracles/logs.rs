@@ -21,7 +21,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 42] = [
+const EXPECTED: [Expected; 45] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_server::peer_service",
@@ -186,11 +186,26 @@ const EXPECTED: [Expected; 42] = [
         "a value file is damaged",
         Reason::Own(&[ValueDamage]),
     ),
-    // The sender of a snapshot may have lost them, too.
+    // The sender of a snapshot may have lost them, too. A full disk frees them before their checkpoints.
     error(
         "quorate_replication::raft::founding",
         "values are missing",
-        Reason::Any(&[ValueDamage]),
+        Reason::Any(&[ValueDamage, FullDisk]),
+    ),
+    error(
+        "quorate_replication::values::repair",
+        "no member has sent these damaged values",
+        Reason::Any(&[ValueDamage, FullDisk]),
+    ),
+    warning(
+        "quorate_storage::agreement",
+        "an old part of the log is damaged",
+        Reason::Own(&[Rot]),
+    ),
+    warning(
+        "quorate_server::node::space",
+        "the disk is full, and the other members go on",
+        Reason::Own(&[FullDisk]),
     ),
     error(
         "quorate_replication::raft::applier::stalled",
@@ -283,9 +298,10 @@ impl Cause {
                 DiskFault::Rots { .. }
                 | DiskFault::IsZeroed { .. }
                 | DiskFault::IsUnreadable { .. } => (*member, Rot),
-                DiskFault::ReadsFail(_) | DiskFault::ValuesRot(_) | DiskFault::LosesFile(_) => {
-                    (*member, ValueDamage)
-                }
+                DiskFault::ReadsFail(_)
+                | DiskFault::ValuesRot(_)
+                | DiskFault::HasBadSector(_)
+                | DiskFault::LosesFile(_) => (*member, ValueDamage),
                 DiskFault::IsWiped | DiskFault::HasOldCopy | DiskFault::IsSetBack => return None,
             },
             Incident::HashFlips { member } => (*member, WrongHash),

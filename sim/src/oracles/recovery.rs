@@ -20,18 +20,24 @@ use crate::history::{
 };
 
 /// Returns the history before the first directory is set back, as one that need not recover. That includes
-/// a log with a sector of zeros after a power failure, which can look as if it was never written.
+/// a segment of the log with a sector of zeros, or with two flipped bits, after a power failure. Both can look
+/// like a write that was interrupted.
 pub(super) fn before_set_back(history: &History) -> Option<History> {
     // What has happened to each member since it last ran.
-    let (mut powerless, mut zeroed) = (BTreeSet::new(), BTreeSet::new());
+    let (mut powerless, mut garbled) = (BTreeSet::new(), BTreeSet::new());
+    let mut flipped: BTreeSet<(u64, &str)> = BTreeSet::new();
     let mut before = History::new();
-    history.incidents().find(|(_, it)| may_set_back(it))?;
+    let mut incidents = history.incidents();
+    incidents.find(|(_, it)| may_set_back(it) || flip_in_log(it).is_some())?;
     for record in history.records() {
         match &record.what {
             What::Told {
                 member,
                 told: Told::Raft(_),
-            } => _ = (powerless.remove(member), zeroed.remove(member)),
+            } => {
+                _ = (powerless.remove(member), garbled.remove(member));
+                flipped.retain(|(own, _)| own != member);
+            }
             What::Fault(Incident::Process {
                 member,
                 event:
@@ -44,18 +50,33 @@ pub(super) fn before_set_back(history: &History) -> Option<History> {
             What::Fault(incident @ Incident::DiskBreaks { member, fault })
                 if may_set_back(incident) =>
             {
-                zeroed.insert(*member);
+                garbled.insert(*member);
                 powerless.extend((*fault == DiskFault::IsSetBack).then_some(*member));
+            }
+            What::Fault(incident) => {
+                let again = flip_in_log(incident).filter(|place| !flipped.insert(*place));
+                garbled.extend(again.map(|(member, _)| member));
             }
             _ => {}
         }
-        if !powerless.is_disjoint(&zeroed) {
+        if !powerless.is_disjoint(&garbled) {
             before.push(record.at_ns, What::Abandoned);
             return Some(before);
         }
         before.push(record.at_ns, record.what.clone());
     }
     None
+}
+
+/// Returns the member and the segment if a bit of a log flips.
+fn flip_in_log(incident: &Incident) -> Option<(u64, &str)> {
+    match incident {
+        Incident::DiskBreaks {
+            member,
+            fault: DiskFault::Rots { file, .. },
+        } if file.contains("log-") => Some((*member, file)),
+        _ => None,
+    }
 }
 
 pub(super) fn may_set_back(incident: &Incident) -> bool {

@@ -1,8 +1,10 @@
 //! Checks quotas and limits of the memory: the state exceeds one only by the writes that were under way,
 //! and no write is refused for lack of space before a limit is near, a disk is full, or the operator has
-//! raised the alarm.
+//! raised the alarm. One full disk is no cause among three or more members that have had no other fault.
 //!
 //! That the alarm ends when there is space again follows from [`convergence`](super::convergence).
+
+use std::collections::BTreeSet;
 
 use super::Finding;
 use crate::{
@@ -11,7 +13,9 @@ use crate::{
 };
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
-    let mut has_cause = false;
+    let (mut has_cause, mut has_full_disk, mut faults) = (false, false, 0);
+    // The members that have taken part before the first fault.
+    let mut working = BTreeSet::new();
     for (record, entry) in history.records().iter().enumerate() {
         match &entry.what {
             What::Told {
@@ -31,16 +35,22 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
                 }
                 has_cause = true;
             }
-            What::Fault(
-                Incident::DiskBreaks {
-                    fault: DiskFault::IsFull(_),
-                    ..
+            What::Applied { member, .. } if faults == 0 => _ = working.insert(*member),
+            What::Fault(incident) => {
+                match incident {
+                    Incident::DiskBreaks {
+                        fault: DiskFault::IsFull(_),
+                        ..
+                    } => has_full_disk = true,
+                    Incident::AlarmRaised { alarm, .. } => {
+                        has_cause |= *alarm == AlarmName::NoSpace
+                    }
+                    _ => {}
                 }
-                | Incident::AlarmRaised {
-                    alarm: AlarmName::NoSpace,
-                    ..
-                },
-            ) => has_cause = true,
+                faults += 1;
+                let are_enough = working.len() >= history.members().len().max(3);
+                has_cause |= has_full_disk && (faults > 1 || !are_enough);
+            }
             What::Return {
                 op,
                 outcome: Outcome::Failed(text),

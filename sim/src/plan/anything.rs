@@ -42,6 +42,9 @@ pub enum Harm {
 /// Share of the plans in which all disks are slow from the start to the end, in percent.
 const SLOW_PERCENT: u64 = 15;
 
+/// Share of the others in which one member of three or more has a small disk, in percent.
+const SMALL_DISK_PERCENT: u64 = 6;
+
 /// Share of the others that also have the usual mix of faults, in percent.
 const MIX_PERCENT: u64 = 25;
 
@@ -79,6 +82,10 @@ impl Plan {
         let stream = &mut self.stream("anything");
         if stream.chance(SLOW_PERCENT) {
             return self.add_slow_elections(stream);
+        }
+        let small = &mut self.stream("small-disk");
+        if self.cluster.members >= 3 && small.chance(SMALL_DISK_PERCENT) {
+            return self.add_small_disk(small);
         }
         if stream.chance(MIX_PERCENT) {
             self.add_mix(Focus::Anything);
@@ -144,6 +151,28 @@ impl Plan {
             let reads = bad_reads(stream, target, for_ms);
             self.schedule.faults.push(reads.at(at_ms));
         }
+    }
+
+    /// One disk is too small, which must not stop the others. Later, another member may fail.
+    fn add_small_disk(&mut self, stream: &mut Stream) {
+        if stream.chance(50) {
+            self.use_value_files(stream);
+        }
+        let (members, election_ms) = (self.cluster.members, self.cluster.election_ms);
+        let (at_ms, for_ms) = (WARM_UP_MS + 3 * election_ms, stream.between(4_000, 10_000));
+        let small = Fault::FullDisk {
+            target: mix::target(stream, members),
+            room_bytes: stream.magnitude(1, 256 << 10) - 1,
+            copies: false,
+            for_ms,
+        };
+        self.schedule.faults.push(small.at(at_ms));
+        if stream.chance(50) {
+            let (target, down_ms) = (mix::target(stream, members), for_ms / 3);
+            let crash = Fault::Crash { target, down_ms };
+            self.schedule.faults.push(crash.at(at_ms + for_ms / 2));
+        }
+        self.schedule.run_ms = at_ms + for_ms;
     }
 
     /// Gives each disk another size, until the operator extends them all after the last fault.

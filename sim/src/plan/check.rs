@@ -125,7 +125,7 @@ impl Plan {
             Some("schedule.lost does not name members of the cluster, each once, in order")
         } else if damaged.len() as u64 > minority(members) {
             Some(
-                "lose-value-file, bit-rot, wipe-disk and old-copy hit more than a minority of the members",
+                "harm-value-files, lose-value-file, bit-rot, wipe-disk and old-copy hit more than a minority of the members",
             )
         } else {
             None

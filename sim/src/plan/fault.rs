@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthStep, CrashAt, Harm, NodeFault, Part, Release, Span, Step, Target};
+use super::{AuthStep, CrashAt, FileHarm, Harm, NodeFault, Part, Release, Span, Step, Target};
 
 mod properties;
 
@@ -307,6 +307,15 @@ pub enum Fault {
         target: Target,
         /// How long it stays down, in milliseconds.
         down_ms: u64,
+    },
+    /// Value files of a member are harmed. Later, it loses its power and starts again.
+    HarmValueFiles {
+        /// The member, by number. All such faults together affect at most a minority.
+        target: Target,
+        /// What happens to the files.
+        how: FileHarm,
+        /// The time until the power failure, in milliseconds.
+        for_ms: u64,
     },
     /// A member loses its power, and starts again with an empty directory. It must refuse to take
     /// part. Then the operator restores the directory.

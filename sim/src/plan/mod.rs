@@ -51,6 +51,7 @@ pub use takeover::{EtcdChange, Switch, Takeover};
 pub use target::Target;
 pub use text::ReadError;
 pub use upgrades::Release;
+pub use values::FileHarm;
 pub use workload::{Large, Weights, Workload};
 
 /// Maximum seed. TOML's integers are signed.

@@ -1,6 +1,7 @@
 //! Plans in which most values are in files, which are written, freed and damaged all the time.
 
 use quorate_core::probe::Point;
+use serde::{Deserialize, Serialize};
 
 use super::{CrashAt, Fault, Focus, Plan, Span, Stream, Target, mix::target};
 
@@ -17,6 +18,18 @@ const CRASH_POINTS: [Point; 10] = [
     Point::ValuesWanted,
     Point::EntriesSkipped,
 ];
+
+/// What happens to the value files of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum FileHarm {
+    /// Reads of a sector of one file fail with EIO. It is often a part of the index.
+    Unreadable,
+    /// One file is removed while the member runs.
+    Removed,
+    /// The member is restarted without all of them. They are moved back for its next start.
+    Moved,
+}
 
 /// What destroys data in a plan. Two kinds together could destroy all copies of a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,7 +101,24 @@ impl Plan {
         self.scatter(stream, gap_ms, 0, |stream| Fault::Compact {
             keep: stream.magnitude(1, 50) - 1,
         });
+        self.vary_lost_files();
         self.schedule.faults.sort_by_key(|timed| timed.at_ms);
+    }
+
+    /// Replaces most losses of a file by other harm.
+    fn vary_lost_files(&mut self) {
+        let stream = &mut self.stream("file-harm");
+        for timed in &mut self.schedule.faults {
+            if let Fault::LoseValueFile { target, down_ms } = timed.fault
+                && stream.chance(75)
+            {
+                timed.fault = Fault::HarmValueFiles {
+                    target,
+                    how: stream.pick(&[FileHarm::Unreadable, FileHarm::Removed, FileHarm::Moved]),
+                    for_ms: down_ms,
+                };
+            }
+        }
     }
 
     /// Makes files and checkpoints frequent, and lets clients compare values.

@@ -238,7 +238,7 @@ impl Watcher {
             WatchEnd::Compacted(compacted)
         } else if why.contains(reason::DENIED) {
             WatchEnd::Denied
-        } else if lacks_token {
+        } else if lacks_token || why.contains(reason::DAMAGED_VALUE) {
             WatchEnd::Broken
         } else {
             WatchEnd::Cancelled(why)

@@ -41,6 +41,7 @@ const SUITES: &[(&str, &str)] = &[
     ("checkpoints", "-p quorate-storage --lib checkpoint::"),
     ("ports", "-p quorate-net --lib a_port_that_stops"),
     ("model", "-p quorate-model"),
+    ("damage", "-p quorate-server --test damage"),
     ("syncs", "-p quorate-server --test process syncs::"),
 ];
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+
 use super::{DecodeError, MISPLACED, Progress, Restore, Revision, empty_store};
 use crate::{
     auth::{
@@ -48,6 +50,17 @@ pub struct ImportedAuth {
     pub users: BTreeMap<String, UserContent>,
     /// All roles, by name.
     pub roles: BTreeMap<String, RoleContent>,
+}
+
+/// A version that [`Import::forget`] has removed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Forgotten {
+    /// Its key.
+    pub key: Bytes,
+    /// The revision of its put.
+    pub revision: i64,
+    /// Whether it was the newest one, so that the key no longer exists.
+    pub was_current: bool,
 }
 
 /// The data of an empty cluster.
@@ -138,6 +151,41 @@ impl Import {
         }
         let granted = ended.into_values().map(|id| (id, UNKNOWN_LEASE_TTL_S));
         self.leases.extend(granted);
+    }
+
+    /// Removes the versions whose stored values are lost, and compacts until no read would have returned
+    /// one of them. A key never gets an older value instead.
+    pub fn forget(&mut self, is_lost: impl Fn(Reference) -> bool) -> Vec<Forgotten> {
+        let mut forgotten: Vec<Forgotten> = Vec::new();
+        // For each key with a lost version, the position of the last one in `forgotten`.
+        let mut last = BTreeMap::new();
+        for version in &self.versions {
+            let revision = version.at().main;
+            let previous = last
+                .get(version.key())
+                .and_then(|at| forgotten.get_mut(*at));
+            if let Some(previous) = previous.filter(|it: &&mut Forgotten| it.was_current) {
+                previous.was_current = false;
+                self.compact_revision = self.compact_revision.max(revision);
+            }
+            if version.reference().is_some_and(&is_lost) {
+                let key = Bytes::copy_from_slice(version.key());
+                last.insert(key.clone(), forgotten.len());
+                forgotten.push(Forgotten {
+                    key,
+                    revision,
+                    was_current: true,
+                });
+            }
+        }
+        if forgotten.iter().any(|it| it.was_current) {
+            self.compact_revision = self.revision;
+        }
+        self.versions.retain(|version| {
+            let lost: Option<&Forgotten> = last.get(version.key()).map(|at| &forgotten[*at]);
+            lost.is_none_or(|lost| lost.revision < version.at().main)
+        });
+        forgotten
     }
 
     /// Increases the revision, and marks all earlier ones as compacted. Clients that have seen later

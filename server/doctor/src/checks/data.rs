@@ -17,6 +17,7 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
     found.extend(hashes(cluster));
     found.extend(mismatches(cluster));
     found.extend(damaged_values(cluster));
+    found.extend(full_disks(cluster));
     found.extend(missing_backups(cluster));
     found.extend(old_backup(cluster));
     found
@@ -112,12 +113,28 @@ fn damaged_values(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "damaged-values",
         cause: "A disk has changed or lost data, and no other member has sent these values yet.",
-        next_step: "Check the disk, and start the other members. If none has the values, restore a backup.",
+        next_step: "Check the disk, and start the other members. If none has the values, overwrite or delete their keys, and compact.",
     };
     let damaged = cluster.details().filter(|(_, it)| it.damaged_values > 0);
-    let each =
-        damaged.map(|(name, it)| format!("{name} lacks {}", counted(it.damaged_values, "value")));
+    let each = damaged.map(|(name, it)| {
+        let count = counted(it.damaged_values, "value");
+        match it.first_damaged.join(", ") {
+            first if first.is_empty() => format!("{name} lacks {count}"),
+            first => format!("{name} lacks {count} ({first})"),
+        }
+    });
     Some(CHECK.found(Severity::Failure, "Some values cannot be read", list(each)?))
+}
+
+fn full_disks(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "full-disk",
+        cause: "The other members have space, so they go on, but tolerate fewer failures.",
+        next_step: "Free space on that disk or extend it, or replace the member.",
+    };
+    let full = cluster.details().filter(|(_, it)| it.is_disk_full);
+    let evidence = list(full.map(|(name, _)| format!("the disk of {name} is full")))?;
+    Some(CHECK.found(Severity::Failure, "A member takes no writes", evidence))
 }
 
 fn missing_backups(cluster: &Cluster<'_>) -> Option<Finding> {

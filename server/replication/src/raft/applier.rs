@@ -7,7 +7,7 @@ use openraft::{
     LogIdOptionExt as _, OptionalSend,
     storage::{EntryResponder, RaftLogStorage as _, RaftStateMachine},
 };
-use quorate_core::{Command, Version, codec::DecodeError, probe};
+use quorate_core::{Command, Version, codec::DecodeError, limits::COMPACT_STEP_KEYS, probe};
 use quorate_runtime::clock;
 use quorate_storage::{Checkpoints, Storage};
 
@@ -31,6 +31,9 @@ pub(super) use failure::Failure;
 /// members wait for the next break. The queue of a watcher must have room for this many revisions.
 const APPLY_BURST: Duration = Duration::from_millis(1);
 const APPLY_BURST_ENTRIES: usize = 64;
+
+/// A replay removes compacted history whenever the state has grown by half, and by this much.
+const REPLAY_GROWTH_BYTES_MIN: u64 = 8 << 20;
 
 pub(super) type Raft = openraft::Raft<TypeConfig, Applier>;
 
@@ -125,12 +128,33 @@ impl Applier {
         let indexes = self.last_applied.next_index()..committed.next_index();
         let mut batches = decoded::read_ahead(log, indexes)?;
         let mut burst = Burst::begin();
+        let mut tidy_bytes = self.replica.size_bytes();
         while let Some(entries) = batches.recv().await {
             for entry in entries? {
                 self.apply_one(entry).await?;
                 burst.applied().await;
+                let growth_max = REPLAY_GROWTH_BYTES_MIN.max(tidy_bytes / 2);
+                if self.replica.size_bytes() > tidy_bytes + growth_max {
+                    self.drop_compacted().await?;
+                    tidy_bytes = self.replica.size_bytes();
+                }
             }
         }
+        Ok(())
+    }
+
+    /// Frees compacted history. The tasks that usually do this start only after the replay.
+    async fn drop_compacted(&self) -> io::Result<()> {
+        if !self.replica.with_state(|state| state.is_compacting()) {
+            return Ok(());
+        }
+        // Until then, the hashes keep the old versions.
+        self.replica.view().hash_compactions();
+        while self.replica.compact_step(COMPACT_STEP_KEYS) {}
+        let oldest = self.checkpoints.oldest();
+        let oldest = oldest.map_or(u64::MAX, |it| it.position.entry_index());
+        let values = &self.replica.values;
+        values.sweep(self.replica.view(), oldest).await?;
         Ok(())
     }
 

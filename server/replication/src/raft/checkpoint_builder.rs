@@ -54,6 +54,18 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
                 written => break written?,
             }
             clock::sleep(SPACE_RETRY_INTERVAL).await;
+            // The view keeps what was compacted since from being freed. Raft ignores the old checkpoint, and
+            // the next attempt has a new view.
+            let compacted = self.replica.with_state(|state| state.compact_revision());
+            if let Some(old) =
+                (self.checkpoints.latest()).filter(|_| compacted > view.compact_revision())
+            {
+                space.has(Need::Checkpoint);
+                task::drop_in_background(view);
+                let snapshot = StoredSnapshot::open(&self.checkpoints, old).await?;
+                let meta = snapshot.meta()?;
+                return Ok(Snapshot { meta, snapshot });
+            }
         };
         space.has(Need::Checkpoint);
         let (index, bytes) = (view.applied_index(), checkpoint.content.bytes);
@@ -77,6 +89,8 @@ impl CheckpointBuilder {
             false => LargeValues::Included,
         };
         if large == LargeValues::InFiles {
+            // On a full disk, this checkpoint may be what frees space. The upkeep tries again.
+            let _ = values.replace_removed().await;
             values.write_up_to(view.revision()).await?;
         }
         let mut writer = {

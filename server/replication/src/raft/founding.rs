@@ -219,7 +219,7 @@ pub(super) fn report_missing(values: &Values, missing: &[Reference]) {
             last_revision = last.id.main,
             "values are missing, and cannot be read until another member has sent them; if files named \
              values-* were moved, move them back and restart; if no member has the values, overwrite \
-             or delete their keys, or restore a backup"
+             or delete their keys, and then compact"
         );
         values.note_missing(missing);
     }

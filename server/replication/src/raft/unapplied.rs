@@ -5,9 +5,13 @@ use std::{
     ops::{ControlFlow, Range},
 };
 
-use quorate_core::{Command, Entry as CoreEntry, StateMachine, members::Members};
+use quorate_core::{
+    Command, Entry as CoreEntry, StateMachine,
+    members::Members,
+    values::{Load, NewValues, NotLoaded},
+};
 use quorate_runtime::BoxFuture;
-use quorate_storage::{LogPosition, Storage};
+use quorate_storage::{LogEntry, LogPosition, Storage, Values};
 
 use super::{
     consensus::Consensus,
@@ -35,32 +39,48 @@ impl Consensus {
         })
     }
 
-    /// Applies all entries in the log to `state`, which must be that of the newest checkpoint. Blocks
-    /// the thread.
+    /// Applies all entries in the log to `state`, which must be that of the newest checkpoint. Values
+    /// that are damaged here are read from `others`. Blocks the thread.
     ///
     /// # Errors
     /// The log or a value cannot be read, or this version cannot decode an entry.
-    pub fn replay(
-        storage: &Storage,
+    pub fn replay<'a>(
+        storage: &'a Storage,
         mut state: StateMachine,
-    ) -> BoxFuture<'_, io::Result<StateMachine>> {
+        others: &'a [Values],
+    ) -> BoxFuture<'a, io::Result<StateMachine>> {
         Box::pin(async move {
             let (log, next) = (LogStore::new(storage)?, state.applied_index());
             let apply = |entry: Entry| {
-                let log_id = entry.log_id;
-                match decode(entry)? {
-                    Some(entry) => {
-                        let applied =
-                            state.apply_with(&entry, &mut |it| storage.values.read_blocking(it));
-                        storage.values.add(applied.map_err(io::Error::other)?.1);
-                    }
-                    None => state.skip(convert::entry_index(&log_id), convert::term_of(&log_id)),
-                }
+                let index = convert::entry_index(&entry.log_id);
+                let load = &mut |reference| {
+                    let all = [&storage.values].into_iter().chain(others);
+                    let mut found = all.flat_map(|it| it.read_blocking(reference));
+                    found.next().ok_or(NotLoaded(reference))
+                };
+                let stored = apply(&mut state, entry, load)?.map_err(|NotLoaded(reference)| {
+                    let value = storage.values.unreadable(reference).name();
+                    io::Error::other(format!("entry {index} needs {value}, which is damaged"))
+                });
+                storage.values.add(stored?);
                 Ok(None::<()>)
             };
             find(&log, next..u64::MAX, apply).await?;
             Ok(state)
         })
+    }
+
+    /// Applies an entry of a log that follows `state`. Returns the values that the caller has to store, or
+    /// the one that the entry lacks; it has then changed nothing.
+    ///
+    /// # Errors
+    /// This version cannot decode the entry.
+    pub fn apply_stored(
+        state: &mut StateMachine,
+        entry: LogEntry,
+        load: Load<'_>,
+    ) -> io::Result<Result<NewValues, NotLoaded>> {
+        apply(state, convert::entry_from_log(entry)?, load)
     }
 
     /// Calls `visit` with the position and the command of each entry from this index on, until it breaks.
@@ -134,6 +154,19 @@ async fn find<T>(
             }
         }
     }
+}
+
+fn apply(
+    state: &mut StateMachine,
+    entry: Entry,
+    load: Load<'_>,
+) -> io::Result<Result<NewValues, NotLoaded>> {
+    let log_id = entry.log_id;
+    let Some(entry) = decode(entry)? else {
+        state.skip(convert::entry_index(&log_id), convert::term_of(&log_id));
+        return Ok(Ok(NewValues::new()));
+    };
+    Ok(state.apply_with(&entry, load).map(|(_, stored)| stored))
 }
 
 /// Returns `None` for an entry without a command.

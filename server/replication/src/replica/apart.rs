@@ -7,20 +7,15 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use quorate_core::{
-    Applied, Entry, StateMachine,
-    kv::Event,
-    probe,
-    values::{Load, NotLoaded},
-    watch::Matching,
-};
+use quorate_core::{Applied, Entry, StateMachine, kv::Event, probe, values::Load, watch::Matching};
 use quorate_runtime::task;
+use quorate_storage::Unreadable;
 
-use super::{DecodedProposal, Outcome, Replica, running_hash::outcome_digest};
+use super::{DecodedProposal, Effects, Outcome, Replica, running_hash::outcome_digest};
 
 impl Replica {
     /// Applies an entry on another thread.
-    pub(super) async fn apply_in_background(&self, entry: &Entry) -> Result<Applied, NotLoaded> {
+    pub(super) async fn apply_in_background(&self, entry: &Entry) -> Result<Applied, Unreadable> {
         probe!(AppliedApart);
         // The copy would bring back history that compaction removes in the meantime.
         self.is_compaction_held.store(true, Ordering::Relaxed);
@@ -29,18 +24,14 @@ impl Replica {
         let apply = move |load: Load<'_>| {
             observer.iter().for_each(|it| it.applying(&own_entry));
             let mut copy = state.clone();
-            let (applied, values) = copy.apply_with(&own_entry, load)?;
-            Ok((copy, applied, values))
+            let effects = Effects::of(&mut copy, &own_entry, load)?;
+            Ok((copy, effects))
         };
-        let applied = self
-            .values
-            .compute(apply)
-            .await
-            .map(|(changed, applied, values)| {
-                let mut state = self.state.write().expect("apply does not panic");
-                self.complete(entry, &applied, values, &changed);
-                (std::mem::replace(&mut *state, changed), applied)
-            });
+        let applied = self.values.compute(apply).await.map(|(changed, effects)| {
+            let mut state = self.state.write().expect("apply does not panic");
+            let applied = self.complete(entry, effects, &changed);
+            (std::mem::replace(&mut *state, changed), applied)
+        });
         self.is_compaction_held.store(false, Ordering::Relaxed);
         let (replaced, applied) = applied?;
         task::drop_in_background(replaced);

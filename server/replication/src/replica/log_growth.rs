@@ -8,6 +8,8 @@ pub struct LogGrowth {
     checkpoint_bytes: AtomicU64,
     checkpoint_index: AtomicU64,
     written_index: AtomicU64,
+    /// The last entry that has read a stored value.
+    reading_index: AtomicU64,
 }
 
 impl LogGrowth {
@@ -17,11 +19,22 @@ impl LogGrowth {
             checkpoint_bytes: AtomicU64::new(checkpoint_bytes),
             checkpoint_index: AtomicU64::new(checkpoint_index),
             written_index: AtomicU64::new(checkpoint_index),
+            reading_index: AtomicU64::new(0),
         }
     }
 
     pub(super) fn add(&self, bytes: u64) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(super) fn note_reading(&self, index: u64) {
+        self.reading_index.store(index, Ordering::Relaxed);
+    }
+
+    /// Whether an entry after the last complete checkpoint has read a stored value. A restart needs this value,
+    /// even if its key is long gone.
+    pub fn needs_values(&self) -> bool {
+        self.reading_index.load(Ordering::Relaxed) > self.written_index()
     }
 
     pub(super) fn checkpointed(&self, index: u64, bytes: u64) {
@@ -36,7 +49,7 @@ impl LogGrowth {
         self.checkpoint_index.store(index, Ordering::Relaxed);
     }
 
-    /// Size of the payloads applied since the last checkpoint was started.
+    /// Size of the payloads, and of the values that they have copied, applied since the last checkpoint was started.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
     }

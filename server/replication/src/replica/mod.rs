@@ -31,13 +31,14 @@ use std::sync::{
 use quorate_auth::{Auth, TokenEffect};
 use quorate_core::{
     Applied, Entry, StateMachine, Version, View,
+    kv::Event,
     limits::WatchLimits,
     probe,
     probe::ProposalStep,
-    values::{NewValues, NotLoaded},
+    values::{Load, NewValues, NotLoaded},
 };
 use quorate_runtime::{clock, task};
-use quorate_storage::Values;
+use quorate_storage::{Unreadable, Values};
 
 use self::{
     applied_index::AppliedIndex, leases::LeaderLeases, log_growth::LogGrowth, proposals::Proposals,
@@ -109,6 +110,38 @@ pub struct Replica {
     is_compaction_held: AtomicBool,
 }
 
+/// What an entry has done to a state.
+struct Effects {
+    applied: Applied,
+    values: NewValues,
+    has_read_values: bool,
+}
+
+impl Effects {
+    /// Applies the entry.
+    fn of(state: &mut StateMachine, entry: &Entry, load: Load<'_>) -> Result<Self, NotLoaded> {
+        let mut has_read_values = false;
+        let (applied, values) = state.apply_with(entry, &mut |reference| {
+            has_read_values = true;
+            load(reference)
+        })?;
+        Ok(Self {
+            applied,
+            values,
+            has_read_values,
+        })
+    }
+}
+
+/// Length of the values that these events have written.
+fn put_bytes(events: &[Event]) -> u64 {
+    let bytes = events.iter().map(|event| match event {
+        Event::Put { kv, .. } => kv.value_bytes() as u64,
+        Event::Delete { .. } => 0,
+    });
+    bytes.sum()
+}
+
 impl Replica {
     /// `state` is empty or restored, and has the threshold of `values`.
     pub fn new(
@@ -171,7 +204,7 @@ impl Replica {
     ///
     /// # Errors
     /// It needs a value that was not repaired in time. Nothing was changed.
-    pub(crate) async fn apply(&self, proposal: &DecodedProposal) -> Result<(), NotLoaded> {
+    pub(crate) async fn apply(&self, proposal: &DecodedProposal) -> Result<(), Unreadable> {
         let entry = &proposal.entry;
         let (index, term) = (entry.index, entry.term);
         let token_effect = TokenEffect::of(&entry.command);
@@ -191,7 +224,11 @@ impl Replica {
         };
         self.metrics.applied(operation, &applied, begun.elapsed());
         probe::proposal(proposal.request_id, ProposalStep::Applied);
-        self.log_growth.add(proposal.bytes);
+        self.log_growth.add(match entry.command.reads_values() {
+            // A short entry can copy large values.
+            true => proposal.bytes.max(put_bytes(&applied.events)),
+            false => proposal.bytes,
+        });
         self.clock.applied(applied.time_ms);
         self.leases.applied(term, &applied);
         if let Some(effect) = token_effect.and_then(|effect| effect.after(&applied.result)) {
@@ -226,19 +263,23 @@ impl Replica {
             return None;
         }
         self.observer.iter().for_each(|it| it.applying(entry));
-        let (applied, values) = state.apply_with(entry, &mut self.values.prompt()).ok()?;
-        self.complete(entry, &applied, values, &state);
-        Some(applied)
+        let effects = Effects::of(&mut state, entry, &mut self.values.prompt()).ok()?;
+        Some(self.complete(entry, effects, &state))
     }
 
     /// Does what must happen before readers see the state after an entry.
-    fn complete(&self, entry: &Entry, applied: &Applied, values: NewValues, state: &StateMachine) {
+    fn complete(&self, entry: &Entry, effects: Effects, state: &StateMachine) -> Applied {
+        let applied = &effects.applied;
         if let Some(observer) = &self.observer {
-            observer.stored(&values);
+            observer.stored(&effects.values);
             observer.applied(entry, applied, state);
         }
-        self.values.add(values);
+        if effects.has_read_values {
+            self.log_growth.note_reading(entry.index);
+        }
+        self.values.add(effects.values);
         self.note_state(state);
+        effects.applied
     }
 
     fn add_to_hash(&self, index: u64, term: u64, digests: [u32; 2]) {
@@ -298,6 +339,11 @@ impl Replica {
         let has_more = state.is_compacting();
         self.metrics.compactions.stepped(began, removed, has_more);
         self.note_state(&state);
+        let compact_revision = state.compact_revision();
+        drop(state);
+        if !has_more {
+            self.watches.compacted(compact_revision);
+        }
         has_more
     }
 

@@ -112,6 +112,11 @@ impl Watches {
         inner.wake(streams);
     }
 
+    /// See [`Hub::compacted`].
+    pub(super) fn compacted(&self, compact_revision: i64) {
+        self.inner().hub.compacted(compact_revision);
+    }
+
     /// Like [`Self::publish`], for a revision with very many events. This takes long, but releases
     /// the lock regularly.
     pub fn publish_matching(&self, matching: &mut Matching) {

@@ -19,23 +19,59 @@ const SLOWEST_BYTES_PER_S: u64 = 1 << 20;
 /// Pause before values are requested again that no member has sent.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How often a repair that waits for the disk checks whether it may go on.
+const ROOM_POLL: Duration = Duration::from_millis(20);
+
+/// Number of values that a message names.
+const NAMED_MAX: usize = 5;
+
 /// Runs as long as the server.
 pub(crate) async fn run(values: Values, peers: Arc<Peers>) {
+    let mut reported = Vec::new();
     loop {
         values.until_damaged().await;
-        let before = values.metrics().repaired.get();
-        let mut damaged = values.damaged().peekable();
-        while let Some(batch) = next_batch(&mut damaged) {
-            repair(&values, &peers, &batch).await;
-        }
-        let count = values.metrics().repaired.get() - before;
-        if count > 0 {
-            tracing::info!(count, "damaged values repaired");
-        }
+        repair_all(&values, &peers).await;
+        report_lost(&values, &mut reported);
         if values.damaged().next().is_some() {
-            clock::sleep(RETRY_INTERVAL).await;
+            let _ = clock::timeout(RETRY_INTERVAL, values.until_wanted()).await;
         }
     }
+}
+
+/// Asks for each damaged value once. Those that a reader waits for come first.
+async fn repair_all(values: &Values, peers: &Peers) {
+    let mut damaged = values.damaged().peekable();
+    loop {
+        let mut wanted = values.take_wanted().into_iter().peekable();
+        while let Some(batch) = next_batch(&mut wanted) {
+            repair(values, peers, &batch).await;
+        }
+        if !values.has_room_for_repairs() {
+            clock::sleep(ROOM_POLL).await;
+        } else if let Some(batch) = next_batch(&mut damaged) {
+            repair(values, peers, &batch).await;
+        } else {
+            return;
+        }
+    }
+}
+
+/// Names the first values whose repair keeps failing, unless they are those of the last message.
+fn report_lost(values: &Values, reported: &mut Vec<String>) {
+    let first = values.damaged().take(NAMED_MAX);
+    let lasting = first
+        .map(|it| values.unreadable(it))
+        .filter(|it| it.is_lasting);
+    let named: Vec<String> = lasting.map(|it| it.name()).collect();
+    if named.iter().any(|it| !reported.contains(it)) {
+        tracing::error!(
+            count = values.usage().damaged,
+            first = named.join(", "),
+            "no member has sent these damaged values; start the members that are down; if none has the \
+             values, overwrite or delete their keys, and then compact at the current revision"
+        );
+    }
+    *reported = named;
 }
 
 /// Asks all other members at once, because readers wait and some members may not answer.

@@ -15,6 +15,7 @@ use std::{future::Future, io, pin::Pin, sync::Arc};
 
 use bytes::Bytes;
 
+mod direct;
 mod in_place;
 pub mod memory;
 mod offload;
@@ -86,6 +87,14 @@ pub trait DiskFile: Send + Sync {
     /// # Errors
     /// Those of the operating system.
     fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
+
+    /// Like [`Self::read_blocking`], but from the device, even if the page cache has the data.
+    ///
+    /// # Errors
+    /// Those of the operating system.
+    fn read_device(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.read_blocking(offset, buffer)
+    }
 
     /// Fills `buffer` if that is possible without waiting for the device, and returns whether it was.
     /// Never blocks.

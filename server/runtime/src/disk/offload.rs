@@ -147,6 +147,10 @@ impl DiskFile for OffloadedFile {
         self.file.read_blocking(offset, buffer)
     }
 
+    fn read_device(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.file.read_device(offset, buffer)
+    }
+
     fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> bool {
         self.file.read_cached(offset, buffer)
     }

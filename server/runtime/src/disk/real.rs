@@ -16,7 +16,7 @@ use rustix::{
     io::Errno,
 };
 
-use super::{Disk, DiskFile, DiskFuture, in_place};
+use super::{Disk, DiskFile, DiskFuture, direct, in_place};
 
 /// Only the owner may read the data.
 const DIRECTORY_MODE: u32 = 0o700;
@@ -64,6 +64,8 @@ pub struct RealDisk {
     directory: PathBuf,
     /// The directory is locked until this is dropped. `None` if it is only read.
     lock: Option<File>,
+    /// Whether all reads bypass the page cache.
+    is_direct: bool,
 }
 
 impl RealDisk {
@@ -95,6 +97,7 @@ impl RealDisk {
             Ok(()) => Ok(Self {
                 directory: directory.to_owned(),
                 lock: Some(lock),
+                is_direct: false,
             }),
             Err(TryLockError::WouldBlock) => Err(DirectoryError::Locked(path)),
             Err(TryLockError::Error(source)) => Err(DirectoryError::NotWritable { path, source }),
@@ -112,6 +115,16 @@ impl RealDisk {
         Self {
             directory: directory.to_owned(),
             lock: None,
+            is_direct: false,
+        }
+    }
+
+    /// Makes all reads go to the device, so that they find damage which the page cache would hide.
+    #[must_use]
+    pub fn bypassing_cache(self) -> Self {
+        Self {
+            is_direct: true,
+            ..self
         }
     }
 
@@ -182,7 +195,8 @@ impl Disk for RealDisk {
             let (mut options, is_writable) = (OpenOptions::new(), self.lock.is_some());
             options.read(true).write(is_writable).create(create);
             let file = when_possible(|| options.mode(FILE_MODE).open(self.file(name)))?;
-            Ok(opened(file))
+            let is_direct = self.is_direct;
+            Ok(Arc::new(RealFile { file, is_direct }) as Arc<dyn DiskFile>)
         })
     }
 
@@ -230,14 +244,18 @@ impl Disk for RealDisk {
 
 /// Wraps a file that is open already. Its operations block, like those of a [`RealDisk`].
 pub fn opened(file: File) -> Arc<dyn DiskFile> {
-    Arc::new(RealFile(file))
+    let is_direct = false;
+    Arc::new(RealFile { file, is_direct })
 }
 
-struct RealFile(File);
+struct RealFile {
+    file: File,
+    is_direct: bool,
+}
 
 impl DiskFile for RealFile {
     fn size_bytes(&self) -> DiskFuture<'_, u64> {
-        Box::pin(async move { Ok(self.0.metadata()?.len()) })
+        Box::pin(async move { Ok(self.file.metadata()?.len()) })
     }
 
     fn read_at(&self, offset: u64, len: usize) -> DiskFuture<'_, Bytes> {
@@ -245,7 +263,7 @@ impl DiskFile for RealFile {
             let mut data = vec![0; len];
             let mut filled = 0;
             while filled < len {
-                match self.0.read_at(&mut data[filled..], offset + filled as u64) {
+                match self.read_blocking(offset + filled as u64, &mut data[filled..]) {
                     Ok(0) => break,
                     Ok(read) => filled += read,
                     Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -258,7 +276,14 @@ impl DiskFile for RealFile {
     }
 
     fn read_blocking(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read_at(buffer, offset)
+        match self.is_direct {
+            true => self.read_device(offset, buffer),
+            false => self.file.read_at(buffer, offset),
+        }
+    }
+
+    fn read_device(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        direct::read_at(&self.file, buffer, offset)
     }
 
     #[cfg(target_os = "linux")]
@@ -267,7 +292,7 @@ impl DiskFile for RealFile {
 
         // If the data is not in the page cache, this also starts to read it.
         let (bytes, buffers) = (buffer.len(), &mut [io::IoSliceMut::new(buffer)]);
-        preadv2(&self.0, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(bytes)
+        preadv2(&self.file, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(bytes)
     }
 
     /// Other systems cannot tell whether a read would wait.
@@ -280,8 +305,10 @@ impl DiskFile for RealFile {
         // NFS grants an exclusive lock only for a file that is open for writing.
         let is_read_only = |error: &io::Error| Errno::from_io_error(error) == Some(Errno::BADF);
         Box::pin(async move {
-            let locked = match self.0.try_lock() {
-                Err(TryLockError::Error(error)) if is_read_only(&error) => self.0.try_lock_shared(),
+            let locked = match self.file.try_lock() {
+                Err(TryLockError::Error(error)) if is_read_only(&error) => {
+                    self.file.try_lock_shared()
+                }
                 locked => locked,
             };
             match locked {
@@ -294,18 +321,18 @@ impl DiskFile for RealFile {
 
     fn write_at(&self, offset: u64, data: Bytes, sync: bool) -> DiskFuture<'_, ()> {
         Box::pin(async move {
-            self.0.write_all_at(&data, offset)?;
+            self.file.write_all_at(&data, offset)?;
             // O_DSYNC, with or without O_DIRECT, is not faster than a write and fdatasync. On
             // macOS, whose fsync leaves data in the disk's cache, Rust's syncs use F_FULLFSYNC.
-            if sync { self.0.sync_data() } else { Ok(()) }
+            if sync { self.file.sync_data() } else { Ok(()) }
         })
     }
 
     fn overwrite_in_place(&self) -> DiskFuture<'_, bool> {
-        Box::pin(async move { Ok(in_place::overwrite_in_place(&self.0)) })
+        Box::pin(async move { Ok(in_place::overwrite_in_place(&self.file)) })
     }
 
     fn truncate(&self, len: u64) -> DiskFuture<'_, ()> {
-        Box::pin(async move { self.0.set_len(len) })
+        Box::pin(async move { self.file.set_len(len) })
     }
 }

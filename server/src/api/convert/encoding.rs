@@ -12,6 +12,7 @@ use quorate_core::{
     kv::{Event, KeyValue},
     response::{DeleteRangeResponse, OpResponse},
     selection::{AppliedTxn, DeferredRange, Selection},
+    values::Reference,
     watch::WatchResponse,
 };
 use quorate_proto::{
@@ -221,6 +222,30 @@ impl Encoding {
         self.size.bytes
     }
 
+    /// Whether the message contains stored values.
+    pub(in super::super) fn has_references(&self) -> bool {
+        self.size.stored_max > 0
+    }
+
+    /// Returns these values. Takes long if there are many keys.
+    pub(in super::super) fn references(&self) -> Vec<Reference> {
+        let mut all = Vec::new();
+        for part in &self.parts {
+            match part {
+                Part::Pairs(pairs) => all.extend(pairs.items().filter_map(|it| it.stored)),
+                Part::Deferred { range, .. } => {
+                    let selection = range.select();
+                    all.extend((0..selection.len()).filter_map(|at| selection.reference(at)));
+                }
+                Part::Events(events, _) => {
+                    all.extend((events.iter()).flat_map(|it| EventFields::from(it).references()));
+                }
+                Part::Encoded(_) | Part::Shared(_) => {}
+            }
+        }
+        all
+    }
+
     /// Estimated memory while the message is sent, apart from data that is shared with the state.
     pub(in super::super) fn memory_bytes(&self) -> u64 {
         let held = self.parts.iter().map(|part| match part {
@@ -327,9 +352,12 @@ impl Pairs {
         }
     }
 
+    fn items(&self) -> impl Iterator<Item = Item<'_>> {
+        (0..).map_while(|position| self.get(position))
+    }
+
     fn size(&self) -> Size {
-        let items = (0..).map_while(|position| self.get(position));
-        items
+        self.items()
             .map(|item| item.size(self.field))
             .fold(Size::default(), Size::and)
     }

@@ -59,7 +59,7 @@ impl Observation {
             Ok(response) => Some((Ok(response), Some(observation))),
             Err(
                 error @ ApiError::Node(
-                    NodeError::Stopped | NodeError::NoLeader | NodeError::DamagedValue,
+                    NodeError::Stopped | NodeError::NoLeader | NodeError::DamagedValue(_),
                 ),
             ) => Some((Err(error.into()), None)),
             // As in etcd, the stream ends without an error in all other cases, for example without

@@ -10,7 +10,7 @@ use crate::node::{Node, NodeError};
 const FITNESS_TICK: Duration = Duration::from_millis(200);
 
 impl Node {
-    /// Transfers leadership whenever this member leads with a slow disk, or with a peer port that its
+    /// Transfers leadership whenever this member leads with a slow or full disk, or with a peer port that its
     /// followers cannot reach. Runs until the server stops.
     pub(in crate::node) async fn avoid_leading_badly(self: Arc<Self>) {
         while !self.is_stopping() {
@@ -24,11 +24,13 @@ impl Node {
                 self.flush_lease_renewals().await;
                 self.consensus.transfer_leader(to).await;
             }
-            if let Some(to) = self.consensus.faster_transferee() {
+            let leads_full = self.is_disk_full() && self.consensus.leading_term().is_some();
+            let roomier = leads_full.then(|| self.consensus.best_transferee());
+            if let Some(to) = roomier.flatten().or(self.consensus.faster_transferee()) {
                 let successor = format!("{to:x}");
                 match self.transfer_leader(to).await {
                     Ok(()) => {
-                        tracing::info!(successor, "a member with a faster disk has taken over")
+                        tracing::info!(successor, "a member with a better disk has taken over")
                     }
                     Err(error) => tracing::debug!(successor, %error, "cannot transfer leadership"),
                 }

@@ -36,8 +36,7 @@ pub(in crate::node) async fn check_values(
     let (view, command) = (replica.view(), command.clone());
     let check =
         move |load: Load<'_>| within_value_limit(load, |load| view.check_values(&command, load));
-    let checked = replica.values.compute(check).await;
-    checked.unwrap_or(Err(NodeError::DamagedValue))
+    replica.values.compute(check).await?
 }
 
 /// Runs `check`, unless it loads more values than a command may.

@@ -1,6 +1,7 @@
 //! Handles a full disk, and a state that has reached its quota or would outgrow the memory. The member
 //! raises its NOSPACE alarm for the cluster, refuses writes that need space until all members have
-//! applied the alarm, and clears it when there is enough space again.
+//! applied the alarm, and clears it when there is enough space again. A member with a full disk raises
+//! no alarm while the [`others`] can do without it.
 //!
 //! Alarms are part of the replicated state, not of this process. A member clears the alarm that it
 //! has raised itself since it was started. It also clears an alarm for itself that exists at its
@@ -8,11 +9,12 @@
 //! a member with enough space must be raised again after that member restarts. The leader clears the
 //! alarm of a member that was removed. Other alarms are never changed.
 
+mod others;
 mod quota;
 
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -24,12 +26,15 @@ use quorate_core::{
     auth::Author,
     probe,
 };
-use quorate_replication::{raft::Consensus, replica::Replica};
+use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::{Changes, Signal, clock};
 use quorate_storage::Space;
 
-use self::quota::Quota;
 pub(crate) use self::quota::{lease_cost, put_cost};
+use self::{
+    others::{FullDisk, Others},
+    quota::Quota,
+};
 use super::{NodeError, Setup, proposals::Proposer, reads::Reads};
 
 /// How often the available space is checked.
@@ -68,8 +73,13 @@ impl OwnAlarm {
 pub(super) struct SpaceGuard {
     replica: Arc<Replica>,
     consensus: Consensus,
+    peers: Arc<Peers>,
     proposer: Arc<Proposer>,
     reads: Arc<Reads>,
+    /// `None` while there is space, and until the others were asked.
+    full_disk: Mutex<Option<FullDisk>>,
+    /// Announces each check of the disk.
+    judged: Changes,
     /// Space on the disk.
     space: Space,
     quota: Quota,
@@ -95,8 +105,11 @@ impl SpaceGuard {
         Arc::new(Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
+            peers: setup.peers.clone(),
             proposer,
             reads,
+            full_disk: Mutex::default(),
+            judged: Changes::default(),
             space,
             quota: Quota::new(setup.options.quota_bytes),
             memory: Quota::new(Some(setup.options.state_memory_bytes_max)),
@@ -115,8 +128,11 @@ impl SpaceGuard {
     pub(super) async fn run(self: Arc<Self>) {
         let mut own = OwnAlarm::default();
         let was_raised = self.is_raised();
+        let (replica, peers) = (self.replica.clone(), self.peers.clone());
+        let mut others = Others::new(replica, self.consensus.clone(), peers);
         while !self.stopping.is_raised() {
             clock::sleep(SPACE_TICK).await;
+            self.look_at_others(&mut others).await;
             if !own.is_settled {
                 self.look_for_own_alarm(&mut own).await;
                 probe!(AlarmAppliedLate if own.is_settled && self.is_raised() && !was_raised);
@@ -127,6 +143,30 @@ impl SpaceGuard {
             if self.consensus.leading_term().is_some() {
                 self.clear_alarm_of_removed().await;
             }
+        }
+    }
+
+    /// Whether the disk is full, and the others go on without this member.
+    pub(super) fn is_full_alone(&self) -> bool {
+        *self.full_disk() == Some(FullDisk::FailsAlone)
+    }
+
+    fn full_disk(&self) -> MutexGuard<'_, Option<FullDisk>> {
+        self.full_disk
+            .lock()
+            .expect("no holder of this lock panics")
+    }
+
+    async fn look_at_others(&self, others: &mut Others) {
+        let verdict = others.judge(self.space.is_out()).await;
+        let before = std::mem::replace(&mut *self.full_disk(), verdict);
+        self.judged.announce();
+        if before != verdict && self.is_full_alone() {
+            probe!(DiskFullAlone);
+            tracing::warn!(
+                "the disk is full, and the other members go on without this one; free space, extend the \
+                 disk, or replace the member"
+            );
         }
     }
 
@@ -165,16 +205,21 @@ impl SpaceGuard {
         let is_full =
             |quota: &Quota, bytes| quota.has_refused() || has_grown && quota.is_reached(bytes);
         own.lacks_memory = is_full(&self.memory, memory_bytes);
-        if is_out || is_full(&self.quota, size_bytes) || own.lacks_memory {
+        let stops_all = *self.full_disk() == Some(FullDisk::StopsAll);
+        if stops_all || is_full(&self.quota, size_bytes) || own.lacks_memory {
             own.room_since = None;
             return (!is_raised).then_some(AlarmAction::Activate);
         }
-        if !self.quota.has_room_again(size_bytes) || !self.memory.has_room_again(memory_bytes) {
+        let has_room =
+            self.quota.has_room_again(size_bytes) && self.memory.has_room_again(memory_bytes);
+        if !has_room || is_out && !self.is_full_alone() {
             own.room_since = None;
             return None;
         }
         let since = *own.room_since.get_or_insert_with(clock::now);
-        let may_clear = is_raised && own.is_own && since.elapsed() >= ROOM_MIN_TIME;
+        // A member whose log is full does not apply its own alarm.
+        let may_be_raised = is_raised || self.is_full_alone();
+        let may_clear = may_be_raised && own.is_own && since.elapsed() >= ROOM_MIN_TIME;
         may_clear.then_some(AlarmAction::Deactivate)
     }
 
@@ -241,10 +286,18 @@ impl SpaceGuard {
         }
         self.replica
             .with_state(|state| state.check_alarms(command))?;
-        if self.space.is_out() && command.takes_space() {
-            return Err(Error::NoSpace.into());
+        if !self.space.is_out() || !command.takes_space() {
+            return Ok(());
         }
-        Ok(())
+        let judged = self.judged.until(|| match self.space.is_out() {
+            true => self.full_disk().map(Some),
+            false => Some(None),
+        });
+        match Box::pin(clock::timeout(self.request_timeout, judged)).await {
+            Ok(None) => Ok(()),
+            Ok(Some(FullDisk::FailsAlone)) => Err(NodeError::DiskFull),
+            Ok(Some(FullDisk::StopsAll)) | Err(_) => Err(Error::NoSpace.into()),
+        }
     }
 
     /// See [`Node::check_quota`](super::Node::check_quota).

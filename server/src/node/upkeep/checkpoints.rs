@@ -30,6 +30,11 @@ const COUNTED_STATE_BYTES_MAX: u64 = 64 << 20;
 /// replace both old ones.
 const FREED_FACTOR_MIN: u64 = 2;
 
+/// After an entry has read a stored value, the next checkpoint is due when the last one is this old, and a
+/// second older for each of these bytes that it has.
+const READING_INTERVAL: Duration = Duration::from_secs(60);
+const READING_BYTES_PER_S: u64 = 256 << 10;
+
 /// Decides when checkpoints are written.
 pub(in crate::node) struct Checkpoints {
     replica: Arc<Replica>,
@@ -40,6 +45,9 @@ pub(in crate::node) struct Checkpoints {
     entries: Option<u64>,
     /// The log is trimmed when a checkpoint covers this index; `u64::MAX` if that is not due.
     trim_index: AtomicU64,
+    created: clock::Instant,
+    /// Seconds from `created` until the last checkpoint was started.
+    started_s: AtomicU64,
     stopping: Signal,
 }
 
@@ -51,12 +59,14 @@ impl Checkpoints {
             log_bytes: setup.options.checkpoint_log_bytes,
             entries: setup.options.checkpoint_entries,
             trim_index: AtomicU64::new(u64::MAX),
+            created: clock::now(),
+            started_s: AtomicU64::new(0),
             stopping: setup.stopping.clone(),
         }
     }
 
-    /// Trims the log behind the checkpoints. Starts another one if the log has grown enough, if the last
-    /// one cannot be sent, or to free space.
+    /// Trims the log behind the checkpoints. Starts another one if the log has grown enough or needs stored
+    /// values, if the last one cannot be sent, or to free space.
     pub(in crate::node) async fn start_if_due(&self) {
         self.consensus.purge_log().await;
         self.trim_if_due().await;
@@ -67,6 +77,7 @@ impl Checkpoints {
         let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
         let entries_max = self.entries.filter(|_| is_small);
         let many = entries_max.is_some_and(|max| entries >= max);
+        let is_due = growth.bytes() >= bytes_max || many || self.has_read_values();
         let damaged = self.consensus.take_damaged_checkpoint();
         // A new checkpoint trims the log. But a peer that is receiving the last one then continues
         // with the entries after it, so it is better to keep the log for a while.
@@ -76,14 +87,27 @@ impl Checkpoints {
         let frees_space = !self.consensus.is_sending_checkpoint() && self.holds_space();
         if frees_space && growth.written_index() >= applied_index {
             self.consensus.retire_older_checkpoint().await;
-        } else if frees_space || damaged || (growth.bytes() >= bytes_max || many) && !in_use {
+        } else if frees_space || damaged || is_due && !in_use {
             probe!(CheckpointForLogSize if growth.bytes() >= bytes_max);
             if growth.bytes() >= bytes_max || frees_space {
                 self.trim_index.fetch_min(applied_index, Relaxed);
             }
             growth.restart(applied_index);
+            (self.started_s).store(self.created.elapsed().as_secs(), Relaxed);
             self.consensus.checkpoint().await;
         }
+    }
+
+    /// Whether a restart would need a value that an entry has read, and that has been so for long enough. It
+    /// is urgent if values are damaged.
+    fn has_read_values(&self) -> bool {
+        let growth = self.replica.log_growth();
+        let age_s = self.created.elapsed().as_secs() - self.started_s.load(Relaxed);
+        let age_s_min = match self.replica.values.damaged().next() {
+            Some(_) => 1,
+            None => READING_INTERVAL.as_secs() + growth.checkpoint_bytes() / READING_BYTES_PER_S,
+        };
+        growth.needs_values() && age_s >= age_s_min
     }
 
     /// With large values, the entries that are kept for slow members could have gigabytes, which each
@@ -122,7 +146,11 @@ impl Checkpoints {
             .log_growth()
             .checkpoint_bytes()
             .min(index_bytes);
-        held_bytes > (FREED_FACTOR_MIN * next_bytes).max(values.options().file_bytes)
+        let worthwhile_bytes = match values.space().is_out() {
+            true => 0,
+            false => values.options().file_bytes,
+        };
+        held_bytes > (FREED_FACTOR_MIN * next_bytes).max(worthwhile_bytes)
     }
 
     /// Starts a checkpoint if this member has applied `index`, and no checkpoint contains it yet.

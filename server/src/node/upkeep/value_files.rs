@@ -2,13 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_core::probe;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{
     Signal,
     clock::{self, Instant},
     task,
 };
-use quorate_storage::{StorageError, Values};
+use quorate_storage::{Need, StorageError, Values};
 
 use crate::node::Setup;
 
@@ -22,6 +23,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const WRITE_INTERVAL: Duration = Duration::from_secs(5);
 const EARLY_WRITE_DIVISOR: u64 = 4;
 
+/// How often the directory is checked for files that were removed.
+const LIST_INTERVAL: Duration = Duration::from_secs(5);
+
 /// A sweep is followed by a pause of this many times its duration.
 const SWEEP_REST_FACTOR: u32 = 10;
 
@@ -32,7 +36,8 @@ pub(in crate::node) struct ValueFiles {
     stopping: Signal,
     written_at: Instant,
     next_sweep: Instant,
-    /// Number of repairs at the last write.
+    listed_at: Instant,
+    /// Number of repairs that were logged.
     repaired: u64,
 }
 
@@ -45,6 +50,7 @@ impl ValueFiles {
             stopping: setup.stopping.clone(),
             written_at: clock::now(),
             next_sweep: clock::now(),
+            listed_at: clock::now(),
             repaired: 0,
         };
         task::spawn(files.run());
@@ -83,34 +89,66 @@ impl ValueFiles {
         self.sweep(&values).await?;
         // Each can fail for lack of space, and cleaning may free it.
         let (cleaned, written) = (values.clean().await, self.write(&values).await);
+        let is_stuck = cleaned.as_ref().is_err_and(StorageError::is_out_of_space)
+            || values.space().is_lacking(Need::Checkpoint);
+        if is_stuck {
+            values.spend_ballast(next_bytes).await?;
+        }
+        self.report_repairs(&values);
+        if self.listed_at.elapsed() >= LIST_INTERVAL && values.usage().files > 0 {
+            self.listed_at = clock::now();
+            values.replace_removed().await?;
+        }
         Ok(written? | cleaned?)
+    }
+
+    fn report_repairs(&mut self, values: &Values) {
+        let repaired = values.metrics().repaired.get();
+        if repaired > self.repaired {
+            let (count, usage) = (repaired - self.repaired, values.usage());
+            let left = usage.damaged + usage.unsaved_repairs;
+            tracing::info!(count, left, "damaged values repaired");
+            self.repaired = repaired;
+        }
     }
 
     async fn write(&mut self, values: &Values) -> Result<bool, StorageError> {
         let (bytes, file_bytes) = (values.unwritten_bytes(), values.options().file_bytes);
-        let repaired = values.metrics().repaired.get();
         let is_due = values.has_full_file()
             || bytes > file_bytes / EARLY_WRITE_DIVISOR
                 && self.written_at.elapsed() >= WRITE_INTERVAL
-            || repaired != self.repaired
+            || values.usage().unsaved_repairs > 0
             || values.lacks_space();
         if !is_due || !values.uses_files() {
             return Ok(false);
         }
         values.write_next().await?;
-        (self.written_at, self.repaired) = (clock::now(), repaired);
+        self.written_at = clock::now();
         Ok(true)
     }
 
     async fn sweep(&mut self, values: &Values) -> Result<(), StorageError> {
-        let oldest_checkpoint = self.consensus.oldest_checkpoint_in_use();
+        let oldest_checkpoint = match self.must_free_early(values) {
+            true => u64::MAX,
+            false => self.consensus.oldest_checkpoint_in_use(),
+        };
         let state_bytes = self.replica.with_state(|state| state.stored_value_bytes());
         let began = clock::now();
         if began >= self.next_sweep && values.needs_sweep(state_bytes, oldest_checkpoint) {
+            probe!(ValuesFreedEarly if oldest_checkpoint > self.consensus.oldest_checkpoint_in_use());
             values.sweep(self.replica.view(), oldest_checkpoint).await?;
             self.next_sweep = clock::now() + began.elapsed() * SWEEP_REST_FACTOR;
         }
         Ok(())
+    }
+
+    /// Whether values that were released are freed although the checkpoints refer to them. Freeing space must
+    /// need no space. A restart then misses them only until it has applied their compaction again, provided
+    /// that no entry in between reads them.
+    fn must_free_early(&self, values: &Values) -> bool {
+        values.space().is_lacking(Need::Checkpoint)
+            && !self.replica.log_growth().needs_values()
+            && !self.consensus.is_sending_checkpoint()
     }
 }
 

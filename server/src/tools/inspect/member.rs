@@ -2,7 +2,7 @@
 //! memory.
 
 use std::{
-    fs::{File, TryLockError},
+    fs::File,
     io::{self, Write as _},
     mem::ManuallyDrop,
     path::Path,
@@ -18,10 +18,9 @@ use quorate_storage::{
     Directory, Layout, LogOptions, LogPosition, Space, StateFiles, Storage, StorageError,
     ValueOptions,
 };
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::source::Content;
-use crate::tools::{Result, at, progress::Step, text::escape};
+use crate::tools::{Result, at, data_dir, progress::Step, text::escape};
 
 pub(super) struct StoppedMember {
     /// The files of the member.
@@ -33,22 +32,13 @@ pub(super) struct StoppedMember {
 
 impl StoppedMember {
     pub(super) async fn open(path: &Path) -> Result<Self> {
-        let lock = File::open(path).map_err(at(path))?;
-        // A file system without locks cannot have a running member.
-        if let Err(TryLockError::WouldBlock) = lock.try_lock_shared() {
-            let advice = "in use; stop the member, or inspect a file from `etcdctl snapshot save`";
-            return Err(at(path)(advice).into());
-        }
-        // Each value file stays open.
-        let maximum = getrlimit(Resource::Nofile).maximum;
-        let _ = setrlimit(
-            Resource::Nofile,
-            Rlimit {
-                current: maximum,
-                maximum,
-            },
-        );
-        let overlay = Overlay::new(Arc::new(RealDisk::read_only(path)));
+        Self::open_on(path, RealDisk::read_only(path)).await
+    }
+
+    /// Like [`Self::open`], with this access to the directory.
+    pub(super) async fn open_on(path: &Path, disk: RealDisk) -> Result<Self> {
+        let lock = data_dir::lock_for_reading(path)?;
+        let overlay = Overlay::new(Arc::new(disk));
         let disk: Arc<dyn Disk> = Layout::open(Arc::new(overlay)).await?;
         let directory = Directory::open_joined(disk.clone()).await?;
         let directory = directory
@@ -160,7 +150,7 @@ pub(super) async fn state(files: &StateFiles, storage: Option<&Storage>) -> Resu
         None => StateMachine::with_threshold(files.values.options().threshold),
     };
     match storage {
-        Some(storage) => Ok(Consensus::replay(storage, state).await?),
+        Some(storage) => Ok(Consensus::replay(storage, state, &[]).await?),
         None => Ok(state),
     }
 }

@@ -4,7 +4,8 @@ use std::{mem::ManuallyDrop, path::Path};
 
 use quorate_core::View;
 use quorate_doctor::units::counted;
-use quorate_storage::find_damage;
+use quorate_runtime::disk::RealDisk;
+use quorate_storage::{Values, find_damage};
 
 use super::{
     member::{self, StoppedMember},
@@ -29,7 +30,8 @@ pub(super) async fn run(source: &Source) -> Result {
 
 /// Goes on after damage, so that all of it is listed.
 async fn member(path: &Path) -> Result {
-    let mut member = StoppedMember::open(path).await?;
+    let mut member =
+        StoppedMember::open_on(path, RealDisk::read_only(path).bypassing_cache()).await?;
     let step = Step::begin("verifying the checkpoints");
     let mut damage = find_damage(&*member.disk).await?;
     drop(step);
@@ -40,6 +42,10 @@ async fn member(path: &Path) -> Result {
         .ok();
     member.warn_of_divergence();
     damage.extend(member.lost_end().map(|error| error.to_string()));
+    let skipped = storage
+        .as_ref()
+        .and_then(|it| it.recovered.skipped.as_ref());
+    damage.extend(skipped.map(|it| format!("{it} (a checkpoint has these entries)")));
     if let Some(cut) = storage.as_ref().and_then(|it| it.recovered.cut.as_ref()) {
         say(format!(
             "note: {}: the last write, at offset {}, is incomplete ({}); that is normal after a crash",
@@ -60,9 +66,7 @@ async fn member(path: &Path) -> Result {
         error.truncate(error.find("; ").unwrap_or(error.len()));
     }
     if let Some(state) = &state {
-        damage.extend(damaged_values(state, |reference| {
-            files.values.read_blocking(reference).is_ok()
-        }));
+        damage.extend(damaged_values(state, &files.values).await);
     }
     damage.extend(
         files
@@ -74,21 +78,12 @@ async fn member(path: &Path) -> Result {
     conclude(state.as_ref().map(|it| &***it), &damage)
 }
 
-fn damaged_values(
-    state: &View,
-    is_intact: impl Fn(quorate_core::values::Reference) -> bool,
-) -> Vec<String> {
+async fn damaged_values(state: &View, values: &Values) -> Vec<String> {
+    let step = Step::of_bytes("verifying the values", values.usage().file_bytes);
+    values.verify(|bytes| step.add(bytes)).await;
     let versions = state.key_versions();
-    let stored =
-        || (0..versions.len()).filter_map(|at| versions.reference(at).zip(versions.get(at)));
-    let step = Step::of_bytes(
-        "verifying the values",
-        stored().map(|(it, _)| u64::from(it.bytes)).sum(),
-    );
-    let mut damaged = stored().filter(|(reference, _)| {
-        step.add(reference.value_bytes());
-        !is_intact(*reference)
-    });
+    let stored = (0..versions.len()).filter_map(|at| versions.reference(at).zip(versions.get(at)));
+    let mut damaged = stored.filter(|(it, _)| values.is_damaged(*it) || !values.knows(*it));
     let named = damaged.by_ref().take(VALUES_NAMED_MAX);
     let mut found: Vec<String> = named
         .map(|(_, it)| format!("the value of {} at revision {}", escape(it.key), it.main))
@@ -104,7 +99,7 @@ fn conclude(state: Option<&View>, damage: &[String]) -> Result {
     }
     let Some(state) = state.filter(|_| damage.is_empty()) else {
         return Err("the data is damaged; check the disk. A member repairs itself at its start if a majority of \
-                    the cluster runs, so start the others; if it cannot, its log says what to do. If this \
+                    the cluster runs, so start the others; if it cannot, save what is left with `quorate export --salvage`. If this \
                     is a snapshot or a backup, use another one".into());
     };
     let (keys, hash) = (

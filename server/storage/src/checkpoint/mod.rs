@@ -206,6 +206,15 @@ impl Checkpoints {
     }
 }
 
+/// Returns the position of the newest checkpoint in a directory, even if it is damaged.
+///
+/// # Errors
+/// The directory cannot be read.
+pub async fn newest_checkpoint(disk: &dyn Disk) -> Result<Option<LogPosition>, StorageError> {
+    let names = disk.list().await.context("list", &disk.path(""))?;
+    Ok(names.iter().filter_map(|it| checkpoint_position(it)).max())
+}
+
 /// Whether this is the name of a complete checkpoint.
 pub(super) fn is_complete(name: &str) -> bool {
     checkpoint_position(name).is_some()
@@ -235,7 +244,8 @@ async fn find(disk: &dyn Disk) -> Result<Vec<Checkpoint>, StorageError> {
             Err(error @ StorageError::Corrupt { .. }) => {
                 probe!(CheckpointDamaged);
                 tracing::error!(
-                    "{error} (the previous checkpoint is used if the log has all entries after it)"
+                    "{}; check the disk; the previous checkpoint is used if the log has all entries after it",
+                    error.finding()
                 );
             }
             Err(error) => return Err(error),

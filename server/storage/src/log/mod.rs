@@ -27,6 +27,7 @@ mod cache;
 pub(super) mod end;
 mod flipped;
 mod flusher;
+mod gap;
 mod index;
 mod operation;
 mod options;
@@ -36,6 +37,7 @@ mod queue;
 mod reader;
 mod record;
 mod recovery;
+mod remains;
 mod segment;
 mod state;
 pub(super) mod synced;
@@ -43,11 +45,13 @@ pub(super) mod synced;
 #[cfg(not(madsim))]
 mod tests;
 pub(super) mod vote_copy;
+mod walk;
 mod writer;
 mod zeros;
 
 pub use options::LogOptions;
 pub use pace::Pace;
+pub use remains::Remains;
 
 use flusher::Flusher;
 use operation::Operation;
@@ -111,6 +115,8 @@ pub struct Recovered {
     pub last: Option<LogPosition>,
     /// An incomplete batch that was removed from the end of the log.
     pub cut: Option<TruncatedTail>,
+    /// Damage that a checkpoint makes harmless. The entries before it are gone, and the vote may be, too.
+    pub skipped: Option<String>,
     /// For each first byte of a payload, an index above those of all entries that begin with it. This
     /// shortens the search for rare kinds of entries.
     pub tag_ends: BTreeMap<u8, u64>,
@@ -124,6 +130,22 @@ pub enum LostEnd {
     /// Keep a copy of the damaged bytes, and go on without them. No later start notices the loss, so
     /// record it first.
     Accept,
+}
+
+/// The damage that a log may have.
+#[derive(Clone, Copy, Debug)]
+pub struct Tolerance {
+    /// What to do if its end is lost.
+    pub lost_end: LostEnd,
+    /// The last entry of the newest checkpoint. Earlier entries may be lost; see [`Recovered::skipped`].
+    pub covered: Option<LogPosition>,
+}
+
+impl From<LostEnd> for Tolerance {
+    fn from(lost_end: LostEnd) -> Self {
+        let covered = None;
+        Self { lost_end, covered }
+    }
 }
 
 /// What looks like an interrupted write at the end of the log.
@@ -158,7 +180,7 @@ pub struct Log {
 impl Log {
     /// Recovers the log of a directory, or creates a new one, and starts the log's threads.
     ///
-    /// Fails if acknowledged data is damaged or missing, except as `lost_end` allows. An interrupted
+    /// Fails if acknowledged data is damaged or missing, except as `tolerance` allows. An interrupted
     /// write is removed, logged and reported in [`Recovered::cut`]. If there is no disk space for new
     /// segments, this is recorded in `space`, and the log retries until it succeeds. Appends wait once
     /// the reserve is used up.
@@ -167,9 +189,9 @@ impl Log {
         options: LogOptions,
         space: Space,
         on_fatal: OnFatal,
-        lost_end: LostEnd,
+        tolerance: impl Into<Tolerance>,
     ) -> Result<(Self, Recovered), StorageError> {
-        Self::open_on(disk, options, space, on_fatal, lost_end, on_thread).await
+        Self::open_on(disk, options, space, on_fatal, tolerance, on_thread).await
     }
 
     async fn open_on(
@@ -177,16 +199,17 @@ impl Log {
         options: LogOptions,
         space: Space,
         on_fatal: OnFatal,
-        lost_end: LostEnd,
+        tolerance: impl Into<Tolerance>,
         mut spawn: impl FnMut(&str, Background) -> Result<(), StorageError> + Send,
     ) -> Result<(Self, Recovered), StorageError> {
+        let tolerance = tolerance.into();
         let (offloaded, reads) = Offloaded::new(disk.clone());
         spawn("log-read", Box::pin(reads))?;
         let recovery = offloaded.run(|disk| {
             let space = space.clone();
             async move {
                 let (disk, space) = (&*disk, &space);
-                recover(Ballast { disk, space }, lost_end).await
+                recover(Ballast { disk, space }, tolerance).await
             }
         });
         let Recovery {

@@ -75,6 +75,8 @@ impl Preparer {
         let mut wants_ballast = false;
         loop {
             let mut made = self.make(&mut wanted, &mut spares).await;
+            // Others may have removed it, and no segment is created without it.
+            wants_ballast |= self.space.is_lacking(Need::Ballast);
             // Write one piece at a time, and only while there are no requests: the log may need its
             // next segment.
             let is_idle = self.requests.is_empty() && !self.requests.is_closed();
@@ -132,7 +134,11 @@ impl Preparer {
                 return request;
             }
         }
-        self.requests.recv().await
+        tokio::select! {
+            biased;
+            request = self.requests.recv() => request,
+            () = self.space.until_lacking(Need::Ballast) => Some(Request::Ballast),
+        }
     }
 
     /// Creates the requested segments as far as there is disk space.

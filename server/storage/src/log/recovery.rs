@@ -11,10 +11,11 @@ use super::{
         ballast::Ballast,
         error::{Context, StorageError},
     },
-    LogEntry, LogPosition, LostEnd, Recovered, TruncatedTail,
+    LogEntry, LogPosition, LostEnd, Recovered, Tolerance, TruncatedTail,
     batch::{END_BYTES, Link, decode_records},
     cache::EntryCache,
     end::Stop,
+    gap::{self, AfterGap},
     index::{BatchPlace, LogIndex},
     preparer::NEW_SUFFIX,
     reader::read_entry_range,
@@ -41,20 +42,21 @@ pub(super) struct Recovery {
 /// Recovers the log. All returned state is durable.
 pub(super) async fn recover(
     ballast: Ballast<'_>,
-    lost_end: LostEnd,
+    tolerance: Tolerance,
 ) -> Result<Recovery, StorageError> {
     let disk = ballast.disk;
     let (mut free, run) = find_segments(disk).await?;
-    let mut replay = Replay::new(run.first().copied());
-    for sequence in &run {
-        replay
-            .segment(SegmentReader::open(disk, &segment_name(*sequence)).await?)
-            .await?;
-    }
-    if let Some(first) = run.first() {
-        replay.check_beginning(disk, *first)?;
-    }
-    replay.examine_end(disk, lost_end).await?;
+    let (mut replay, skipped) = match (replay_all(disk, &run).await, tolerance.covered) {
+        (Err(damage), Some(covered)) if damage.is_damage() => {
+            let Some((replay, first)) = replay_after_gap(disk, &run, covered).await else {
+                return Err(damage);
+            };
+            free.extend(run.iter().filter(|sequence| **sequence < first));
+            (replay, Some(damage.finding()))
+        }
+        (replayed, _) => (replayed?, None),
+    };
+    replay.examine_end(disk, tolerance.lost_end).await?;
     let cut = replay.repair_end(ballast).await?;
     // The process may have ended between the sync of its last batch and this write.
     Synced::open(disk).await?.set(replay.acknowledged).await?;
@@ -72,6 +74,7 @@ pub(super) async fn recover(
         purged,
         last,
         cut,
+        skipped,
         tag_ends: mem::take(&mut replay.tag_ends),
     };
     let (tail, cache, index) = replay.into_parts();
@@ -82,6 +85,44 @@ pub(super) async fn recover(
         free,
         recovered,
     })
+}
+
+async fn replay_all(disk: &dyn Disk, run: &[u64]) -> Result<Replay, StorageError> {
+    let mut replay = Replay::new(run.first().copied());
+    for sequence in run {
+        let reader = SegmentReader::open(disk, &segment_name(*sequence)).await?;
+        replay.segment(reader).await?;
+    }
+    if let Some(first) = run.first() {
+        replay.check_beginning(disk, *first)?;
+    }
+    Ok(replay)
+}
+
+/// Reads the batches after the last damage, if the checkpoint and the copy of the vote replace those before.
+/// Also returns the segment in which they begin.
+async fn replay_after_gap(
+    disk: &dyn Disk,
+    run: &[u64],
+    covered: LogPosition,
+) -> Option<(Replay, u64)> {
+    let start = gap::find_start(disk, run).await.ok()??;
+    let mut replay = Replay {
+        link: None,
+        after_gap: Some(AfterGap::new(covered)),
+        ..Replay::new(None)
+    };
+    for sequence in run.iter().filter(|it| **it >= start.sequence) {
+        let reader = SegmentReader::open(disk, &segment_name(*sequence)).await;
+        let mut reader = reader.ok()?;
+        if *sequence == start.sequence {
+            reader.file.offset = start.offset;
+        }
+        replay.segment(reader).await.ok()?;
+    }
+    let has_vote = replay.state.vote.is_some() || vote_copy::read(disk).await.ok()?.is_some();
+    let is_sound = has_vote && (replay.after_gap.as_ref()?).continues_checkpoint(&replay.state);
+    is_sound.then_some((replay, start.sequence))
 }
 
 /// Returns the segments of the log, preceded by older segments that no longer belong to it. Removes
@@ -129,6 +170,8 @@ struct Replay {
     stop: Option<Stop>,
     /// Segments after that one, which contain no batches.
     empty: Vec<Stop>,
+    /// `None` if the replay has begun with the first batch of the log.
+    after_gap: Option<AfterGap>,
 }
 
 impl Replay {
@@ -149,6 +192,7 @@ impl Replay {
             has_lost_end: false,
             stop: None,
             empty: Vec::new(),
+            after_gap: None,
         }
     }
 
@@ -158,7 +202,7 @@ impl Replay {
             match reader.next().await? {
                 Scan::Batch(found) => {
                     self.check_place(&reader, &found, batches == 0)?;
-                    self.batch(&reader, &found, batches == 0)?;
+                    self.batch(&reader, &found)?;
                     batches += 1;
                 }
                 Scan::End => break None,
@@ -214,15 +258,10 @@ impl Replay {
         }
     }
 
-    fn batch(
-        &mut self,
-        reader: &SegmentReader,
-        found: &FoundBatch,
-        is_first: bool,
-    ) -> Result<(), StorageError> {
+    fn batch(&mut self, reader: &SegmentReader, found: &FoundBatch) -> Result<(), StorageError> {
         let malformed = |cause| corrupt(reader, found, cause);
         let mut records = decode_records(found.body.clone()).map_err(malformed)?;
-        if is_first {
+        if found.offset == SEGMENT_HEADER_BYTES {
             if !matches!(records.first(), Some(Record::State(_))) {
                 return Err(malformed("the segment does not start with a state record"));
             }
@@ -232,6 +271,9 @@ impl Replay {
         }
         for record in &records {
             apply(&mut self.state, record).map_err(malformed)?;
+            if let Some(after_gap) = &mut self.after_gap {
+                after_gap.note(record, &mut self.state);
+            }
             if let Record::Entry(entry) = record
                 && let Some(tag) = entry.payload.first()
             {
@@ -264,12 +306,15 @@ impl Replay {
     /// Handles the state record of a segment. That of the first segment replaces all purged
     /// records. Later ones have to match the records before them.
     fn apply_state_record(&mut self, state: LogState) -> Result<(), &'static str> {
-        if self.last_batch.is_some() && state != self.state {
-            return Err("the state record does not match the preceding records");
-        }
-        if self.last_batch.is_none() {
+        let is_first = match &mut self.after_gap {
+            Some(after_gap) => after_gap.note_state(&state),
+            None => self.last_batch.is_none(),
+        };
+        if is_first {
             self.opening_next_index = state.next_index;
             self.state = state;
+        } else if state != self.state {
+            return Err("the state record does not match the preceding records");
         }
         Ok(())
     }

@@ -1,5 +1,7 @@
 //! Segment files: names, headers and reading of batches. See `FORMAT.md`.
 
+use std::collections::BTreeSet;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use quorate_runtime::disk::Disk;
 
@@ -9,7 +11,10 @@ use super::{
         error::{StorageError, check_format},
         read_ahead::ReadAhead,
     },
-    batch::{BATCH_HEADER_BYTES, BatchHeader, HeaderAt, Link, find_later_batch, is_intact},
+    batch::{
+        BATCH_ALIGNMENT, BATCH_HEADER_BYTES, BatchHeader, HeaderAt, Link, find_later_batch,
+        is_intact,
+    },
 };
 
 /// The header has its own sector, so an interrupted write of a batch cannot damage it.
@@ -20,6 +25,9 @@ pub(super) const LOG_FORMAT: u32 = 1;
 
 const MAGIC: &[u8; 8] = b"QUORALOG";
 const PREFIX: &str = "log-";
+
+/// Offset of the salt in the header.
+const SALT_OFFSET: usize = 24;
 
 /// Minimum size of a single read.
 const READ_BYTES: usize = 256 * 1024;
@@ -146,6 +154,38 @@ impl SegmentReader {
         Ok(Self { id, file })
     }
 
+    /// Opens a segment whose header is damaged, if some salt makes a batch in it valid: the one in the header,
+    /// with up to one flipped bit, or one of `salts`. A process gives the same one to all of its segments.
+    pub(super) async fn guess(
+        disk: &dyn Disk,
+        sequence: u64,
+        salts: &BTreeSet<u64>,
+    ) -> Result<Option<Self>, StorageError> {
+        let mut file = match ReadAhead::open(disk, &segment_name(sequence), READ_BYTES).await {
+            Err(error) if error.is_damage() => return Ok(None),
+            opened => opened?,
+        };
+        let content = file.readable_rest().await?;
+        let stored = content.get(SALT_OFFSET..).and_then(<[u8]>::first_chunk);
+        let stored = stored.map_or(0, |bytes| u64::from_le_bytes(*bytes));
+        let flipped = (0..u64::BITS).map(|bit| stored ^ 1 << bit);
+        let guesses = [stored].into_iter().chain(salts.iter().copied());
+        let mut ids = guesses
+            .chain(flipped)
+            .map(|salt| SegmentId { sequence, salt });
+        let id = ids.find(|id| find_later_batch(id.seed(), 0, &content, 0).is_some());
+        file.offset = SEGMENT_HEADER_BYTES;
+        Ok(id.map(|id| Self { id, file }))
+    }
+
+    /// Moves to the next valid batch whose number is greater than `number`. Returns whether there is one.
+    pub(super) async fn skip_to_later_batch(&mut self, number: u64) -> Result<bool, StorageError> {
+        let rest = self.file.readable_rest().await?;
+        let found = find_later_batch(self.id.seed(), number, &rest, BATCH_ALIGNMENT);
+        self.file.offset += found.unwrap_or(0) as u64;
+        Ok(found.is_some())
+    }
+
     /// Reads the batch at the current offset and advances if it is valid.
     pub(super) async fn next(&mut self) -> Result<Scan, StorageError> {
         let header = match BatchHeader::decode(&self.file.peek(BATCH_HEADER_BYTES).await?) {
@@ -153,7 +193,7 @@ impl SegmentReader {
             HeaderAt::Garbage => return Ok(Scan::Bad("invalid batch header")),
             HeaderAt::Header(header) => header,
         };
-        if header.batch_bytes() > self.file.file_bytes - self.file.offset {
+        if header.batch_bytes() > self.file.file_bytes.saturating_sub(self.file.offset) {
             return Ok(Scan::Bad("the batch is longer than the file"));
         }
         let batch = self.read(header.batch_bytes()).await?;

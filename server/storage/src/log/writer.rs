@@ -134,7 +134,6 @@ impl Writer {
             disk: &*self.disk,
             space: &self.space,
         };
-        let had_ballast = !self.space.is_lacking(Need::Ballast);
         probe!(BatchTaken);
         let (file, path) = (&*active.file, &active.path);
         let began = clock::now();
@@ -158,9 +157,6 @@ impl Writer {
         {
             probe!(VoteLogged);
             vote_copy::update(ballast, vote).await?;
-        }
-        if had_ballast && self.space.is_lacking(Need::Ballast) {
-            self.request_ballast();
         }
         Ok(place)
     }

@@ -8,10 +8,14 @@ use std::{
 
 use bytes::Bytes;
 use quorate_core::values::{Reference, StoredValue, ValueId};
+use quorate_runtime::clock::{self, Instant};
 
 use self::bucket::{Bucket, Entry, Need};
 pub(super) use self::sweep::Sweep;
-use super::file::{Index, ValueFile, space_bytes};
+use super::{
+    file::{Index, ValueFile, space_bytes},
+    numbers::Numbers,
+};
 
 mod bucket;
 mod sweep;
@@ -24,8 +28,7 @@ const BUCKET_REVISIONS: i64 = 256;
 pub(super) struct Catalog {
     buckets: BTreeMap<i64, Bucket>,
     places: Places,
-    /// The highest number that a file has had.
-    last_number: u32,
+    pub(super) numbers: Numbers,
 }
 
 /// What has to change together with the entries.
@@ -35,8 +38,12 @@ struct Places {
     /// Values that are in no file, or only in a damaged place.
     unwritten: BTreeMap<Reference, Bytes>,
     unwritten_bytes: u64,
-    /// Values that cannot be read until they are repaired.
-    damaged: BTreeSet<Reference>,
+    /// Values that cannot be read until they are repaired, and since when that is known.
+    damaged: BTreeMap<Reference, Instant>,
+    /// Those of them that a reader waits for.
+    wanted: BTreeSet<Reference>,
+    /// Values that are repaired, but not written yet.
+    unsaved_repairs: BTreeSet<Reference>,
     /// Length of the values that were not released.
     kept_bytes: u64,
     /// Length of the others, by the log index of their release.
@@ -69,6 +76,8 @@ pub struct Usage {
     pub unwritten_bytes: u64,
     /// Number of values that wait for their repair.
     pub damaged: usize,
+    /// Number of values that are repaired only in memory so far.
+    pub unsaved_repairs: usize,
 }
 
 fn bucket_of(id: ValueId) -> i64 {
@@ -83,7 +92,13 @@ impl Catalog {
             file_bytes: places.files.values().map(|it| it.file.bytes).sum(),
             unwritten_bytes: places.unwritten_bytes,
             damaged: places.damaged.len(),
+            unsaved_repairs: places.unsaved_repairs.len(),
         }
+    }
+
+    /// Number of values.
+    pub(super) fn count(&self) -> usize {
+        self.buckets.values().map(|it| it.entries.len()).sum()
     }
 
     pub(super) fn unwritten_bytes(&self) -> u64 {
@@ -100,8 +115,38 @@ impl Catalog {
         self.places.files.values()
     }
 
+    pub(super) fn file(&self, number: u32) -> Option<FileUse> {
+        self.places.files.get(&number).cloned()
+    }
+
     pub(super) fn is_damaged(&self, reference: Reference) -> bool {
-        self.places.damaged.contains(&reference)
+        self.places.damaged.contains_key(&reference)
+    }
+
+    pub(super) fn damaged_since(&self, reference: Reference) -> Option<Instant> {
+        self.places.damaged.get(&reference).copied()
+    }
+
+    pub(super) fn key_of(&self, reference: Reference) -> Option<&[u8]> {
+        match &self.entry(reference)?.need {
+            Need::Version(version) => Some(version.key()),
+            Need::Unknown | Need::Checkpoints { .. } => None,
+        }
+    }
+
+    pub(super) fn want(&mut self, reference: Reference) {
+        if self.is_damaged(reference) {
+            self.places.wanted.insert(reference);
+        }
+    }
+
+    pub(super) fn has_wanted(&self) -> bool {
+        !self.places.wanted.is_empty()
+    }
+
+    pub(super) fn take_wanted(&mut self) -> Vec<Reference> {
+        let wanted = std::mem::take(&mut self.places.wanted);
+        wanted.into_iter().collect()
     }
 
     /// Whether a value that has a file is neither damaged there nor repaired in memory.
@@ -112,7 +157,7 @@ impl Catalog {
     pub(super) fn next_damaged(&self, after: Option<Reference>) -> Option<Reference> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut later = self.places.damaged.range((start, Bound::Unbounded));
-        later.next().copied()
+        later.next().map(|(reference, _)| *reference)
     }
 
     /// Returns the first bucket in this range that has entries.
@@ -176,7 +221,7 @@ impl Catalog {
                 }
             }
         }
-        let is_intact = is_in_file && !places.damaged.contains(&reference);
+        let is_intact = is_in_file && !places.damaged.contains_key(&reference);
         is_intact || places.unwritten.contains_key(&reference)
     }
 
@@ -186,7 +231,11 @@ impl Catalog {
         let Some(is_in_file) = self.entry(reference).map(|it| it.file != Entry::NO_FILE) else {
             return false;
         };
-        let was_damaged = self.places.damaged.remove(&reference);
+        let was_damaged = self.places.damaged.remove(&reference).is_some();
+        if was_damaged {
+            self.places.wanted.remove(&reference);
+            self.places.unsaved_repairs.insert(reference);
+        }
         if (was_damaged || !is_in_file) && self.places.unwritten.insert(reference, value).is_none()
         {
             self.places.unwritten_bytes += u64::from(reference.bytes);
@@ -196,7 +245,8 @@ impl Catalog {
 
     pub(super) fn note_missing(&mut self, reference: Reference) {
         if self.entry(reference).is_some() && self.locate(reference).is_none() {
-            self.places.damaged.insert(reference);
+            self.numbers.note_missing();
+            self.places.note_damage(reference);
         }
     }
 
@@ -205,19 +255,12 @@ impl Catalog {
         if let Some(Location::File(file, _)) = self.locate(reference)
             && file.number == number
         {
-            self.places.damaged.insert(reference);
+            self.places.note_damage(reference);
         }
-    }
-
-    /// Returns the number for a new file, or `None` if all were used.
-    pub(super) fn next_number(&mut self) -> Option<u32> {
-        self.last_number = self.last_number.checked_add(1)?;
-        Some(self.last_number)
     }
 
     /// Adds a file that was there at the start. No version has claimed its values yet.
     pub(super) fn add_found(&mut self, file: ValueFile, index: Index) {
-        self.last_number = self.last_number.max(file.number);
         for (reference, _) in &index {
             self.insert(*reference);
         }
@@ -238,8 +281,9 @@ impl Catalog {
         number
     }
 
-    /// Lets values be read from this file from now on.
-    pub(super) fn move_to(&mut self, number: u32, values: &[(Reference, u64)]) {
+    /// Lets values be read from this file from now on. Returns the number of repairs that this completes.
+    pub(super) fn move_to(&mut self, number: u32, values: &[(Reference, u64)]) -> usize {
+        let unsaved = self.places.unsaved_repairs.len();
         for &(reference, offset) in values {
             let Some(bucket) = self.buckets.get_mut(&bucket_of(reference.id)) else {
                 continue;
@@ -252,6 +296,7 @@ impl Catalog {
                 file.and_modify(|file| file.used_bytes += space_bytes(reference));
             }
         }
+        unsaved - self.places.unsaved_repairs.len()
     }
 
     /// Forgets a file that no value uses.
@@ -262,6 +307,10 @@ impl Catalog {
 }
 
 impl Places {
+    fn note_damage(&mut self, reference: Reference) {
+        self.damaged.entry(reference).or_insert_with(clock::now);
+    }
+
     /// Changes who needs a value. Returns the version that has needed it so far.
     fn set_need(&mut self, entry: &mut Entry, need: Need) -> Option<StoredValue> {
         self.uncount(entry);
@@ -301,5 +350,7 @@ impl Places {
             self.unwritten_bytes -= u64::from(reference.bytes);
         }
         self.damaged.remove(&reference);
+        self.wanted.remove(&reference);
+        self.unsaved_repairs.remove(&reference);
     }
 }

@@ -3,7 +3,9 @@
 //! A sweep finds these values. A file is replaced when at least half of it is free, so cleaning copies
 //! at most one byte for each byte that it frees.
 
-use std::{io, ops::RangeInclusive, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    collections::BTreeSet, io, ops::RangeInclusive, sync::atomic::Ordering::Relaxed, time::Duration,
+};
 
 use quorate_core::{View, probe};
 use quorate_runtime::{BoxFuture, clock, disk::Disk};
@@ -16,6 +18,7 @@ use super::{
     write::Batch,
 };
 use crate::{
+    ballast::Ballast,
     error::{Context as _, StorageError},
     space::Need,
 };
@@ -126,7 +129,11 @@ impl Values {
         }
         Box::pin(self.on_disk(|values, disk| async move {
             values.remove_unused(&*disk).await;
-            let batch = values.read_wasteful().await;
+            let free_bytes = match values.is_short_of_space() {
+                true => disk.free_bytes().await.unwrap_or(0),
+                false => u64::MAX,
+            };
+            let batch = values.read_wasteful(free_bytes).await;
             if !batch.is_empty() {
                 values.write_file(&*disk, &batch).await?;
                 probe!(ValuesMoved);
@@ -135,6 +142,47 @@ impl Values {
             Ok(!batch.is_empty())
         }))
         .await
+    }
+
+    /// Writes the values of files again that somebody has removed. They can be read as long as they are open.
+    ///
+    /// # Errors
+    /// The directory cannot be read, or a file cannot be written.
+    pub fn replace_removed(&self) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(self.on_disk(|values, disk| async move {
+            let names = disk.list().await.context("list", &disk.path(""))?;
+            let listed: BTreeSet<u32> = names.iter().filter_map(|it| file::number(it)).collect();
+            let is_removed = |it: &&FileUse| !listed.contains(&it.file.number);
+            let removed: Vec<FileUse> = (values.catalog().files())
+                .filter(is_removed)
+                .cloned()
+                .collect();
+            for old in removed {
+                old.file.note_damage(0, &"the file was removed");
+                let batch = values.read_file(&old).await;
+                if !batch.is_empty() {
+                    values.write_file(&*disk, &batch).await?;
+                }
+                values.remove_unused(&*disk).await;
+            }
+            Ok(())
+        }))
+    }
+
+    /// Removes the ballast if the files have more unused space than a checkpoint of this size and the unwritten
+    /// values take. Call this when that space cannot be freed because the disk is full.
+    ///
+    /// # Errors
+    /// The file cannot be removed.
+    pub async fn spend_ballast(&self, checkpoint_bytes: u64) -> Result<(), StorageError> {
+        let wasteful = self.wasteful();
+        let unused = wasteful.iter().map(|it| it.file.bytes - it.used_bytes);
+        let freed_bytes = unused.sum::<u64>() + self.held_by_checkpoints(0);
+        if freed_bytes > self.unwritten_bytes() + checkpoint_bytes {
+            let (disk, space) = (&self.0.disk, &self.0.space);
+            Ballast { disk, space }.remove().await?;
+        }
+        Ok(())
     }
 
     /// Treats the disk as full while there is just enough space to free more: for the unwritten values,
@@ -197,7 +245,9 @@ impl Values {
         let is_small = |it: &FileUse| it.used_bytes < self.0.options.file_bytes / SMALL_DIVISOR;
         // A damaged file stays as long as its values are not repaired, so no merge would reduce their number.
         let intact = catalog.files().filter(|it| !it.file.is_damaged());
-        let merges = intact.filter(|it| is_small(it)).count() >= SMALL_FILES_MAX;
+        // Merging frees no space, but needs some.
+        let merges = !self.is_short_of_space()
+            && intact.filter(|it| is_small(it)).count() >= SMALL_FILES_MAX;
         let is_wasteful = |it: &&FileUse| {
             2 * it.used_bytes <= it.file.bytes || it.file.is_damaged() || merges && is_small(it)
         };
@@ -206,21 +256,41 @@ impl Values {
         files
     }
 
-    /// Reads the values of wasteful files, until they fill a new one.
-    async fn read_wasteful(&self) -> Batch {
+    /// Whether the disk is full. With too many files, it only counts as full.
+    fn is_short_of_space(&self) -> bool {
+        let needs = [Need::Segment, Need::Checkpoint, Need::Ballast, Need::Values];
+        needs.into_iter().any(|it| self.0.space.is_lacking(it))
+    }
+
+    /// Reads the values of wasteful files, until they fill a new one or half of the free space. If that is
+    /// little, the files with the fewest values come first.
+    async fn read_wasteful(&self, free_bytes: u64) -> Batch {
+        let bytes_max = self.0.options.file_bytes.min(free_bytes / 2);
+        let mut files = self.wasteful();
+        if self.is_short_of_space() {
+            files.sort_by_key(|it| it.used_bytes);
+        }
         let (mut batch, mut bytes) = (Batch::new(), 0);
-        for old in self.wasteful() {
-            if bytes > 0 && bytes + old.used_bytes > self.0.options.file_bytes {
-                continue;
-            }
-            for (reference, offset) in self.values_in(&old) {
-                if let Ok(value) = self.read_in(&old.file, reference, offset).await {
-                    bytes += file::space_bytes(reference);
-                    batch.push((reference, value));
-                }
+        for old in files {
+            let is_full = bytes + old.used_bytes > bytes_max;
+            if bytes == 0 || !is_full {
+                let values = self.read_file(&old).await;
+                bytes += (values.iter().map(|(it, _)| file::space_bytes(*it))).sum::<u64>();
+                batch.extend(values);
             }
         }
         batch.sort_unstable_by_key(|(reference, _)| *reference);
+        batch
+    }
+
+    /// Reads the intact values of a file that are still needed.
+    async fn read_file(&self, old: &FileUse) -> Batch {
+        let mut batch = Batch::new();
+        for (reference, offset) in self.values_in(old) {
+            if let Ok(value) = self.read_in(&old.file, reference, offset).await {
+                batch.push((reference, value));
+            }
+        }
         batch
     }
 

@@ -13,8 +13,8 @@ use quorate_core::values::{Reference, ValueId};
 use quorate_runtime::disk::{Disk, DiskFile};
 
 use crate::{
-    error::{Context as _, StorageError, check_format},
-    read_ahead::ReadAhead,
+    error::{StorageError, check_format},
+    read_ahead::{ReadAhead, SECTOR_BYTES},
 };
 
 const PREFIX: &str = "values-";
@@ -123,20 +123,47 @@ impl ValueFile {
         }
     }
 
-    pub(super) async fn open(disk: &dyn Disk, number: u32) -> Result<(Self, Index), StorageError> {
-        let (name, path) = (name(number), disk.path(&name(number)));
-        let file = disk.open(&name, false).await.context("open", &path)?;
-        let bytes = file.size_bytes().await.context("read", &path)?;
-        let file = Self::new(number, path, bytes, file);
-        let index = file.read_index().await?;
-        Ok((file, index))
+    /// Returns `None` if the disk cannot read the file at all.
+    pub(super) async fn open(
+        disk: &dyn Disk,
+        number: u32,
+    ) -> Result<Option<(Self, Index)>, StorageError> {
+        let mut reader = match ReadAhead::open(disk, &name(number), READ_BYTES).await {
+            Err(error) if error.is_damage() => {
+                report_damage(&disk.path(&name(number)), 0, &error.finding());
+                return Ok(None);
+            }
+            opened => opened?,
+        };
+        let (path, bytes) = (reader.path.clone(), reader.file_bytes);
+        let file = Self::new(number, path, bytes, reader.file.clone());
+        let index = file.read_index(&mut reader).await?;
+        Ok(Some((file, index)))
+    }
+
+    /// Returns a reader that reads at least this much at once.
+    pub(super) fn reader(&self, read_bytes: usize) -> ReadAhead {
+        ReadAhead::new(self.path.clone(), self.file.clone(), self.bytes, read_bytes)
+    }
+
+    /// Returns `None` if the disk cannot read these bytes.
+    async fn peek(
+        &self,
+        reader: &mut ReadAhead,
+        len: usize,
+    ) -> Result<Option<Bytes>, StorageError> {
+        match reader.peek(len).await {
+            Err(error) if error.is_damage() => {
+                self.note_damage(reader.offset, &error.finding());
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
     }
 
     /// Returns the intact entries of the index. Damage of one entry loses only its value.
-    pub(super) async fn read_index(&self) -> Result<Index, StorageError> {
-        let mut reader =
-            ReadAhead::new(self.path.clone(), self.file.clone(), self.bytes, READ_BYTES);
-        let header = reader.peek(HEADER_BYTES).await?;
+    pub(super) async fn read_index(&self, reader: &mut ReadAhead) -> Result<Index, StorageError> {
+        let header = self.peek(reader, HEADER_BYTES).await?.unwrap_or_default();
         match checked(&header, HEADER_BYTES).and_then(|it| it.strip_prefix(MAGIC)) {
             Some(mut format) => check_format(&self.path, format.get_u32_le(), FORMAT)?,
             None => self.note_damage(0, &"the header is invalid"),
@@ -148,7 +175,14 @@ impl ValueFile {
             let fits = |(it, offset): &(Reference, u64)| {
                 offset.saturating_add(it.bytes.into()) <= self.bytes
             };
-            match decode_entry(&reader.peek(ENTRY_BYTES).await?).filter(fits) {
+            let Some(entry) = self.peek(reader, ENTRY_BYTES).await? else {
+                // The first entry that is completely in the next sector.
+                let sector_end =
+                    (reader.offset + ENTRY_BYTES as u64).next_multiple_of(SECTOR_BYTES);
+                reader.offset = sector_end + HEADER_BYTES as u64;
+                continue;
+            };
+            match decode_entry(&entry).filter(fits) {
                 Some((reference, offset)) => {
                     end = end.min(offset);
                     index.push((reference, offset));
@@ -181,14 +215,18 @@ impl ValueFile {
     /// Logs the first damage of this file.
     pub(super) fn note_damage(&self, offset: u64, cause: &dyn std::fmt::Display) {
         if !self.is_damaged.swap(true, Relaxed) {
-            tracing::error!(
-                file = self.path,
-                offset,
-                %cause,
-                "a value file is damaged; it is repaired from other members, but check the disk"
-            );
+            report_damage(&self.path, offset, cause);
         }
     }
+}
+
+fn report_damage(file: &str, offset: u64, cause: &dyn std::fmt::Display) {
+    tracing::error!(
+        file,
+        offset,
+        %cause,
+        "a value file is damaged; check the disk; its values are repaired if a member still has them"
+    );
 }
 
 /// Reads a value from any file, and verifies it. Blocks the thread.
@@ -208,7 +246,7 @@ pub fn read_value(file: &dyn DiskFile, reference: Reference, offset: u64) -> io:
     verified(reference, value.into())
 }
 
-fn verified(reference: Reference, value: Bytes) -> io::Result<Bytes> {
+pub(super) fn verified(reference: Reference, value: Bytes) -> io::Result<Bytes> {
     match reference.matches(&value) {
         true => Ok(value),
         false => Err(io::Error::other("a value does not match its checksum")),

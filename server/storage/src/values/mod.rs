@@ -5,7 +5,8 @@
 //!
 //! * `catalog`: where each value is, and who needs it. `file`: the format.
 //! * `read`: verified reads. `write`: new files.
-//! * `clean`: frees the space of values that nobody needs. `scrub`: finds damage before readers do.
+//! * `clean`: frees the space of values that nobody needs. `numbers`: the numbers of files.
+//! * `scrub`: finds damage before readers do. `damage`: what has to be repaired.
 
 use std::{
     io,
@@ -27,9 +28,9 @@ use quorate_runtime::{
     disk::{Disk, Offloaded},
 };
 
-use self::catalog::Catalog;
-pub(super) use self::file::is_value_file;
-pub use self::{catalog::Usage, file::read_value};
+use self::{catalog::Catalog, numbers::Numbers};
+pub use self::{catalog::Usage, damage::Unreadable, file::read_value};
+pub(super) use self::{file::is_value_file, numbers::NUMBERED_FILE};
 use super::{
     background::on_thread,
     error::{Context as _, StorageError},
@@ -39,7 +40,9 @@ use super::{
 
 mod catalog;
 mod clean;
+mod damage;
 mod file;
+mod numbers;
 mod read;
 mod scrub;
 #[cfg(test)]
@@ -111,7 +114,7 @@ pub struct ValueMetrics {
     pub syncs: SyncMetrics,
     /// Values that could not be read, or did not match their checksums.
     pub failed_reads: Counter,
-    /// Damaged values that were replaced.
+    /// Damaged values that were replaced, and are durable again.
     pub repaired: Counter,
 }
 
@@ -182,6 +185,11 @@ impl Values {
         &self.0.metrics
     }
 
+    /// Which operations of the data directory lack space.
+    pub fn space(&self) -> &Space {
+        &self.0.space
+    }
+
     /// How much is stored.
     pub fn usage(&self) -> Usage {
         self.catalog().usage()
@@ -229,9 +237,7 @@ impl Values {
             }
             // The original may be a small part of a large buffer.
             let value = Bytes::copy_from_slice(&value);
-            if self.change().supply(reference, value) {
-                self.0.metrics.repaired.increment();
-            }
+            self.change().supply(reference, value);
             if self.has_full_file() {
                 self.0.filled.announce();
             }
@@ -252,40 +258,6 @@ impl Values {
             missing.extend(versions.by_ref().take(LOOKUPS_AT_A_TIME).filter_map(claim));
         }
         missing
-    }
-
-    /// Adds a value that is missing or damaged. Returns `false`, and ignores it, unless it matches.
-    #[must_use]
-    pub fn supply(&self, reference: Reference, value: Bytes) -> bool {
-        let is_intact = reference.matches(&value);
-        if is_intact && self.change().supply(reference, value) {
-            probe!(ValueRepaired);
-            self.0.metrics.repaired.increment();
-        }
-        is_intact
-    }
-
-    /// Treats missing values like damaged ones, so that they are repaired.
-    pub fn note_missing(&self, missing: &[Reference]) {
-        let mut catalog = self.change();
-        for reference in missing {
-            catalog.note_missing(*reference);
-        }
-        self.0.damage.announce();
-    }
-
-    /// Waits until a value needs a repair.
-    pub async fn until_damaged(&self) {
-        self.0.damage.until(|| self.damaged().next()).await;
-    }
-
-    /// Iterates over the values that need a repair, in order.
-    pub fn damaged(&self) -> impl Iterator<Item = Reference> {
-        let mut after = None;
-        std::iter::from_fn(move || {
-            after = Some(self.catalog().next_damaged(after)?);
-            after
-        })
     }
 
     fn catalog(&self) -> RwLockReadGuard<'_, Catalog> {
@@ -319,6 +291,7 @@ impl Values {
 /// If several files have a value, the newest one counts: it may replace a damaged copy.
 async fn find(disk: &dyn Disk, options: ValueOptions) -> Result<Catalog, StorageError> {
     let mut catalog = Catalog::default();
+    catalog.numbers = Numbers::read(disk).await?;
     let names = disk.list().await.context("list", &disk.path(""))?;
     let files = names.iter().filter_map(|name| file::number(name)).count();
     if files / FILES_AT_START_FACTOR > options.files_max {
@@ -327,8 +300,10 @@ async fn find(disk: &dyn Disk, options: ValueOptions) -> Result<Catalog, Storage
     for name in names {
         match file::number(&name) {
             Some(number) => {
-                let (file, index) = file::ValueFile::open(disk, number).await?;
-                catalog.add_found(file, index);
+                catalog.numbers.note_used(number);
+                if let Some((file, index)) = file::ValueFile::open(disk, number).await? {
+                    catalog.add_found(file, index);
+                }
             }
             None if is_value_file(&name) => super::file::remove(disk, &name).await,
             None => {}

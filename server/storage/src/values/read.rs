@@ -12,7 +12,7 @@ use quorate_core::{
 };
 use quorate_runtime::{clock, task};
 
-use super::{Values, catalog::Location, file::ValueFile};
+use super::{Unreadable, Values, catalog::Location, file::ValueFile};
 
 /// How much is read from the page cache on a thread that serves others, too.
 const PROMPT_BYTES_MAX: usize = 256 << 10;
@@ -58,7 +58,10 @@ impl Values {
     /// Returns [`Self::read_blocking`] as a function that owns what it needs.
     pub fn reader(&self) -> impl Fn(Reference) -> io::Result<Bytes> + use<> {
         let values = self.clone();
-        move |reference| values.read_blocking(reference).map_err(io::Error::other)
+        move |reference| {
+            let read = values.read_blocking(reference);
+            read.map_err(|_| io::Error::other(values.unreadable(reference)))
+        }
     }
 
     /// Runs a long computation that needs values on another thread. If one is damaged, waits for its
@@ -66,7 +69,7 @@ impl Values {
     ///
     /// # Errors
     /// A value was not repaired in time.
-    pub async fn compute<T, F>(&self, mut work: F) -> Result<T, NotLoaded>
+    pub async fn compute<T, F>(&self, mut work: F) -> Result<T, Unreadable>
     where
         T: Send + 'static,
         F: FnMut(Load<'_>) -> Result<T, NotLoaded> + Send + 'static,
@@ -78,8 +81,11 @@ impl Values {
             let result;
             (result, work) = task::run_blocking(attempt).await;
             match result {
-                Err(NotLoaded(reference)) => self.repaired(reference, &mut deadline).await?,
-                done => return done,
+                Err(NotLoaded(reference)) => {
+                    self.want([reference]);
+                    self.repaired(reference, &mut deadline).await?;
+                }
+                Ok(done) => return Ok(done),
             }
         }
     }
@@ -88,7 +94,7 @@ impl Values {
     ///
     /// # Errors
     /// A value was not repaired in time.
-    pub async fn read(&self, references: &[Reference]) -> Result<Vec<Bytes>, NotLoaded> {
+    pub async fn read(&self, references: &[Reference]) -> Result<Vec<Bytes>, Unreadable> {
         let (mut found, mut deadline) = (Vec::with_capacity(references.len()), None);
         while found.len() < references.len() {
             let rest = self
@@ -96,6 +102,7 @@ impl Values {
                 .await;
             found.extend(rest.into_iter().map_while(Result::ok));
             if let Some(&damaged) = references.get(found.len()) {
+                self.want(references[found.len()..].iter().copied());
                 self.repaired(damaged, &mut deadline).await?;
             }
         }
@@ -137,7 +144,7 @@ impl Values {
     ///
     /// # Errors
     /// A value was not repaired in time.
-    pub async fn load(&self, pairs: &mut (impl Pairs + Send)) -> Result<(), NotLoaded> {
+    pub async fn load(&self, pairs: &mut (impl Pairs + Send)) -> Result<(), Unreadable> {
         let mut slow: Vec<(&mut KeyValue, Reference)> = Vec::new();
         let mut prompt = self.prompt();
         pairs.for_each_pair(&mut |kv| match kv.reference().map(&mut prompt) {
@@ -163,7 +170,7 @@ impl Values {
         &self,
         buffer: &mut [u8],
         gaps: &[(usize, Reference)],
-    ) -> Result<(), NotLoaded> {
+    ) -> Result<(), Unreadable> {
         let (mut offsets, mut slow) = (Vec::new(), Vec::new());
         for &(start, reference) in gaps {
             let gap = &mut buffer[start..start + reference.value_bytes()];
@@ -185,7 +192,7 @@ impl Values {
     }
 
     /// Like [`Self::read`], for a caller that has the versions of the values.
-    async fn read_used(&self, references: &[Reference]) -> Result<Vec<Bytes>, NotLoaded> {
+    async fn read_used(&self, references: &[Reference]) -> Result<Vec<Bytes>, Unreadable> {
         debug_assert!(
             references.iter().all(|it| self.knows(*it)),
             "no value is freed while its version is used"
@@ -198,7 +205,7 @@ impl Values {
         &self,
         reference: Reference,
         deadline: &mut Option<clock::Instant>,
-    ) -> Result<(), NotLoaded> {
+    ) -> Result<(), Unreadable> {
         let deadline = *deadline.get_or_insert_with(|| clock::now() + REPAIR_PATIENCE);
         while clock::now() < deadline {
             clock::sleep(REPAIR_POLL).await;
@@ -206,12 +213,20 @@ impl Values {
                 return Ok(());
             }
         }
-        Err(NotLoaded(reference))
+        Err(self.unreadable(reference))
     }
 
-    /// Whether a value waits for its repair.
-    pub fn is_damaged(&self, reference: Reference) -> bool {
-        self.catalog().is_damaged(reference)
+    /// Waits until none of these values is known to be damaged.
+    ///
+    /// # Errors
+    /// A value was not repaired in time.
+    pub async fn await_repairs(&self, references: &[Reference]) -> Result<(), Unreadable> {
+        let mut deadline = None;
+        self.want(references.iter().copied());
+        for &reference in references.iter().filter(|it| self.is_damaged(**it)) {
+            self.repaired(reference, &mut deadline).await?;
+        }
+        Ok(())
     }
 
     /// Whether a value is here, or will be after a repair.
@@ -239,7 +254,7 @@ impl Values {
     }
 
     /// Asks for a repair if a read has failed.
-    fn checked(
+    pub(super) fn checked(
         &self,
         file: &ValueFile,
         reference: Reference,

@@ -32,6 +32,12 @@ async fn open(disk: &MemoryDisk) -> Result<Values, StorageError> {
     Ok(values)
 }
 
+fn value_files(disk: &MemoryDisk) -> Vec<String> {
+    let mut names = disk.names();
+    names.retain(|name| is_value_file(name));
+    names
+}
+
 fn value_of(revision: i64) -> Bytes {
     format!("{revision:VALUE_BYTES$}").into()
 }
@@ -169,7 +175,10 @@ fn values_of_an_abandoned_transfer_are_freed_by_the_next_one() {
         member.restart().await;
         member.values.note_checkpoint(11);
         member.values.free_abandoned().await.unwrap();
-        assert_eq!(member.disk.names(), [FIRST_FILE, "values-000000000000000a"]);
+        assert_eq!(
+            value_files(&member.disk),
+            [FIRST_FILE, "values-000000000000000a"]
+        );
     });
 }
 
@@ -221,7 +230,7 @@ fn space_is_freed_when_neither_a_view_nor_a_checkpoint_needs_it() {
         );
 
         member.clean(member.state.applied_index()).await.unwrap();
-        assert_eq!(member.disk.names().len(), 1);
+        assert_eq!(value_files(&member.disk).len(), 1);
         assert_eq!(member.unreadable(&member.state), []);
     });
 }
@@ -266,7 +275,7 @@ fn values_stay_in_memory_while_the_disk_is_full() {
                 .is_out_of_space()
         );
         assert!(!member.values.is_congested(), "deletes must go on");
-        assert_eq!(member.disk.names().len(), 0);
+        assert_eq!(value_files(&member.disk).len(), 0);
         assert_eq!(member.unreadable(&member.state), []);
 
         member.disk.set_capacity_bytes(None);
@@ -324,5 +333,89 @@ fn cleaning_ends_although_many_files_have_a_value_that_nobody_repairs() {
         }
         assert!(!member.values.clean().await.unwrap());
         assert_eq!(member.unreadable(&member.state).len(), 9);
+    });
+}
+
+#[test]
+fn a_new_file_never_gets_the_number_of_one_that_was_moved_away() {
+    for also_moved in [None, Some(NUMBERED_FILE)] {
+        run(async {
+            let mut member = Member::with(1, 0..25).await;
+            let moved = value_files(&member.disk);
+            for name in moved.iter().map(String::as_str).chain(also_moved) {
+                member.disk.remove_file(name).unwrap();
+            }
+            member.disk.sync_dir().await.unwrap();
+            let missing = member.restart().await;
+            member.values.note_missing(&missing);
+            member.put(25..50);
+            member.values.write_up_to(i64::MAX).await.unwrap();
+            assert!(value_files(&member.disk).first() > moved.last());
+        });
+    }
+}
+
+#[test]
+fn removed_files_are_written_again_while_they_are_open() {
+    run(async {
+        let mut member = Member::with(1, 0..25).await;
+        member.disk.remove_file(FIRST_FILE).unwrap();
+        member.values.replace_removed().await.unwrap();
+        assert_eq!(member.values.usage().files, 3);
+        assert_eq!(member.restart().await, []);
+        assert_eq!(member.unreadable(&member.state), []);
+    });
+}
+
+#[test]
+fn a_repair_waits_for_the_disk_and_counts_when_it_is_durable() {
+    run(async {
+        let mut member = Member::with(1, 0..50).await;
+        for name in value_files(&member.disk) {
+            member.disk.remove_file(&name).unwrap();
+        }
+        member.disk.sync_dir().await.unwrap();
+        let missing = member.restart().await;
+        let values = member.values.clone();
+        values.note_missing(&missing);
+        assert!(values.lacks_much());
+        values.want([missing[49]]);
+        assert_eq!(values.take_wanted(), [missing[49]]);
+        let named = values.unreadable(missing[49]).name();
+        assert_eq!(named, r#"the value of "49" at revision 51"#);
+        for reference in missing {
+            assert!(values.supply(reference, value_of(reference.id.main)));
+        }
+        assert!(!values.has_room_for_repairs() && !values.lacks_much());
+        let progress = || {
+            (
+                values.usage().unsaved_repairs,
+                values.metrics().repaired.get(),
+            )
+        };
+        assert_eq!(progress(), (50, 0));
+        values.write_repairs().await.unwrap();
+        assert_eq!(progress(), (0, 50));
+        assert_eq!(member.restart().await, []);
+    });
+}
+
+#[test]
+fn an_unreadable_sector_of_the_index_loses_only_its_values() {
+    run(async {
+        let mut member = Member::with(1, []).await;
+        let options = ValueOptions {
+            file_bytes: 1 << 20,
+            ..*member.values.options()
+        };
+        let opened = Values::open(Arc::new(member.disk.clone()), options, Space::default());
+        member.values = opened.await.unwrap();
+        member.put(0..100);
+        member.values.write_up_to(i64::MAX).await.unwrap();
+        member.disk.set_unreadable(FIRST_FILE, 600);
+        // A sector has 15 entries, and parts of two others.
+        let missing = member.restart().await;
+        assert_eq!(missing.len(), 17);
+        assert_eq!(member.unreadable(&member.state), missing);
     });
 }

@@ -51,7 +51,7 @@ impl Values {
     }
 
     /// Whether the unwritten values exceed this percentage of a file, beyond the backlog.
-    fn lags(&self, percent: u64) -> bool {
+    pub(super) fn lags(&self, percent: u64) -> bool {
         let bytes = self.unwritten_bytes();
         let bytes = bytes.saturating_sub(self.0.backlog_bytes.load(Relaxed));
         bytes > self.0.options.file_bytes.saturating_mul(percent) / 100
@@ -85,6 +85,16 @@ impl Values {
     /// As [`Self::make_room`].
     pub async fn write_next(&self) -> Result<(), StorageError> {
         self.write_if(Self::uses_files, i64::MAX).await.map(drop)
+    }
+
+    /// Writes the values that are repaired only in memory.
+    ///
+    /// # Errors
+    /// As [`Self::make_room`].
+    pub async fn write_repairs(&self) -> Result<(), StorageError> {
+        let is_due = |values: &Self| values.usage().unsaved_repairs > 0;
+        while self.write_if(is_due, i64::MAX).await? {}
+        Ok(())
     }
 
     /// Writes all values up to the revision of a checkpoint. They are durable on return.
@@ -154,9 +164,7 @@ impl Values {
         disk: &dyn Disk,
         batch: &Batch,
     ) -> Result<(), StorageError> {
-        let number = self.change().next_number();
-        let number = number.ok_or_else(|| io::Error::other("all numbers of value files were used"));
-        let number = number.context("write to", &disk.path(""))?;
+        let number = self.next_number(disk).await?;
         let name = file::name(number);
         let temporary = format!("{name}{TEMPORARY_SUFFIX}");
         let path = disk.path(&temporary);
@@ -179,9 +187,21 @@ impl Values {
         let file = ValueFile::new(number, disk.path(&name), bytes, file);
         self.change().add_file(file, &index);
         for values in index.chunks(LOOKUPS_AT_A_TIME) {
-            self.change().move_to(number, values);
+            let repaired = self.change().move_to(number, values);
+            self.0.metrics.repaired.add(repaired as u64);
         }
         Ok(())
+    }
+
+    async fn next_number(&self, disk: &dyn Disk) -> Result<u32, StorageError> {
+        loop {
+            if let Some(number) = self.change().numbers.take() {
+                return Ok(number);
+            }
+            let numbers = self.catalog().numbers;
+            let highest = numbers.reserve(disk).await?;
+            self.change().numbers.note_reserved(highest);
+        }
     }
 
     /// Returns the size of the file. It is durable on return.

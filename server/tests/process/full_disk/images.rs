@@ -21,7 +21,7 @@ const PIECES_BYTES: [u64; 3] = [16 << 20, 256 << 10, 4 << 10];
 
 /// Creates an image with a file system of this type and mounts it. If this is not possible, prints
 /// that the test is skipped and returns `None`.
-fn mounted<'a>(directory: &Path, place: &'a Path, kind: &str) -> Option<Mounted<'a>> {
+pub(crate) fn mounted<'a>(directory: &Path, place: &'a Path, kind: &str) -> Option<Mounted<'a>> {
     if !rustix::process::geteuid().is_root() {
         skipped(&format!("{kind}: only root can mount an image"));
         return None;

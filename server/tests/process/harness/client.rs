@@ -156,8 +156,19 @@ impl Client {
     /// Watches all keys with this prefix, starting at a revision (0: the next one). Returns when
     /// the server has created the watcher. The watch is not resumed after a failure.
     pub(crate) async fn watch(&self, prefix: &str, from: i64) -> Result<Watch, Status> {
+        self.watch_with(prefix, from, false).await
+    }
+
+    /// Like [`Self::watch`], with or without the previous values.
+    pub(crate) async fn watch_with(
+        &self,
+        prefix: &str,
+        from: i64,
+        prev_kv: bool,
+    ) -> Result<Watch, Status> {
         let (key, range_end) = prefix_range(prefix);
         let create = WatchCreateRequest {
+            prev_kv,
             key,
             range_end,
             start_revision: from,

@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(20);
 const STABLE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Creates a cluster of `count` running members, and one more member that has not started.
-pub(super) async fn with_spare(directory: &std::path::Path, count: usize) -> Cluster {
+pub(crate) async fn with_spare(directory: &std::path::Path, count: usize) -> Cluster {
     let ports = Port::pairs(count + 1);
     let mut cluster = Cluster::new(QUORATE.as_ref(), directory, ports, FAST);
     let founders = &cluster.members[..count];
@@ -182,7 +182,7 @@ fn a_majority_is_not_removed_by_force() {
 }
 
 /// Adds the second member to the first one with this URL. Returns its ID.
-pub(super) async fn add_second(cluster: &mut Cluster, url: String, is_learner: bool) -> u64 {
+pub(crate) async fn add_second(cluster: &mut Cluster, url: String, is_learner: bool) -> u64 {
     let client = cluster.members[0].client().clone();
     let add = MemberAddRequest {
         peer_ur_ls: vec![url.clone()],

@@ -1,7 +1,7 @@
 //! Runs the checks of docs/etcd/membership.md §1 against Quorate and, if it is available, etcd.
 
 mod joins;
-mod machines;
+pub(crate) mod machines;
 
 use std::{
     fs,

@@ -13,6 +13,7 @@ use std::{
 
 use axum::{
     Router,
+    body::Body,
     extract::{Request, State},
     response::{IntoResponse as _, Response},
 };
@@ -32,6 +33,8 @@ use crate::{
 
 const LIMIT: Duration = Duration::from_secs(60);
 
+const SLOW_BYTES_PER_S: f64 = 30_000.0;
+
 /// The objects of one bucket. Like some providers, the server has no bulk delete.
 #[derive(Default)]
 struct Objects {
@@ -39,6 +42,8 @@ struct Objects {
     refuses_deletes: AtomicBool,
     /// Whether the permissions cover only prefixes that are not percent-encoded.
     refuses_encoded: AtomicBool,
+    /// Whether uploads are read at [`SLOW_BYTES_PER_S`].
+    is_slow: AtomicBool,
 }
 
 struct Bucket {
@@ -47,10 +52,23 @@ struct Bucket {
     scheme: &'static str,
 }
 
+async fn receive(mut body: Body, is_slow: bool) -> Bytes {
+    let mut all = Vec::new();
+    while let Some(Ok(frame)) = body.frame().await {
+        let data = frame.into_data().unwrap_or_default();
+        for part in data.chunks(4096).filter(|_| is_slow) {
+            let time = Duration::from_secs_f64(part.len() as f64 / SLOW_BYTES_PER_S);
+            tokio::time::sleep(time).await;
+        }
+        all.extend(data);
+    }
+    all.into()
+}
+
 async fn answer(State(objects): State<Arc<Objects>>, request: Request) -> Response {
     let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let (head, body) = request.into_parts();
-    let body = body.collect().await.expect("a body").to_bytes();
+    let body = receive(body, objects.is_slow.load(Relaxed)).await;
     let key = head.uri.path().strip_prefix("/bucket/").map(decode);
     let mut all = objects.all.lock().expect("no panic");
     let tag = (header::ETAG, "1".to_owned());
@@ -222,6 +240,23 @@ fn foreign_objects_stay_and_old_backups_are_removed_one_by_one() {
             .await
             .expect("valid backups");
         assert!(foreign.iter().all(|key| !bucket.keys(key).is_empty()));
+    });
+}
+
+#[test]
+fn an_upload_of_more_than_half_a_minute_finishes() {
+    run(async |directory| {
+        let bucket = Bucket::start(None).await;
+        let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let member = &mut cluster.members[0];
+        let put = member.client().put("k", vec![7; 1 << 20]).await;
+        put.expect("a leader");
+        member.kill();
+        bucket.objects.is_slow.store(true, Relaxed);
+        let _process = bucket.back_up(member, "s3://bucket/main").await;
+        let is_written = async || member.log().contains("full backup written").then_some(());
+        eventually("a backup", 2 * LIMIT, is_written).await;
+        assert!(!member.log().contains("backup failed"));
     });
 }
 

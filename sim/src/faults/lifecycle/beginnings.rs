@@ -57,21 +57,26 @@ impl Injector {
                 self.switch_off(number);
             }
         }
-        self.found_restored((data, earlier), promised, bumps, founders)
-            .await;
+        self.found_restored(
+            (data, earlier),
+            (Procedure::Restored, promised),
+            bumps,
+            founders,
+        )
+        .await;
     }
 
     /// Starts the first machines as a new cluster, with a snapshot or an earlier one.
     pub(super) async fn found_restored(
         &self,
         (data, earlier): (Import, Import),
-        promised: i64,
+        (how, promised): (Procedure, i64),
         bumps: bool,
         founders: &[Founder],
     ) {
         let flags = Flags::new(Start::New((1..=founders.len() as u64).collect()));
         let state = self.restored(1, &flags, &data, bumps).state().clone();
-        let lineage = self.begin(Procedure::Restored, promised, &state, FOUNDING_INDEX);
+        let lineage = self.begin(how, promised, &state, FOUNDING_INDEX);
         let voters = numbers(state.members());
         let recorder = &lineage.recorder;
         recorder.members_changed(FOUNDING_INDEX, voters, Vec::new());
@@ -153,7 +158,7 @@ impl Injector {
     pub(super) async fn force_member(&self, number: u64) -> bool {
         let member = self.cluster.member(number);
         member.disk().power_on();
-        let state = server::stored_state("".into(), Arc::new(member.disk().clone())).await;
+        let state = server::stored_state("".into(), Arc::new(member.disk().clone()), &[]).await;
         let (found, state, values) = state.expect("the directory has been read before");
         let state = with_all_values(&state, &values);
         let (Some(flags), Some(_)) = (member.flags(), state.members().get(found.member_id)) else {

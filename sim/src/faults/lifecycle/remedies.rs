@@ -1,17 +1,18 @@
 //! The operator of a plan without a budget. A supervisor starts each member that exits. After the last
 //! fault, the operator does what the errors of these members say, and nothing else.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{Import, StateMachine, View, alarm::AlarmKind, members::Members};
-use quorate_server::server;
+use quorate_runtime::disk::Disk;
+use quorate_server::server::{self, Losses, SalvageError, Salvaged};
 use quorate_snapshot::Export;
 
 use super::{Injector, POLL, beginnings::read_back, numbers};
 use crate::{
     cluster::{Flags, Remedy, Start},
-    history::ProcessEvent,
+    history::{Procedure, ProcessEvent},
     plan::{AlarmName, Founder},
 };
 
@@ -85,7 +86,7 @@ impl Injector {
                 continue;
             }
             if !was_sound && values_due.take_if(|due| now() > *due).is_some() {
-                self.restore_backup().await;
+                self.salvage(&self.stop_survivors()).await;
                 worked_at = now();
                 continue;
             }
@@ -199,25 +200,30 @@ impl Injector {
         is_lost(&voters) || is_lost(&self.cluster.lineage().recorder.last_voters())
     }
 
-    /// Goes on with the newest directory that can be read, or else with the backup.
-    async fn recover_majority(&self) {
-        let mut machines: Vec<u64> = (1..=self.cluster.len()).collect();
-        // A directory cannot be read without the values that its log needs.
-        machines.retain(|it| !self.is_dead(*it) && !self.plan.may_lose_values());
+    /// Switches all machines off, and returns those that were not lost before.
+    fn stop_survivors(&self) -> Vec<u64> {
+        let machines = (1..=self.cluster.len()).filter(|it| !self.is_dead(*it));
+        let machines = machines.collect();
         self.switch_all_off();
-        let mut survivors = Vec::new();
-        for number in machines {
+        machines
+    }
+
+    /// Goes on with the newest directory that can be read, or else with what is left of all.
+    async fn recover_majority(&self) {
+        let (machines, mut survivors) = (self.stop_survivors(), Vec::new());
+        // A directory cannot be read without the values that its log needs.
+        for &number in machines.iter().filter(|_| !self.plan.may_lose_values()) {
             let member = self.cluster.member(number);
             member.disk().power_on();
             let disk = Arc::new(member.disk().clone());
-            if let Ok((found, state, _)) = server::stored_state("".into(), disk).await
+            if let Ok((found, state, _)) = server::stored_state("".into(), disk, &[]).await
                 && state.members().get(found.member_id).is_some()
             {
                 survivors.push((found.last, number));
             }
         }
         let Some((_, number)) = survivors.into_iter().max() else {
-            return self.restore_backup().await;
+            return self.salvage(&machines).await;
         };
         // After a start without the flag, it has an effect again.
         if let Some(flags) = self
@@ -234,12 +240,44 @@ impl Injector {
         self.force_member(number).await;
     }
 
-    async fn restore_backup(&self) {
-        self.switch_all_off();
-        let backup = self.backup().clone().expect("each lineage has one");
-        let promised = backup.revision;
-        let data = (backup.clone(), backup);
-        self.found_restored(data, promised, false, &[Founder::Restored])
+    /// Restores what is left in the directories, or the backup if that is nothing.
+    async fn salvage(&self, machines: &[u64]) {
+        let mut directories: Vec<(PathBuf, Arc<dyn Disk>)> = Vec::new();
+        for &number in machines {
+            let disk = self.cluster.member(number).disk().clone();
+            disk.power_on();
+            if disk.has_file("member/log-") {
+                directories.push((number.to_string().into(), Arc::new(disk)));
+            }
+        }
+        let salvaged = loop {
+            match server::salvage(directories.clone()).await {
+                Err(SalvageError::Unrelated { directory, .. }) => {
+                    directories.retain(|(path, _)| *path != directory);
+                }
+                Err(SalvageError::NothingLeft) => break None,
+                salvaged => break Some(salvaged.expect("the disks work again")),
+            }
+        };
+        let (how, data) = match salvaged {
+            None => (Procedure::Restored, self.backup().clone()),
+            Some(Salvaged {
+                state,
+                values,
+                losses,
+            }) => {
+                let export = Export::new(&state).expect("names of users and roles are short");
+                let read = move |reference| values.read(reference).map_err(io::Error::other);
+                let data = read_back(export.with_values(Arc::new(read)));
+                match losses == Losses::default() {
+                    true => (Procedure::SalvagedWhole, Some(data)),
+                    false => (Procedure::Salvaged, Some(data)),
+                }
+            }
+        };
+        let data = data.expect("each lineage has a backup");
+        let promised = (how, data.revision);
+        self.found_restored((data.clone(), data), promised, false, &[Founder::Restored])
             .await;
     }
 }

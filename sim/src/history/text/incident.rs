@@ -94,6 +94,7 @@ text_form!(DiskFault {
     HasOldCopy = "it has an older copy of its directory",
     ReadsFail(percent) = "reads are slow, and {} percent fail",
     ValuesRot(count) = "bits flip in {} values",
+    HasBadSector(file) = "has a bad sector in {}",
     LosesFile(file) = "the file {} is lost",
 });
 

@@ -68,6 +68,8 @@ text_form!(struct Beginning { how, parent, promised, revision, kvs } = "{} from=
 text_form!(Procedure {
     TakenOver = "taken-over",
     Restored = "restored",
+    Salvaged = "salvaged",
+    SalvagedWhole = "wholly-salvaged",
     Forced = "forced",
     Founded(member) = "founded-by-n{}",
 });

@@ -32,6 +32,9 @@ impl Fault {
                 target, down_ms, ..
             } => ("rot-values", down_ms, vec![target]),
             Self::LoseValueFile { target, down_ms } => ("lose-value-file", down_ms, vec![target]),
+            Self::HarmValueFiles { target, for_ms, .. } => {
+                ("harm-value-files", for_ms, vec![target])
+            }
             Self::WipeDisk {
                 target,
                 down_ms,
@@ -208,6 +211,7 @@ impl Fault {
             self,
             Self::BitRot { .. }
                 | Self::LoseValueFile { .. }
+                | Self::HarmValueFiles { .. }
                 | Self::WipeDisk { .. }
                 | Self::OldCopy { .. }
         )

@@ -4,10 +4,13 @@
 //! compacted and freed the value. Their checkpoints are then newer than the entry, so this member
 //! fetches one, and continues with its state. Raft is not told: it passes the entries in between as
 //! usual, and they are skipped. A checkpoint has only committed entries, so that changes no result.
+//!
+//! A member without peers has nobody to wait for, so it stops.
 
 use std::io;
 
-use quorate_core::{probe, values::NotLoaded};
+use quorate_core::probe;
+use quorate_storage::Unreadable;
 
 use super::{Applier, StoredSnapshot};
 use crate::replica::DecodedProposal;
@@ -26,14 +29,15 @@ impl Applier {
     pub(super) async fn overcome(
         &self,
         proposal: &DecodedProposal,
-        missing: NotLoaded,
+        missing: Unreadable,
     ) -> io::Result<()> {
         probe!(ApplyWaitsForRepair);
         let index = proposal.entry.index;
         tracing::error!(
             index,
-            revision = missing.0.id.main,
-            "an entry needs a damaged value, and waits for another member; if there is none, restore a backup"
+            value = missing.name(),
+            "an entry needs a damaged value, and waits for another member; start those that are down; if \
+             none has the value, stop all, and use `quorate export --salvage`"
         );
         loop {
             if let Some(snapshot) = self.find_snapshot(index).await {
@@ -43,8 +47,14 @@ impl Applier {
                 return Ok(());
             }
             // Each attempt waits a while for the repair.
-            if self.replica.apply(proposal).await.is_ok() {
-                return Ok(());
+            match self.replica.apply(proposal).await {
+                Ok(()) => return Ok(()),
+                Err(missing) if missing.is_lasting && self.peers.others().is_empty() => {
+                    let value = missing.name();
+                    let cause = format!("entry {index} needs {value}, which is damaged");
+                    return Err(io::Error::other(cause));
+                }
+                Err(_) => {}
             }
         }
     }

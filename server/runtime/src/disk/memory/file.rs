@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::{
     MemoryDisk, State, SyncMark, Turn,
-    inode::{Change, Inode},
+    inode::{Change, Inode, SECTOR_BYTES},
     lock,
 };
 use crate::disk::{DiskFile, DiskFuture};
@@ -73,6 +73,10 @@ impl MemoryFile {
         let inode = lock(&self.inode);
         let start = inode.cached.len().min(offset as usize);
         let end = inode.cached.len().min(start + len);
+        let sectors = start as u64 / SECTOR_BYTES..(end as u64).div_ceil(SECTOR_BYTES);
+        if inode.unreadable.is_some_and(|it| sectors.contains(&it)) {
+            return Err(rustix::io::Errno::IO.into());
+        }
         Ok(Bytes::copy_from_slice(&inode.cached[start..end]))
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::RandomBelow;
 
 /// Unit that a power failure does not split.
-const SECTOR_BYTES: u64 = 512;
+pub(super) const SECTOR_BYTES: u64 = 512;
 
 #[derive(Default)]
 pub(super) struct Inode {
@@ -16,6 +16,8 @@ pub(super) struct Inode {
     pub(super) durable: Vec<u8>,
     /// Changes that are not durable, with their sequence numbers.
     pub(super) unsynced: Vec<(u64, Change)>,
+    /// The number of a sector whose reads fail.
+    pub(super) unreadable: Option<u64>,
 }
 
 pub(super) enum Change {
@@ -44,7 +46,7 @@ impl Inode {
         Self {
             cached: content.clone(),
             durable: content,
-            unsynced: Vec::new(),
+            ..Self::default()
         }
     }
 

@@ -186,6 +186,13 @@ impl MemoryDisk {
         true
     }
 
+    /// Makes reads of the sector with this offset fail with EIO.
+    pub fn set_unreadable(&self, name: &str, offset: u64) {
+        if let Some(inode) = self.lock().names.get(name) {
+            lock(inode).unreadable = Some(offset / inode::SECTOR_BYTES);
+        }
+    }
+
     /// Returns the content of a file, including unsynced data, or `None` if it does not exist.
     pub fn content(&self, name: &str) -> Option<Vec<u8>> {
         self.lock()

@@ -5,10 +5,10 @@ use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, k
 use quorate_core::{
     kv::{Event, KeyValue},
     selection::Pair,
-    values::{NotLoaded, Reference},
+    values::Reference,
 };
 use quorate_proto::{mvccpb::event::EventType, pair};
-use quorate_storage::Values;
+use quorate_storage::{Unreadable, Values};
 
 /// Numbers of the fields of an event in `kv.proto`.
 mod field {
@@ -32,7 +32,7 @@ pub(in crate::api) struct Buffer {
 
 impl Step {
     /// Fills the gaps. The [`Encoding`](super::Encoding) keeps their values until its next step.
-    pub(in crate::api) async fn complete(self, values: &Values) -> Result<Bytes, NotLoaded> {
+    pub(in crate::api) async fn complete(self, values: &Values) -> Result<Bytes, Unreadable> {
         match self {
             Self::Shared(value) => Ok(value),
             Self::Encoded(Buffer { mut bytes, gaps }) => {
@@ -158,6 +158,10 @@ impl<'a> From<&'a Event> for EventFields<'a> {
 }
 
 impl EventFields<'_> {
+    pub(super) fn references(&self) -> impl Iterator<Item = Reference> + use<> {
+        (self.kv.stored.into_iter()).chain(self.prev.and_then(|it| it.stored))
+    }
+
     pub(super) fn size(&self, field: u32) -> Size {
         self.content().in_field(field)
     }

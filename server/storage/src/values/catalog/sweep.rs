@@ -34,7 +34,7 @@ impl Places {
         }
         let reference = entry.reference();
         let is_later = reference.id.main > sweep.revision;
-        let is_in_file = entry.file != Entry::NO_FILE && !self.damaged.contains(&reference);
+        let is_in_file = entry.file != Entry::NO_FILE && !self.damaged.contains_key(&reference);
         match entry.need {
             _ if reference.id.main > sweep.kept_revision => Verdict::Free,
             _ if is_later && self.unwritten.contains_key(&reference) => Verdict::Keep,

@@ -1,0 +1,95 @@
+//! Finds out whether the cluster can do without a member whose disk is full.
+//!
+//! If it can, that member fails alone and raises no alarm. It then uses up the reserve of its log, and cannot
+//! apply the deletes that would free its space. So members whose disks fill at about the same time must
+//! still raise the alarm at once: another one counts only if it has plenty of space.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use quorate_proto::insight::{ReportRequest, ReportResponse};
+use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
+use quorate_runtime::clock::{self, Instant};
+
+/// Plenty of space is this much beside that for a checkpoint. Half of it may be reserved for cleaning.
+const PLENTY_BYTES: u64 = 512 << 20;
+
+/// How often the others are asked. They have half an election timeout for their answers.
+const ASK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A member that has failed alone raises the alarm after this many bad answers in a row. One may be late.
+const DOUBTS_MAX: u32 = 2;
+
+/// What a full disk means for the cluster.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FullDisk {
+    /// Its member has no vote, or a majority of the voters works and has plenty of space.
+    FailsAlone,
+    /// Its member is needed, and raises the alarm.
+    StopsAll,
+}
+
+pub(super) struct Others {
+    replica: Arc<Replica>,
+    consensus: Consensus,
+    peers: Arc<Peers>,
+    asked_at: Option<Instant>,
+    /// The number of bad answers that are still tolerated; 0 if this member is needed.
+    credit: u32,
+}
+
+impl Others {
+    pub(super) fn new(replica: Arc<Replica>, consensus: Consensus, peers: Arc<Peers>) -> Self {
+        Self {
+            replica,
+            consensus,
+            peers,
+            asked_at: None,
+            credit: 0,
+        }
+    }
+
+    /// Call this regularly, also while there is space, so that no old answer is used.
+    pub(super) async fn judge(&mut self, is_full: bool) -> Option<FullDisk> {
+        if !is_full {
+            (self.asked_at, self.credit) = (None, 0);
+            return None;
+        }
+        if self.asked_at.is_none_or(|at| at.elapsed() >= ASK_INTERVAL) {
+            self.credit = match self.ask().await {
+                true => DOUBTS_MAX,
+                false => self.credit.saturating_sub(1),
+            };
+            self.asked_at = Some(clock::now());
+        }
+        Some(match self.credit {
+            0 => FullDisk::StopsAll,
+            _ => FullDisk::FailsAlone,
+        })
+    }
+
+    async fn ask(&self) -> bool {
+        let voters: Vec<u64> = (self.replica).with_state(|it| it.members().voters().collect());
+        let own_id = self.consensus.member_id();
+        if !voters.contains(&own_id) {
+            return true;
+        }
+        let ask = |id: u64| async move {
+            let mut rpc = self.peers.get(id)?.rpc();
+            let answer = rpc.report(ReportRequest { hash_revision: 0 });
+            let answer = clock::timeout(self.consensus.election_timeout() / 2, answer).await;
+            Some(answer.ok()?.ok()?.into_inner())
+        };
+        let others = voters.iter().copied().filter(|id| *id != own_id);
+        let answers = join_all(others.map(ask)).await;
+        let able = answers.iter().flatten().filter(|it| is_able(it));
+        2 * able.count() > voters.len()
+    }
+}
+
+fn is_able(report: &ReportResponse) -> bool {
+    report.details.as_ref().is_some_and(|it| {
+        let needed_bytes = PLENTY_BYTES.saturating_add(it.memory_bytes);
+        it.disk_free_bytes >= Some(needed_bytes) && !it.is_disk_full && it.disk_trouble.is_empty()
+    })
+}

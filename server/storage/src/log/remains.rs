@@ -1,0 +1,213 @@
+//! What can still be read of damaged logs, and which of it continues a state.
+
+use std::collections::BTreeMap;
+
+use quorate_runtime::disk::Disk;
+
+use super::{
+    LogEntry, LogPosition,
+    batch::decode_records,
+    record::Record,
+    segment::segment_sequence,
+    synced,
+    walk::{DamagedHeader, Walk},
+};
+use crate::error::{Context as _, StorageError};
+
+/// The readable entries of one or more members with the same history.
+#[derive(Debug, Default)]
+pub struct Remains {
+    /// The entries of each run have followed each other in one log.
+    runs: Vec<Vec<LogEntry>>,
+    /// For each term, the highest index that is known to be committed.
+    committed: BTreeMap<u64, u64>,
+    /// The last entry that is known to have been in a log.
+    last: Option<LogPosition>,
+}
+
+impl Remains {
+    /// Reads a log, except for the entries before `first_index`. Also returns whether its end is lost, so that
+    /// it may have had further entries. Blocks the thread, and may remove a damaged file `synced`.
+    ///
+    /// # Errors
+    /// Those that are no damage.
+    pub async fn read(disk: &dyn Disk, first_index: u64) -> Result<(Self, bool), StorageError> {
+        let names = disk.list().await.context("list", &disk.path(""))?;
+        let sequences: Vec<u64> = names.iter().filter_map(|it| segment_sequence(it)).collect();
+        let mut walk = Walk::new(disk, &sequences, DamagedHeader::Guess).await;
+        let (mut remains, mut is_end_known) = (Self::default(), false);
+        while let Some(visited) = walk.next().await? {
+            if visited.follows_gap {
+                remains.runs.push(Vec::new());
+                is_end_known = false;
+            }
+            for record in decode_records(visited.batch.body).unwrap_or_default() {
+                is_end_known |= matches!(record, Record::Entry(_) | Record::State(_));
+                remains.follow(record, first_index);
+            }
+        }
+        let acknowledged = synced::recover(disk).await?;
+        let is_behind = walk.link.is_none_or(|next| next.number <= acknowledged);
+        let has_lost_end = !is_end_known || is_behind || walk.has_passed_damage;
+        Ok((remains, has_lost_end))
+    }
+
+    fn follow(&mut self, record: Record, first_index: u64) {
+        match record {
+            Record::Entry(entry) => self.append(entry, first_index),
+            Record::Truncate { from } => self.truncate(from),
+            Record::Committed(position) | Record::Purge(position) => self.note_committed(position),
+            Record::State(state) => {
+                let known = state.committed.into_iter().chain(state.purged);
+                known.for_each(|position| self.note_committed(position));
+                if let Some(index) = state.next_index.and_then(|next| next.checked_sub(1)) {
+                    self.truncate(index + 1);
+                    // If the entry is lost, its term may be higher.
+                    let term = self.last.map_or(0, |last| last.term);
+                    self.last = Some(LogPosition { term, index });
+                }
+            }
+            Record::Vote(_) => {}
+        }
+    }
+
+    fn append(&mut self, entry: LogEntry, first_index: u64) {
+        let previous = self.runs.last().and_then(|run| run.last());
+        if previous.is_none_or(|it| it.index + 1 != entry.index) {
+            // The record of a truncation may be lost.
+            self.truncate(entry.index);
+            self.runs.retain(|run| !run.is_empty());
+            self.runs.push(Vec::new());
+        }
+        self.last = Some(entry.position());
+        if let Some(run) = self.runs.last_mut().filter(|_| entry.index >= first_index) {
+            run.push(entry);
+        }
+    }
+
+    fn truncate(&mut self, from: u64) {
+        for run in &mut self.runs {
+            run.truncate(run.partition_point(|entry| entry.index < from));
+        }
+        if self.last.is_some_and(|last| last.index >= from) {
+            let kept = self.runs.iter().filter_map(|run| run.last());
+            self.last = kept.map(LogEntry::position).max();
+        }
+    }
+
+    /// Records that an entry is committed, for example because a checkpoint ends with it.
+    pub fn note_committed(&mut self, position: LogPosition) {
+        let index = self.committed.entry(position.term).or_default();
+        *index = position.index.max(*index);
+    }
+
+    /// Adds the remains of another log.
+    pub fn merge(&mut self, other: Self) {
+        self.last = self.last.max(other.last);
+        self.runs.extend(other.runs);
+        for (term, index) in other.committed {
+            self.note_committed(LogPosition { term, index });
+        }
+    }
+
+    /// The last entry that is known to have existed.
+    pub fn last(&self) -> Option<LogPosition> {
+        let committed = self.committed.last_key_value();
+        (self.last).max(committed.map(|(&term, &index)| LogPosition { term, index }))
+    }
+
+    /// Returns entries that follow a state which ends at `reached`; none if there are no more.
+    ///
+    /// Committed entries come first, from whichever log has them. Then come those of the most advanced log,
+    /// unless a later leader may have replaced them. That cannot happen if the state `has_one_voter`.
+    pub fn after(&self, reached: Option<LogPosition>, has_one_voter: bool) -> &[LogEntry] {
+        let next = reached.map_or(0, LogPosition::entry_index);
+        let split = self.runs.iter().filter_map(|run| {
+            let (before, rest) = run.split_at(run.partition_point(|entry| entry.index < next));
+            (rest.first()?.index == next).then(|| (before.last(), rest))
+        });
+        let marks = self.committed_with_predecessors();
+        let is_committed = |it: &LogEntry| marks.get(&it.term) >= Some(&it.index);
+        let committed = (split.clone())
+            .find_map(|(_, rest)| rest.iter().rposition(is_committed).map(|at| &rest[..=at]));
+        let last = |rest: &[LogEntry]| rest.last().map(LogEntry::position);
+        let is_current =
+            |rest: &[LogEntry]| last(rest).map(|it| it.term) >= self.last().map(|it| it.term);
+        let joining = split.filter(|(before, rest)| match before {
+            Some(before) => Some(before.position()) == reached,
+            None => has_one_voter || reached.is_none_or(|it| it.term == rest[0].term),
+        });
+        let newest = joining.map(|(_, rest)| rest).max_by_key(|rest| last(rest));
+        let uncommitted = newest.filter(|rest| has_one_voter || is_current(rest));
+        committed.or(uncommitted).unwrap_or_default()
+    }
+
+    /// Completes `committed`: whatever precedes a committed entry in a log is committed, too.
+    fn committed_with_predecessors(&self) -> BTreeMap<u64, u64> {
+        let mut marks = self.committed.clone();
+        let mut runs: Vec<&Vec<LogEntry>> = self.runs.iter().collect();
+        runs.sort_by_key(|run| run.first().map(|entry| entry.index));
+        for run in runs.into_iter().rev() {
+            let last = (run.iter()).rposition(|it| marks.get(&it.term) >= Some(&it.index));
+            for entry in &run[..last.unwrap_or(0)] {
+                let index = marks.entry(entry.term).or_default();
+                *index = entry.index.max(*index);
+            }
+        }
+        marks
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    fn at(term: u64, index: u64) -> LogPosition {
+        LogPosition { term, index }
+    }
+
+    /// Each run has its first index, and the terms of its entries.
+    fn remains(runs: &[(u64, &[u64])], committed: LogPosition) -> Remains {
+        let mut all = Remains::default();
+        for (first, terms) in runs {
+            let mut one = Remains::default();
+            for (index, &term) in (*first..).zip(*terms) {
+                let payload = Bytes::new();
+                let entry = LogEntry {
+                    index,
+                    term,
+                    payload,
+                };
+                one.append(entry, 0);
+            }
+            all.merge(one);
+        }
+        all.note_committed(committed);
+        all
+    }
+
+    fn reach(remains: &Remains, has_one_voter: bool) -> Option<LogPosition> {
+        let mut reached = None;
+        while let Some(last) = remains.after(reached, has_one_voter).last() {
+            reached = Some(last.position());
+        }
+        reached
+    }
+
+    #[test]
+    fn logs_fill_the_gaps_of_each_other() {
+        let runs: [(u64, &[u64]); 3] = [(0, &[1, 2]), (3, &[2, 3, 3]), (1, &[2, 2])];
+        assert_eq!(reach(&remains(&runs, at(3, 4)), false), Some(at(3, 5)));
+        assert_eq!(reach(&remains(&runs[..2], at(2, 3)), false), Some(at(2, 1)));
+    }
+
+    #[test]
+    fn entries_that_a_later_leader_may_have_replaced_are_not_used() {
+        let runs: [(u64, &[u64]); 2] = [(0, &[1, 2, 2, 2]), (5, &[3])];
+        assert_eq!(reach(&remains(&runs, at(2, 1)), false), Some(at(2, 1)));
+        assert_eq!(reach(&remains(&runs, at(2, 1)), true), Some(at(2, 3)));
+        assert_eq!(reach(&remains(&runs[..1], at(2, 1)), false), Some(at(2, 3)));
+    }
+}

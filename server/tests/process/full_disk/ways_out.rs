@@ -1,0 +1,128 @@
+//! A full disk stops no more than it must, and deletes make room on it.
+
+use std::io::Write as _;
+
+use quorate_proto::etcdserverpb::DefragmentRequest;
+
+use super::*;
+use crate::{
+    harness::{FAST, Member},
+    membership::machines::{add_second, with_spare},
+};
+
+/// Takes all free space, as another program would.
+fn fill(place: &Path) {
+    let mut file = fs::File::create(place.join("filler")).expect("a file");
+    let written = (0..1 << 20).try_for_each(|_| file.write_all(&[1; 4096]));
+    written.expect_err("the disk is small");
+}
+
+/// Writes more than fits on the disk of `full`. That member must fail visibly, and catch up on a larger disk.
+async fn fails_alone(sound: &Member, full: &Member, mounted: &Mounted<'_>) {
+    is_prepared(&full.data_dir()).await;
+    let (client, value) = (sound.client(), "x".repeat(VALUE_BYTES));
+    let mut acknowledged = BTreeMap::new();
+    for number in 0..PUTS_MAX / 2 {
+        let key = format!("k/{number:04}");
+        // The member may have to hand over its leadership.
+        let put = async || match client.put(&key, &value).await {
+            Err(refused) if refused.code() != Code::ResourceExhausted => None,
+            put => Some(put.expect("there is no alarm")),
+        };
+        acknowledged.insert(key.clone(), eventually("a put", LIMIT, put).await);
+    }
+    full.wait_for_log("the other members go on without this one")
+        .await;
+    let (status, page) = full.client().http_get("/readyz/disk").await;
+    assert!(status.contains("503") && page.contains("full"), "{page}");
+    let refused = full.client().put("a", "b").await.expect_err("refused");
+    assert_eq!(refused.code(), Code::Unavailable, "{refused}");
+
+    mounted.resize(LOG_MIB + 400);
+    acknowledged.insert("k/after".to_owned(), put_is_taken(client).await);
+    let applied = sound.serves().await.raft_applied_index;
+    full.wait_until_applied(applied).await;
+    for (key, revision) in acknowledged {
+        let kvs = full.client().local(&key).await.expect("it answers");
+        let found: Vec<_> = (kvs.iter().map(|kv| (kv.mod_revision, kv.value.len()))).collect();
+        assert_eq!(found, [(revision, VALUE_BYTES)], "{key}");
+    }
+}
+
+#[test]
+fn one_of_three_members_fails_alone() {
+    run(async |directory| {
+        let data_dir = directory.join("m3");
+        let Some(mounted) = Mounted::new(&data_dir, LOG_MIB + 8) else {
+            return;
+        };
+        let cluster = Cluster::start(&directory, 3, FAST).await;
+        fails_alone(&cluster.members[0], &cluster.members[2], &mounted).await;
+        put_is_taken(cluster.members[2].client()).await;
+        drop(cluster);
+    });
+}
+
+#[test]
+fn a_learner_fails_alone() {
+    run(async |directory| {
+        let data_dir = directory.join("m2");
+        let Some(mounted) = Mounted::new(&data_dir, LOG_MIB + 8) else {
+            return;
+        };
+        let mut cluster = with_spare(&directory, 1).await;
+        let url = cluster.members[1].peer_url();
+        add_second(&mut cluster, url, true).await;
+        cluster.members[1].start();
+        cluster.wait_until_caught_up().await;
+        fails_alone(&cluster.members[0], &cluster.members[1], &mounted).await;
+        drop(cluster);
+    });
+}
+
+#[test]
+fn deleting_frees_a_disk_that_another_program_has_filled() {
+    run(async |directory| {
+        let data_dir = directory.join("m1");
+        let Some(_mounted) = Mounted::new(&data_dir, 6 * LOG_MIB) else {
+            return;
+        };
+        let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let client = cluster.members[0].client().clone();
+        cluster.members[0].wait_for_log("cluster version set").await;
+        let mut acknowledged = BTreeMap::new();
+        for number in 0..PUTS_MAX / 2 {
+            // Each file keeps some values.
+            let key = format!(
+                "{}/{number:04}",
+                if number % 20 == 0 { "k" } else { "gone" }
+            );
+            let put = client.put(&key, &"x".repeat(VALUE_BYTES)).await;
+            acknowledged.insert(key, put.expect("there is space"));
+        }
+        acknowledged.retain(|key, _| key.starts_with("k/"));
+        client
+            .call(DefragmentRequest {})
+            .await
+            .expect("a checkpoint");
+        is_prepared(&data_dir).await;
+        fill(&data_dir);
+        alarm_is(&client, true).await;
+
+        let delete = DeleteRangeRequest {
+            key: "gone/".into(),
+            range_end: "gone0".into(),
+            prev_kv: false,
+        };
+        let deleted = client.call(delete).await.expect("deleted");
+        let revision = deleted.header.expect("a header").revision;
+        let physical = true;
+        let compacted = client.call(CompactionRequest { revision, physical });
+        compacted.await.expect("compacted");
+        alarm_is(&client, false).await;
+        acknowledged.insert("k/after".to_owned(), put_is_taken(&client).await);
+        cluster.members[0].crash().await;
+        assert_all_there(&client, &acknowledged).await;
+        drop(cluster);
+    });
+}
