@@ -35,6 +35,7 @@ use crate::{
 };
 
 mod append;
+mod tether;
 
 /// Pause between two attempts to reach a peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

@@ -25,7 +25,9 @@ use quorate_storage::Progress;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::{Link, RETRY_INTERVAL, RpcError, malformed, timed_out, unreachable, within};
+use super::{
+    Link, RETRY_INTERVAL, RpcError, malformed, tether::Tether, timed_out, unreachable, within,
+};
 use crate::{
     peers::PeerMetrics,
     raft::{
@@ -184,6 +186,7 @@ impl Link {
         let sent = unanswered.clone();
         let gap = Arc::new(AtomicBool::new(false));
         let found = gap.clone();
+        let (tether, input) = Tether::new(input);
         let whole = input.take_while(move |request| {
             let is_purged = request.entries.iter().any(|it| it.payload.is_purged());
             let has_gap = is_purged || convert::has_gap(request);
@@ -212,6 +215,7 @@ impl Link {
                     // openraft backs off only while it polls the stream of requests. A call that
                     // fails earlier would be retried without any pause while the peer is down.
                     probe!(AppendStreamFails);
+                    drop(tether);
                     clock::sleep(RETRY_INTERVAL).await;
                     return Err(error);
                 }
@@ -227,6 +231,7 @@ impl Link {
                 unanswered,
                 patience,
                 gap,
+                _requests: tether,
             };
             let stream = stream::unfold(
                 Some(answers),
@@ -249,6 +254,7 @@ struct AppendAnswers<A> {
     patience: Duration,
     /// Whether the requests ended because the next entries are purged.
     gap: Arc<AtomicBool>,
+    _requests: Tether<Append>,
 }
 
 type AppendAnswer = Result<StreamAppendResult<TypeConfig>, RpcError>;

@@ -123,7 +123,12 @@ impl AuditedStream {
         }))
     }
 
-    pub(super) fn sent(&self, request: &AppendRequest) {
+    /// The requests and the answers have one reference each.
+    pub(super) fn sent(self: &Arc<Self>, request: &AppendRequest) {
+        assert!(
+            Arc::strong_count(self) > 1,
+            "a request is sent, although nobody reads its answer"
+        );
         let term = request.vote.as_ref().map_or(0, |vote| vote.term);
         self.unanswered().push_back((term, self.audit.moment()));
     }
