@@ -17,7 +17,8 @@ const PLENTY_BYTES: u64 = 512 << 20;
 /// How often the others are asked. They have half an election timeout for their answers.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A member that has failed alone raises the alarm after this many bad answers in a row. One may be late.
+/// The alarm is raised after this many checks in a row have found no majority with space. A single check can
+/// fail because an answer is late.
 const DOUBTS_MAX: u32 = 2;
 
 /// What a full disk means for the cluster.
@@ -34,7 +35,7 @@ pub(super) struct Others {
     consensus: Consensus,
     peers: Arc<Peers>,
     asked_at: Option<Instant>,
-    /// The number of bad answers that are still tolerated; 0 if this member is needed.
+    /// How many more checks may find no majority with space before the alarm is raised. At 0, it is raised.
     credit: u32,
 }
 

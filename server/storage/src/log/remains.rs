@@ -116,7 +116,7 @@ impl Remains {
         (self.last).max(committed.map(|(&term, &index)| LogPosition { term, index }))
     }
 
-    /// Returns entries that follow a state which ends at `reached`; none if there are no more.
+    /// Returns the next entries to apply after the entry `reached`. The slice is empty if there are none.
     ///
     /// Committed entries come first, from whichever log has them. Then come those of the most advanced log,
     /// unless a later leader may have replaced them. That cannot happen if the state `has_one_voter`.

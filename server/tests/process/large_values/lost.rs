@@ -50,7 +50,7 @@ pub(super) async fn inspect(path: &Path, arguments: &[&str]) -> Result<String, S
     execute(command).await
 }
 
-/// Gives the last key a new version with the same value, and then another value.
+/// Puts the last key with `ignore_value`, which reads its stored value. Then overwrites that value.
 async fn keep_and_overwrite(client: &Client) {
     let keep = PutRequest {
         ignore_value: true,

@@ -115,7 +115,7 @@ fn values_that_short_entries_copy_count_as_growth_of_the_log() {
             };
             client.call(keep).await.expect("a leader");
         }
-        // Sooner than a checkpoint that is due because values were read.
+        // Reading values also causes a checkpoint, but only after a minute. So this one is for the size.
         let is_written = async || (checkpoints() > before).then_some(());
         eventually("a checkpoint", LIMIT / 3, is_written).await;
     });
