@@ -70,11 +70,26 @@ fn apply(directory: &Path, (file, place, harm): Damage) {
             .any(|it| path.ends_with(it))
     });
     let path = file.get(&files);
+    let content = fs::read(path).expect("readable");
+    if let Some(last) = content.iter().rposition(|byte| *byte != 0) {
+        damage_at(path, place.index(last + 1), harm);
+    }
+}
+
+/// Damages the log where it has the value of the write with this number.
+fn damage_write(directory: &Path, number: usize, harm: Harm) {
+    let value = format!("{number},{number},");
+    let found = contents(directory).into_iter().find_map(|(path, content)| {
+        let mut windows = content.windows(value.len());
+        let at = windows.position(|it| it == value.as_bytes())?;
+        (path.to_string_lossy().contains("/log-")).then_some((path, at))
+    });
+    let (path, at) = found.expect("the log has the write");
+    damage_at(&path, at, harm);
+}
+
+fn damage_at(path: &Path, at: usize, harm: Harm) {
     let mut content = fs::read(path).expect("readable");
-    let Some(last) = content.iter().rposition(|byte| *byte != 0) else {
-        return;
-    };
-    let at = place.index(last + 1);
     match harm {
         Harm::Flip(bit) => content[at] ^= 1 << bit,
         Harm::Zero => {
@@ -100,13 +115,13 @@ fn pairs(view: &View) -> Vec<KeyValue> {
 }
 
 /// Puts short and long values, and deletes some keys.
-async fn fill(node: &Node) -> States {
+async fn fill(node: &Node, writes: usize) -> States {
     while node.with_state(|state| state.cluster_version()) != Some(Version::LATEST) {
         clock::sleep(Duration::from_millis(5)).await;
     }
     let mut keys = BTreeMap::new();
     let mut states = States::from([(1, keys.clone())]);
-    for number in 0..WRITES {
+    for number in 0..writes {
         let key = Bytes::from(format!("k{}", number * 7 % 23));
         let command = if number % 9 == 8 && keys.remove(&key).is_some() {
             let (range, prev_kv) = (KeyRange::Key(key), false);
@@ -183,15 +198,42 @@ fn check_start(directory: &Path, states: &States) -> bool {
     false
 }
 
-#[test]
-fn a_damaged_member_is_right_or_names_a_remedy() {
-    let scratch =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("damage-{}", std::process::id()));
+/// Returns a directory for the test, the filled data directory in it, and its states.
+fn prepare(writes: usize) -> (PathBuf, PathBuf, States) {
+    let name = format!("damage-{writes}-{}", std::process::id());
+    let scratch = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let intact = scratch.join("intact");
-    let states = with_member(&intact, async |server| fill(server.node()).await);
+    let states = with_member(&intact, async |server| fill(server.node(), writes).await);
     let states = states.expect("the member starts");
     assert!(check_salvage(&intact, &states));
+    (scratch, intact, states)
+}
 
+/// Random damage rarely hits the writes after the newest checkpoint, which has the first 100. The others are too
+/// few to start another one.
+#[test]
+fn a_damaged_write_is_lost_only_after_the_newest_checkpoint() {
+    let (scratch, intact, states) = prepare(107);
+    for (number, harm, is_lost) in [
+        (99, Harm::Flip(0), false),
+        (103, Harm::Flip(0), true),
+        (103, Harm::Truncate, true),
+        (106, Harm::Flip(0), true),
+        (106, Harm::Truncate, true),
+    ] {
+        let directory = scratch.join(format!("{number}-{harm:?}"));
+        copy_directory(&intact, &directory);
+        damage_write(&directory, number, harm);
+        let is_whole = check_salvage(&directory, &states);
+        let starts = check_start(&directory, &states);
+        assert_eq!([is_whole, starts], [!is_lost; 2], "{number}: {harm:?}");
+    }
+    fs::remove_dir_all(scratch).expect("removed");
+}
+
+#[test]
+fn a_damaged_member_is_right_or_names_a_remedy() {
+    let (scratch, intact, states) = prepare(WRITES);
     let config = Config {
         cases: CASES,
         failure_persistence: None,
