@@ -175,10 +175,10 @@ mod simulated {
                 && recorder.is_settled(&core)
         };
         let mut pending = Vec::new();
-        if !plan.schedule.lost.is_empty() {
-            let (plan, injector, operator) =
-                (plan.clone(), injector.clone(), clients.operator.clone());
-            let disarm = async move { injector.disarm_the_lost(&plan, &operator).await };
+        let lost = injector.lost_members(&plan);
+        if !lost.is_empty() {
+            let (injector, operator) = (injector.clone(), clients.operator.clone());
+            let disarm = async move { injector.disarm_the_lost(&lost, &operator).await };
             pending.push(spawn(disarm));
         }
         for &member in &core {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use madsim::time::{TimeHandle, sleep};
+use quorate_core::alarm::AlarmKind;
 use quorate_net::{OpenConnections, swallow_link};
 use tokio::sync::Mutex;
 
 use super::{Injector, network::both_ways, operations::LATE_ALARM};
 use crate::{
-    cluster::member_ip,
+    cluster::{Member, member_ip},
     history::{ConnectionFault, DiskFault, Incident, ProcessEvent},
     plan::{AlarmName, Loss, LossKind, Plan},
     workload::Session,
@@ -56,15 +57,30 @@ impl Injector {
         }
     }
 
-    /// Disarms the NOSPACE alarms of lost members, since a lost member cannot do so itself. Repeats
-    /// this when no earlier request of such a member can arrive any more.
-    pub async fn disarm_the_lost(&self, plan: &Plan, operator: &Mutex<Session>) {
+    /// Returns the members that cannot clear a NOSPACE alarm themselves: those that the plan loses at its
+    /// end, and those whose machines have failed with a raised alarm.
+    pub fn lost_members(&self, plan: &Plan) -> Vec<u64> {
+        let view = self.newest_server().map(|server| server.view());
+        let has_alarm = |member: &Member| {
+            let mut alarms = view.iter().flat_map(|it| it.alarms());
+            alarms
+                .any(|it| it.kind == AlarmKind::NoSpace && Some(it.member_id) == member.member_id())
+        };
+        let members = self.cluster.current_members();
+        let failed = members.filter(|(_, it)| it.has_failed() && has_alarm(it));
+        let planned = plan.schedule.lost.iter().map(|it| it.member);
+        planned.chain(failed.map(|(number, _)| number)).collect()
+    }
+
+    /// Disarms the NOSPACE alarms of these members. Repeats this when no earlier request of such a member
+    /// can arrive any more.
+    pub async fn disarm_the_lost(&self, lost: &[u64], operator: &Mutex<Session>) {
         for again in [false, true] {
             if again {
                 sleep(LATE_ALARM + 2 * self.election).await;
             }
-            for loss in &plan.schedule.lost {
-                if let Some(member_id) = self.cluster.member(loss.member).member_id() {
+            for &number in lost {
+                if let Some(member_id) = self.cluster.member(number).member_id() {
                     self.disarm(AlarmName::NoSpace, member_id, operator).await;
                 }
             }
