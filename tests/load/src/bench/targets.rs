@@ -1,11 +1,12 @@
 //! Performance targets of Quorate, and whether the results meet them.
 
 use super::{
-    crowd, dns, failover, history, leases, meanwhile, members, million,
+    crowd, dns, failover, history, large, leases, meanwhile, members, million,
     results::{
-        BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX, DISTURBED_OVER_QUIET, DISTURBED_P99,
-        DURATION, EVENT_AFTER_PUT, LATE, Metric, NEXT_WRITE, OPERATIONS, P50, P99, PEAK,
-        PEAK_GROWTH, QUIET_P99, RESIDENT, RESTART, Results, SETTLED, Section, Side,
+        ANONYMOUS_AFTER_RESTART, BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX,
+        DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, EVENT_AFTER_PUT, LATE, LIST_AGAIN, Metric,
+        NEXT_WRITE, OPERATIONS, P50, P99, PEAK, PEAK_GROWTH, QUIET_P99, RESIDENT, RESTART, Results,
+        SETTLED, Section, Side, WRITTEN_TOTAL,
     },
     snapshot,
 };
@@ -49,6 +50,11 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
     (million::TITLE, RESIDENT, AtMost(0.75)),
     (million::TITLE, RESTART, AtMost(0.4)),
     (million::TITLE, DISK, AtMost(1.0)),
+    (large::SMALL_PUTS, WRITTEN_TOTAL, AtMost(0.7)),
+    (large::SMALL_PUTS, DISK, AtMost(1.0)),
+    (large::SMALL_PUTS, RESTART, AtMost(0.5)),
+    (large::SMALL_PUTS, ANONYMOUS_AFTER_RESTART, AtMost(1.0)),
+    (large::SMALL_PUTS, LIST_AGAIN, AtLeast(5.0)),
     (meanwhile::RANGE, DISTURBED_P99, AtMost(0.2)),
     (meanwhile::COUNT, DISTURBED_P99, AtMost(0.2)),
     (meanwhile::COMPACTION, DISTURBED_P99, AtMost(0.2)),
