@@ -9,7 +9,21 @@ on:
       focus:
         description: The focus of the seed
         type: choice
-        options: [everything, crashes, founding, members, backups, lifecycle, values]
+        options:
+          - everything
+          - crashes
+          - founding
+          - members
+          - backups
+          - lifecycle
+          - values
+          - failover
+          - repair
+          - discovery
+          - recipes
+          - upgrades
+          - production
+          - anything
 
 permissions:
   contents: read
