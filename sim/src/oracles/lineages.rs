@@ -13,7 +13,7 @@
 //!   are refused at all.
 //! * No change of the members waits for an upgrade: plans with such changes have only one release.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, iter};
 
 use quorate_core::kv::KeyValue;
 
@@ -38,7 +38,7 @@ pub(super) fn check(lineages: &[Lineage<'_>]) -> Result<(), Finding> {
             .and_then(|()| match parent {
                 Some((beginning, record, parent)) => match beginning.how {
                     Procedure::Founded(member) => check_founder(member, history, record, parent),
-                    _ => check_keys(beginning, record, parent)
+                    _ => check_keys(beginning, record, &sources(beginning, parent, lineages))
                         .and(check_etcd(lineage, beginning, record))
                         .and(check_tokens(history)),
                 },
@@ -73,9 +73,27 @@ fn check_records(history: &History) -> Result<(), Finding> {
     Ok(())
 }
 
-fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<(), Finding> {
+/// Returns the parent, and its ancestors back to the one that has made the promised revision. A forced member
+/// keeps its log, so a salvage of that log may end before the parent began.
+fn sources<'a>(
+    beginning: &Beginning,
+    parent: &'a History,
+    lineages: &'a [Lineage<'_>],
+) -> Vec<&'a History> {
+    let earlier = |history: &&'a History| {
+        let (own, _) = history.beginning()?;
+        let is_inherited = (beginning.how, own.how) == (Procedure::Salvaged, Procedure::Forced)
+            && beginning.promised < own.revision;
+        let found = lineages.iter().find(|it| it.number == own.parent);
+        found.filter(|_| is_inherited).map(|it| &*it.history)
+    };
+    let all = iter::successors(Some(parent), earlier);
+    all.take(lineages.len()).collect()
+}
+
+fn check_keys(beginning: &Beginning, record: usize, sources: &[&History]) -> Result<(), Finding> {
     // Other oracles report a parent whose revisions contradict each other.
-    let Ok(ledger) = Ledger::of(parent) else {
+    let Some(Ok(ledger)) = sources.last().map(|it| Ledger::of(it)) else {
         return Ok(());
     };
     let promised = beginning.promised;
@@ -84,7 +102,11 @@ fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<
         beginning.how,
         Procedure::Forced | Procedure::Salvaged | Procedure::SalvagedWhole
     );
-    if keeps_uncommitted && recovery::before_set_back(parent).is_some() {
+    if keeps_uncommitted
+        && sources
+            .iter()
+            .any(|it| recovery::before_set_back(it).is_some())
+    {
         return Ok(());
     }
     if beginning.how == Procedure::SalvagedWhole && promised < ledger.last() {
@@ -102,7 +124,7 @@ fn check_keys(beginning: &Beginning, record: usize, parent: &History) -> Result<
     if beginning.how == Procedure::TakenOver {
         kvs.retain(|kv| kv.create_revision <= promised);
     }
-    if beginning.how == Procedure::Salvaged && has_damaged_values(parent) {
+    if beginning.how == Procedure::Salvaged && sources.iter().any(|it| has_damaged_values(it)) {
         let mut states = ledger.states();
         let is_left_out = |kv: &&KeyValue| !beginning.kvs.iter().any(|it| it.key == kv.key);
         kvs.extend(states.at(promised).iter().filter(is_left_out).cloned());
