@@ -61,6 +61,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
     async fn new_client(&mut self, target: u64, _node: &()) -> Link {
         Link {
+            member_id: self.peers.member_id(),
             peer_id: target,
             replica: self.replica.clone(),
             metrics: self.peers.metrics().of(target),
@@ -87,6 +88,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 /// Client for one peer.
 pub(super) struct Link {
+    member_id: u64,
     peer_id: u64,
     replica: Arc<Replica>,
     metrics: Arc<PeerMetrics>,
@@ -140,6 +142,18 @@ async fn within<T>(
 
 fn malformed(error: convert::Malformed) -> RpcError {
     unreachable(&error.into())
+}
+
+/// Returns the vote that a leader adopts when a peer refuses it with the vote of a later term.
+///
+/// That vote can be for the leader itself, if its directory was set back. openraft would adopt it, and go on
+/// leading the earlier term. A vote for the peer deposes the leader, and elects nobody: in that term, the peer
+/// has voted for another member.
+fn deposing(higher: Vote, member_id: u64, peer_id: u64) -> Vote {
+    match higher.leader_id.voted_for == member_id {
+        true => Vote::new(higher.leader_id.term, peer_id),
+        false => higher,
+    }
 }
 
 /// After a timeout, the transfer may continue immediately. Other errors need a pause.
@@ -213,13 +227,16 @@ impl NetSnapshot<TypeConfig> for Link {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let (began, running) = (clock::now(), self.metrics.snapshots_sent.begin());
         let send = send::send(&self.peer, vote, snapshot.snapshot, self.transfers.clone());
-        let vote = tokio::select! {
+        let answer = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),
             sent = send => sent,
         };
-        let vote = vote.map_err(broken)?;
+        let mut answer = answer.map_err(broken)?;
+        if answer.leader_id.term > vote.leader_id.term {
+            answer = deposing(answer, self.member_id, self.peer_id);
+        }
         running.succeeded(began.elapsed());
-        Ok(SnapshotResponse::new(vote))
+        Ok(SnapshotResponse::new(answer))
     }
 }

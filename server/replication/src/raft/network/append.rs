@@ -221,6 +221,7 @@ impl Link {
                 }
             };
             let answers = AppendAnswers {
+                member_id: self.member_id,
                 peer_id: self.peer_id,
                 metrics: self.metrics.clone(),
                 acknowledged: self.acknowledged.clone(),
@@ -243,6 +244,7 @@ impl Link {
 }
 
 struct AppendAnswers<A> {
+    member_id: u64,
     peer_id: u64,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
@@ -288,6 +290,10 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                                 self.acknowledged.note(self.peer_id, progress);
                             }
                             (Ok(Ok(matched)), Some(self))
+                        }
+                        Ok(Err(StreamAppendError::HigherVote(vote))) => {
+                            let vote = super::deposing(vote, self.member_id, self.peer_id);
+                            (Ok(Err(StreamAppendError::HigherVote(vote))), None)
                         }
                         Ok(Err(refused)) => (Ok(Err(refused)), None),
                         Err(error) => (Err(malformed(error)), None),
