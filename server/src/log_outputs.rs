@@ -11,7 +11,7 @@ use std::{
 };
 
 use percent_encoding::percent_decode_str;
-use quorate_server::cli::Options;
+use quorate_config::cli::Options;
 use tracing_subscriber::fmt::MakeWriter;
 
 use rotation::{RotatingFile, Rotation};
@@ -172,7 +172,7 @@ impl Write for &Outputs {
 
 #[cfg(test)]
 mod tests {
-    use quorate_server::cli::{Invocation, Sources, parse};
+    use quorate_config::cli::{Invocation, Sources, parse};
 
     use super::*;
 

@@ -2,6 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
+use quorate_config::{LogFormat, LogLevel};
 use quorate_replication::raft;
 use serde_json::{Map, Value};
 use tracing::{
@@ -21,48 +22,18 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-/// Minimum level of logged messages, with the names of etcd.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum LogLevel {
-    /// Details for developers.
-    Debug,
-    /// Normal operation.
-    Info,
-    /// Problems that may need attention.
-    Warn,
-    /// Failures.
-    Error,
-    /// Same as `error`.
-    #[value(alias = "dpanic", hide = true)]
-    Panic,
-    /// Same as `error`.
-    #[value(hide = true)]
-    Fatal,
-}
-
-impl LogLevel {
-    fn filter(self) -> LevelFilter {
-        match self {
-            Self::Debug => LevelFilter::DEBUG,
-            Self::Info => LevelFilter::INFO,
-            Self::Warn => LevelFilter::WARN,
-            Self::Error | Self::Panic | Self::Fatal => LevelFilter::ERROR,
-        }
+fn filter(level: LogLevel) -> LevelFilter {
+    match level {
+        LogLevel::Debug => LevelFilter::DEBUG,
+        LogLevel::Info => LevelFilter::INFO,
+        LogLevel::Warn => LevelFilter::WARN,
+        LogLevel::Error | LogLevel::Panic | LogLevel::Fatal => LevelFilter::ERROR,
     }
-}
-
-/// Format of the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub enum LogFormat {
-    /// Readable lines, with colours on a terminal.
-    Console,
-    /// One JSON object per line.
-    Json,
 }
 
 /// Initializes logging for the process. Must be called once, before anything is logged. The default
 /// format is `Console` if `writer` is a terminal and otherwise `Json`, as in etcd.
-pub fn init<W>(level: LogLevel, format: Option<LogFormat>, is_terminal: bool, writer: W)
+pub(crate) fn init<W>(level: LogLevel, format: Option<LogFormat>, is_terminal: bool, writer: W)
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
@@ -96,7 +67,7 @@ where
 /// which `quorate_net` already reports, and reports errors during a normal shutdown. Its fatal errors are
 /// not lost, because they stop the member, which logs the reason.
 fn targets(level: LogLevel) -> Targets {
-    let own = level.filter();
+    let own = filter(level);
     let (libraries, consensus) = match own {
         LevelFilter::DEBUG => (LevelFilter::INFO, LevelFilter::WARN),
         LevelFilter::INFO => (LevelFilter::WARN, LevelFilter::OFF),

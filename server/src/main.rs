@@ -1,12 +1,11 @@
 //! The `quorate` binary: parses the command line, initializes logging and runs the server.
 
 mod allocator;
-mod backup_store;
+mod dev;
 mod log_outputs;
+mod logging;
 mod process;
 mod service_manager;
-mod tcp_proxy;
-mod tools;
 
 use std::{
     env,
@@ -18,12 +17,13 @@ use std::{
     process::ExitCode,
 };
 
-use quorate_server::{
+use quorate_config::{
+    Config, LogLevel,
     cli::{self, ConfigCommand, Invocation, MemberCommand, Sources, Subcommand},
-    config::Config,
-    logging::{self, LogLevel},
     version,
 };
+
+use quorate_tools as tools;
 
 use log_outputs::LogOutputs;
 
@@ -46,7 +46,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Completions { shell, .. } => success(cli::completions(shell)),
         Subcommand::Config(command) => configuration(command),
         Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
-        Subcommand::Dev(command) => finish(tools::run(tools::dev::run(command))),
+        Subcommand::Dev(command) => finish(tools::run(dev::run(command))),
         Subcommand::Doctor(command) => exit(tools::run(tools::doctor::run(*command))),
         Subcommand::Export(command) => exit(tools::run(tools::export::run(command))),
         Subcommand::Gateway(command) => {

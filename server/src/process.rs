@@ -17,25 +17,24 @@ use std::{
     time::Duration,
 };
 
+use quorate_config::{Config, cli::GatewayCommand};
+use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
 use quorate_net::ConnectionLimit;
 use quorate_runtime::{
     clock,
     disk::{DirectoryError, RealDisk},
     task,
 };
-use quorate_server::{
-    cli::GatewayCommand,
-    config::Config,
-    server::{self, Hooks, Server, StartError, Tuning},
-};
 use quorate_storage::ValueOptions;
+use quorate_tools::StopSignals;
+use quorate_tools::{
+    backup_store,
+    tcp_proxy::{ProxyError, TcpProxy},
+};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::{
-    allocator, backup_store, service_manager,
-    tcp_proxy::{ProxyError, TcpProxy},
-};
+use crate::{allocator, service_manager};
 
 /// Exit code after a fatal error.
 const EXIT_FATAL: i32 = 1;
@@ -374,27 +373,4 @@ async fn open_disk(data_dir: &Path) -> Result<RealDisk, DirectoryError> {
 fn exit_immediately(reason: String) {
     tracing::error!("{reason}");
     process::exit(EXIT_FATAL);
-}
-
-/// Signals that stop the member.
-pub(crate) struct StopSignals {
-    terminate: Signal,
-    interrupt: Signal,
-}
-
-impl StopSignals {
-    pub(crate) fn new() -> io::Result<Self> {
-        Ok(Self {
-            terminate: signal(SignalKind::terminate())?,
-            interrupt: signal(SignalKind::interrupt())?,
-        })
-    }
-
-    pub(crate) async fn next(&mut self) -> &'static str {
-        tokio::select! {
-            biased;
-            _ = self.terminate.recv() => "SIGTERM",
-            _ = self.interrupt.recv() => "SIGINT",
-        }
-    }
 }

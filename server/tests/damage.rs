@@ -23,11 +23,9 @@ use quorate_core::{
     kv::{KeyRange, KeyValue},
     request::{DeleteRangeRequest, PutRequest, RangeRequest},
 };
+use quorate_member::server::{self, Losses, SalvageError};
+use quorate_node::Node;
 use quorate_runtime::{clock, disk::RealDisk, task};
-use quorate_server::{
-    node::Node,
-    server::{self, Losses, SalvageError},
-};
 
 use self::small_member::{copy_directory, with_member};
 

@@ -22,8 +22,8 @@ use quorate_core::{
     members::{MemberChange, Rules},
     request::{DeleteRangeRequest, PutRequest},
 };
+use quorate_node::Node;
 use quorate_runtime::clock;
-use quorate_server::node::Node;
 
 use self::small_member::{copy_directory, with_member};
 

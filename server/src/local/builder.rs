@@ -6,6 +6,8 @@ use std::{
 };
 
 use futures_util::future::try_join_all;
+use quorate_config::Config;
+use quorate_member::server::Tuning;
 use tempfile::TempDir;
 
 use super::{
@@ -13,7 +15,6 @@ use super::{
     member::{Member, name},
     network::{Network, peer_url},
 };
-use crate::{config::Config, server::Tuning};
 
 /// Maximum number of members.
 pub const MEMBERS_MAX: usize = 9;

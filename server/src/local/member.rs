@@ -2,15 +2,13 @@
 
 use std::{future::pending, sync::Arc};
 
+use quorate_config::Config;
+use quorate_member::server::{self, Hooks, Tuning};
+use quorate_node::Node;
 use quorate_runtime::{Group, Signal, disk::RealDisk};
 use tokio::sync::oneshot;
 
 use super::{Error, network::Network};
-use crate::{
-    config::Config,
-    node::Node,
-    server::{self, Hooks, Tuning},
-};
 
 pub(super) fn name(number: usize) -> String {
     format!("m{number}")

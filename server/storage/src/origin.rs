@@ -1,5 +1,5 @@
 //! The origin of a cluster's history, as the identity file and the messages between members have it.
-//! `server/src/admission/origin.rs` has the rules.
+//! `server/admission/src/origin.rs` has the rules.
 
 use std::{fmt, str::FromStr};
 

@@ -2,9 +2,9 @@
 
 use std::{collections::BTreeMap, env, fs, path::Path, process::Command};
 
-use quorate_server::{
+use quorate_config::{
+    Config,
     cli::{self, Invocation, Sources},
-    config::Config,
 };
 
 use crate::harness::peers;

@@ -2,11 +2,9 @@
 
 use std::{fs, path::Path, sync::Arc, time::Duration};
 
+use quorate_config::Config;
+use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
 use quorate_runtime::{clock, disk::RealDisk};
-use quorate_server::{
-    config::Config,
-    server::{self, Hooks, Server, StartError, Tuning},
-};
 use quorate_storage::{LogOptions, ValueOptions};
 
 /// Small, so that a few entries fill several segments.

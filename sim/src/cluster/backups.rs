@@ -18,8 +18,8 @@ use madsim::{
 };
 use quorate_backup::{BackupError, Catalog, MemoryStore, Parts, Selection, Store, load};
 use quorate_core::{Import, Valid, kv::KeyRange, request::RangeRequest, response::RangeResponse};
+use quorate_member::server::{self, Hooks, RestoredMember};
 use quorate_runtime::BoxFuture;
-use quorate_server::server::{self, Hooks, RestoredMember};
 
 use super::{Flags, Start, options};
 use crate::{

@@ -4,8 +4,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use madsim::time::sleep;
+use quorate_node::{Load, Node};
 use quorate_replication::raft::RaftState;
-use quorate_server::node::{Load, Node};
 
 use super::{options, values};
 use crate::{

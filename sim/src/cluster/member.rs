@@ -13,12 +13,10 @@ use madsim::{
     task::NodeId,
     time::{sleep, timeout},
 };
+use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
+use quorate_node::Node;
 use quorate_replication::raft::Traffic;
 use quorate_runtime::Signal;
-use quorate_server::{
-    node::Node,
-    server::{self, Hooks, Server, StartError, Tuning},
-};
 
 use super::{
     Flags, Lineage, Remedy, Start,

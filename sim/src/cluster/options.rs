@@ -5,9 +5,10 @@ use std::{
     time::Duration,
 };
 
+use quorate_config::Config;
 use quorate_core::{Version, limits::WatchLimits};
+use quorate_member::server::Tuning;
 use quorate_net::ConnectionLimit;
-use quorate_server::{config::Config, server::Tuning};
 use quorate_storage::{LogOptions, ValueOptions};
 
 use crate::{history::FIRST_LINEAGE, plan::Plan};

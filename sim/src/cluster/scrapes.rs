@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
-use quorate_server::server::Metrics;
+use quorate_member::server::Metrics;
 
 use crate::{alerts::Scrape, recorder::Recorder};
 

@@ -12,7 +12,7 @@ use quorate_core::{
     selection::DeferredRange,
     values::{NewValues, Pairs as _, Reference},
 };
-use quorate_server::node::Node;
+use quorate_node::Node;
 use quorate_storage::Values;
 
 use crate::plan::Plan;

@@ -11,7 +11,7 @@ use quorate_core::{
     auth::Author,
     members::{MemberChange, Members, Role, Rules},
 };
-use quorate_server::node::Node;
+use quorate_node::Node;
 
 use super::Injector;
 use crate::{

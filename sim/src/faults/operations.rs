@@ -7,7 +7,7 @@ use madsim::{
     time::{TimeHandle, sleep},
 };
 use quorate_core::auth::AuthRequest;
-use quorate_server::node::Node;
+use quorate_node::Node;
 use tokio::sync::Mutex;
 
 use super::Injector;

@@ -24,56 +24,56 @@ const ECHO_NS: u64 = 15_000_000_000;
 const EXPECTED: [Expected; 45] = [
     // Members of different lineages refuse each other.
     warning(
-        "quorate_server::peer_service",
+        "quorate_member::peer_service",
         "request cluster ID mismatch",
         Reason::Lineages,
     ),
     warning(
-        "quorate_server::peer_service",
+        "quorate_member::peer_service",
         "request origin mismatch",
         Reason::Lineages,
     ),
     warning(
-        "quorate_server::admission::contacts",
+        "quorate_admission::contacts",
         "request sent was ignored",
         Reason::Lineages,
     ),
     // Other members still run etcd, or are down.
     warning(
-        "quorate_server::server::takeover::choice",
+        "quorate_member::server::takeover::choice",
         "takeover: ",
         Reason::Lineages,
     ),
     // The flag takes effect, and stays in the configuration.
     warning(
-        "quorate_server::server::members",
+        "quorate_member::server::members",
         "--force-new-cluster",
         Reason::Lineages,
     ),
     warning(
-        "quorate_server::admission::forced",
+        "quorate_admission::forced",
         "--force-new-cluster",
         Reason::Lineages,
     ),
     warning(
-        "quorate_server::admission::repair",
+        "quorate_admission::repair",
         "--force-new-cluster",
         Reason::Own(&[Rot]),
     ),
     // The simulated members have no certificates.
     warning(
-        "quorate_server::server::serving",
+        "quorate_member::server::serving",
         "authentication is enabled, but",
         Reason::Users,
     ),
     // The store has failed, or the leader has lost its majority.
     error(
-        "quorate_server::server::backups",
+        "quorate_member::server::backups",
         "backup failed",
         Reason::Trouble,
     ),
     warning(
-        "quorate_server::server::backups",
+        "quorate_member::server::backups",
         "cannot remove old backups",
         Reason::Trouble,
     ),
@@ -85,7 +85,7 @@ const EXPECTED: [Expected; 45] = [
     ),
     // The leader has failed, or there is no quorum.
     warning(
-        "quorate_server::node::upkeep",
+        "quorate_node::upkeep",
         "there is no leader",
         Reason::Trouble,
     ),
@@ -96,7 +96,7 @@ const EXPECTED: [Expected; 45] = [
         Reason::Trouble,
     ),
     warning(
-        "quorate_server::node::members::transfer",
+        "quorate_node::members::transfer",
         "the other members cannot reach the peer port",
         Reason::Trouble,
     ),
@@ -108,19 +108,19 @@ const EXPECTED: [Expected; 45] = [
     ),
     // A newly installed member waits for the others.
     warning(
-        "quorate_server::admission::application",
+        "quorate_admission::application",
         "this member has not joined the cluster yet",
         Reason::Trouble,
     ),
     // The members that a new one asks are down, or don't know it yet.
     warning(
-        "quorate_server::server::joining",
+        "quorate_member::server::joining",
         "a member does not tell the members",
         Reason::Trouble,
     ),
     // The member is refused nevertheless, and the next start asks the other members again.
     error(
-        "quorate_server::admission",
+        "quorate_admission",
         "cannot record that this data directory was refused",
         Reason::Own(&[FailedWrite, FailedSync, FullDisk]),
     ),
@@ -133,24 +133,24 @@ const EXPECTED: [Expected; 45] = [
     ),
     // A client used a wrong password, or one that was changed in the meantime.
     warning(
-        "quorate_server::api::login",
+        "quorate_api::login",
         "invalid authentication was requested",
         Reason::Login,
     ),
     // The NOSPACE alarm stops the growth of the cluster while a member's disk is full.
     warning(
-        "quorate_server::node::space",
+        "quorate_node::space",
         "NOSPACE alarm raised",
         Reason::Any(&[FullDisk, Limit]),
     ),
     warning(
-        "quorate_server::node::space",
+        "quorate_node::space",
         "the keys and small values would outgrow",
         Reason::Any(&[Limit]),
     ),
     // The leader was replaced, or has lost its majority.
     warning(
-        "quorate_server::node::upkeep::auto_compaction",
+        "quorate_node::upkeep::auto_compaction",
         "automatic compaction failed",
         Reason::Trouble,
     ),
@@ -167,7 +167,7 @@ const EXPECTED: [Expected; 45] = [
         Reason::Own(&[Rot]),
     ),
     error(
-        "quorate_server::admission::repair",
+        "quorate_admission::repair",
         "the data is damaged",
         Reason::Own(&[Rot]),
     ),
@@ -203,7 +203,7 @@ const EXPECTED: [Expected; 45] = [
         Reason::Own(&[Rot]),
     ),
     warning(
-        "quorate_server::node::space",
+        "quorate_node::space",
         "the disk is full, and the other members go on",
         Reason::Own(&[FullDisk]),
     ),
@@ -213,7 +213,7 @@ const EXPECTED: [Expected; 45] = [
         Reason::Any(&[ValueDamage]),
     ),
     error(
-        "quorate_server::node::upkeep::value_files",
+        "quorate_node::upkeep::value_files",
         "cannot write a value file",
         Reason::Own(&[FailedWrite, FailedSync]),
     ),
@@ -224,33 +224,33 @@ const EXPECTED: [Expected; 45] = [
     ),
     // The members differ, and no majority agrees.
     error(
-        "quorate_server::node::upkeep::corruption",
+        "quorate_node::upkeep::corruption",
         "found hash mismatch",
         Reason::Any(&[WrongHash]),
     ),
     error(
-        "quorate_server::node::upkeep::corruption",
+        "quorate_node::upkeep::corruption",
         "CORRUPT alarm raised",
         Reason::Any(&[WrongHash]),
     ),
     error(
-        "quorate_server::node::upkeep::corruption",
+        "quorate_node::upkeep::corruption",
         "cannot raise the CORRUPT alarm",
         Reason::Any(&[WrongHash]),
     ),
     // Shutdown does not wait for a blocked disk indefinitely.
     warning(
-        "quorate_server::server",
+        "quorate_member::server",
         "raft does not stop",
         Reason::Own(&[FailedWrite, FailedSync, FullDisk, Stall]),
     ),
     warning(
-        "quorate_server::server",
+        "quorate_member::server",
         "the log is not closed",
         Reason::Own(&[FullDisk, Stall]),
     ),
     error(
-        "quorate_server::server",
+        "quorate_member::server",
         "cannot close the log",
         Reason::Own(&[FailedWrite, FailedSync]),
     ),

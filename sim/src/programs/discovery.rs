@@ -13,8 +13,8 @@ use hickory_proto::{
 };
 use madsim::time::{Instant, timeout};
 use quorate_dns::{DEFAULT_WEIGHT, Health, Instance, Prefix};
+use quorate_member::registration::{HealthCell, Progress, Registration};
 use quorate_net::dns::exchange_by_tcp;
-use quorate_server::registration::{HealthCell, Progress, Registration};
 
 use super::{Code, Node, Result};
 use crate::{cluster::dns_addr, history::NodeEvent, plan::Plan};

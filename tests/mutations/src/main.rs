@@ -31,10 +31,10 @@ const SUITES: &[(&str, &str)] = &[
     ("scenarios", "-p quorate-tests --test scenarios"),
     (
         "authorization",
-        "-p quorate-server --lib permissions_match_the_table",
+        "-p quorate-member --lib permissions_match_the_table",
     ),
-    ("memory", "-p quorate-server --lib memory::"),
-    ("takeover", "-p quorate-server --lib import::election::"),
+    ("memory", "-p quorate-node --lib memory::"),
+    ("takeover", "-p quorate-member --lib import::election::"),
     ("unit tests", "-p quorate-core --lib --tests"),
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),
     ("layout", "-p quorate-storage --lib layout::"),

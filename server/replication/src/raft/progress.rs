@@ -4,7 +4,7 @@
 //! or a snapshot of a virtual machine. The member has then lost votes and entries that it had
 //! acknowledged. It could vote twice in a term, and committed entries may no longer be stored by a
 //! majority. Therefore, the members that received the acknowledgements keep them, and
-//! `server/src/admission` compares.
+//! `server/admission/src` compares.
 //!
 //! [`Progress`] never decreases on a disk that keeps synced data, even after a crash: a vote is
 //! durable before it is used, and an entry before it is acknowledged. A log loses entries only to a

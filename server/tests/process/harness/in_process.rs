@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
+use quorate_config::Config;
 use quorate_core::{Applied, Entry, StateMachine};
+use quorate_member::server::{self, Hooks, Tuning};
 use quorate_replication::replica::{Observer, Replica};
 use quorate_runtime::{
     disk::{Disk, RealDisk},
     task::{self, ThreadHandle},
-};
-use quorate_server::{
-    config::Config,
-    server::{self, Hooks, Tuning},
 };
 use tokio::sync::oneshot;
 

@@ -9,7 +9,7 @@ use quorate_core::{
     members::{Members, Role},
     request::RangeRequest,
 };
-use quorate_server::server::{self, RestoredMember};
+use quorate_member::server::{self, RestoredMember};
 use quorate_snapshot::{Export, Snapshot};
 
 use super::{Injector, POLL, numbers};

@@ -5,8 +5,8 @@ use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{Import, StateMachine, View, alarm::AlarmKind, members::Members};
+use quorate_member::server::{self, Losses, SalvageError, Salvaged};
 use quorate_runtime::disk::Disk;
-use quorate_server::server::{self, Losses, SalvageError, Salvaged};
 use quorate_snapshot::Export;
 
 use super::{Injector, POLL, beginnings::read_back, numbers};

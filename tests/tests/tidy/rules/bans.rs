@@ -64,11 +64,10 @@ const SEAMS: &[&str] = &[
 /// real threads.
 const PROGRAM: &[&str] = &[
     "server/src/main.rs",
-    "server/src/backup_store/",
-    "server/src/tools/",
+    "server/src/dev.rs",
     "server/src/local/",
     "server/src/log_outputs",
-    "server/src/tcp_proxy",
+    "server/tools/",
 ];
 
 /// Not deterministic even in the simulator, so banned everywhere in simulated code.

@@ -30,13 +30,21 @@ fn is_declared(tree: &Tree, path: &str) -> bool {
         .any(|parent| parent.modules.iter().any(|module| module == name))
 }
 
-/// The top-level modules of the server must not depend on each other in a cycle, so that each can be
-/// understood and tested without the modules above it.
+/// The crates whose top-level modules are independent parts. Cargo allows no cycle between crates.
+const OF_PARTS: [&str; 2] = ["server/src/", "server/member/src/"];
+
+/// These modules must not depend on each other in a cycle, so that each can be understood and tested
+/// without the modules above it.
 pub(super) fn server_cycles(tree: &Tree, report: Report<'_>) {
-    let uses = uses(tree);
-    for (module, used_modules) in &uses {
+    for directory in OF_PARTS {
+        cycles(&uses(tree, directory), report);
+    }
+}
+
+fn cycles(uses: &Uses<'_>, report: Report<'_>) {
+    for (module, used_modules) in uses {
         for (used, (path, line)) in used_modules {
-            if let Some(way) = way(&uses, used, module, &mut BTreeSet::new()) {
+            if let Some(way) = way(uses, used, module, &mut BTreeSet::new()) {
                 let message =
                     format!("{module} uses {way}: move what both need into one module below them");
                 report(path, *line, message);
@@ -45,10 +53,10 @@ pub(super) fn server_cycles(tree: &Tree, report: Report<'_>) {
     }
 }
 
-fn uses(tree: &Tree) -> Uses<'_> {
+fn uses<'t>(tree: &'t Tree, directory: &str) -> Uses<'t> {
     let mut uses = Uses::new();
     for (path, source) in &tree.sources {
-        let Some(below) = path.strip_prefix("server/src/") else {
+        let Some(below) = path.strip_prefix(directory) else {
             continue;
         };
         let module = below.split(['/', '.']).next().unwrap_or_default();

@@ -1,0 +1,62 @@
+//! Logs whether other members accept this one, with the words of etcd. Scripts such as Bitnami's start a
+//! member, and wait for one of these lines to learn whether it still belongs to its cluster.
+
+use std::{collections::BTreeMap, sync::Mutex};
+
+/// Message of the error for callers of another cluster.
+pub const OTHER_CLUSTER: &str = "cluster ID mismatch";
+
+/// Message of the error for callers of another history.
+pub const OTHER_ORIGIN: &str = "origin mismatch";
+
+/// Limits the memory for callers that invent member IDs.
+const PEERS_MAX: usize = 1024;
+
+/// The peers of one member. Only changes are logged.
+pub struct Contacts {
+    member_id: u64,
+    /// Whether each peer accepted this member at the last contact.
+    accepted: Mutex<BTreeMap<u64, bool>>,
+}
+
+impl Contacts {
+    /// `member_id` is this member's own.
+    pub fn new(member_id: u64) -> Self {
+        let accepted = Mutex::default();
+        Self {
+            member_id,
+            accepted,
+        }
+    }
+
+    /// A member of the same cluster has answered or called.
+    pub fn established(&self, peer_id: u64) {
+        if self.is_news(peer_id, true) {
+            tracing::info!(
+                "local-member-id" = format!("{:x}", self.member_id),
+                "remote-peer-id" = format!("{peer_id:x}"),
+                "established TCP streaming connection with remote peer"
+            );
+        }
+    }
+
+    /// A call has failed for this `reason`. etcd has no origins, so scripts know only one mismatch.
+    pub fn failed(&self, peer_id: u64, reason: &str) {
+        if [OTHER_CLUSTER, OTHER_ORIGIN].contains(&reason) && self.is_news(peer_id, false) {
+            tracing::warn!(
+                "remote-peer-id" = format!("{peer_id:x}"),
+                error = OTHER_CLUSTER,
+                reason,
+                "request sent was ignored by a member of another cluster"
+            );
+        }
+    }
+
+    fn is_news(&self, peer_id: u64, is_accepted: bool) -> bool {
+        let mut accepted = self.accepted.lock().expect("no holder of this lock panics");
+        if accepted.len() >= PEERS_MAX {
+            accepted.clear();
+        }
+        accepted.insert(peer_id, is_accepted) != Some(is_accepted)
+    }
+}

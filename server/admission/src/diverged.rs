@@ -1,0 +1,32 @@
+//! A member that finds out that it has other data than its cluster stops, and stays out. Its files may
+//! have the only copy of some writes, so it neither follows a leader nor repairs itself over them. The
+//! operator decides which data counts.
+
+use std::sync::Arc;
+
+use quorate_node::Node;
+
+use super::{Admission, AdmissionError};
+
+impl Admission {
+    /// Ends the process when the member has diverged, and records why.
+    pub(super) async fn stop_diverged(
+        self: Arc<Self>,
+        node: Arc<Node>,
+        on_fatal: Arc<dyn Fn(String) + Send + Sync>,
+    ) {
+        let cause = node.consensus().diverged().await.to_string();
+        let diverged = AdmissionError::Diverged { cause };
+        self.remember(&diverged).await;
+        on_fatal(diverged.to_string());
+    }
+
+    /// Checks that the member has not stopped for this reason at an earlier start, unless it is to go on
+    /// alone.
+    pub(super) async fn check_not_diverged(&self, is_forced: bool) -> Result<(), AdmissionError> {
+        match self.directory.lock().await.identity().diverged.clone() {
+            Some(cause) if !is_forced => Err(AdmissionError::Diverged { cause }),
+            _ => Ok(()),
+        }
+    }
+}

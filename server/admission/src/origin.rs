@@ -1,0 +1,225 @@
+//! Keeps members with different histories apart. This is the one place that states the rule.
+//!
+//! Raft assumes that equal log IDs mean equal states. That holds only within one history. But IDs of
+//! clusters and members follow from flags, and every history begins with the same log ID, whether its
+//! state is empty or restored. So each history has an [`Origin`]: its initial data, and a nonce.
+//!
+//! # The rule
+//!
+//! 1. A member stores its origin before it starts Raft, and sends it with every call.
+//! 2. The receiver compares it with its own before it looks at anything else, including the term, and
+//!    refuses the call if they differ ([`judge`]). So no answer crosses between histories either.
+//! 3. A member gets an origin in one of five ways:
+//!    * A majority of the founders, all with the same data and without a history, agree on a new
+//!      nonce (`agreement`).
+//!    * A member without a history adopts that of its cluster ([`select`]). If it was restored, the
+//!      origin must have its data. If it is empty, it writes the founding entry only if the origin is
+//!      empty, too; otherwise its log stays empty until the leader sends it the state.
+//!    * `--force-new-cluster` makes a new one.
+//!    * Members that take over a cluster of etcd choose the log of one of them
+//!      (`server/member/src/server/takeover`). Only that member begins with a state; the others have an empty
+//!      log.
+//!    * A cluster that is older than origins derives one from its replicated state when its version
+//!      rises to [`Version::ORIGINS`](quorate_core::Version::ORIGINS).
+//!
+//! # Why it suffices
+//!
+//! All members with one origin began with the same state or with an empty log, because only founders
+//! with equal data agree, and because a nonce is chosen once. Every later entry reached them from a
+//! member with that origin. So they are one Raft cluster, and Raft's guarantees hold. Another founding
+//! or restore has new directories, which know nothing of the old nonce, and choose a different one.
+//!
+//! # Exceptions and limits
+//!
+//! * Members without a history may introduce themselves to any cluster, to learn its origin.
+//! * A missing origin is accepted by members that have none, and by those that got theirs through an
+//!   upgrade if they list the caller, because a member that was down has not stored it yet. No other
+//!   history accepts it. So two histories that are older than origins and have the same members
+//!   cannot be told apart until both have one.
+//! * Members that `--force-new-cluster` has removed are told so, and stop.
+//! * A founder that never had contact with a leader cannot know that another founder has lost its
+//!   directory, unless that one had introduced itself to it. If such founders and empty ones are a
+//!   majority and reach no other member, they continue the origin with an empty log.
+
+use quorate_storage::{InitialData, Origin, Provenance};
+
+use super::Answer;
+
+/// Reason for waiting if peers of several histories answer.
+const SEVERAL: &str =
+    "the other members belong to different histories; stop those of the old cluster";
+
+/// Reason for waiting if this member is empty, and another founder has data.
+const OTHERS_RESTORED: &str = "another founder was restored, but this data directory is empty; restore \
+                               a majority of the members from the same data";
+
+/// Reason for waiting if this member was restored, and its peers have other data or a history.
+pub(super) const OTHERS_DIFFER: &str = "other members have different data, or a history that this \
+     directory is not part of; stop the old cluster, and restore all members from the same data with the \
+     same --initial-cluster, or empty this directory and use `quorate member replace`";
+
+/// What the caller of a request is to this member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Relation {
+    /// Both have the same history.
+    Same,
+    /// The caller has no history yet.
+    Newcomer(InitialData),
+    /// The caller has a history, but this member has none yet.
+    Elder,
+    /// The caller belongs to the old cluster, which this member left with `--force-new-cluster`.
+    Predecessor,
+    /// The caller has another history.
+    Stranger,
+}
+
+/// Compares the provenance of a caller with that of this member.
+pub fn judge(own: Provenance, caller: Provenance) -> Relation {
+    use Provenance::{Known, Missing, Undecided};
+    let nonce = match caller {
+        Undecided(data) => return Relation::Newcomer(data),
+        Known(origin) => origin.nonce,
+        Missing => 0,
+    };
+    match (own, caller) {
+        (Undecided(_), _) => Relation::Elder,
+        _ if own == caller => Relation::Same,
+        (Missing, Known(origin)) | (Known(origin), Missing)
+            if origin.data == InitialData::Upgraded =>
+        {
+            Relation::Same
+        }
+        (Known(origin), _) if origin.data == InitialData::Forced(nonce) => Relation::Predecessor,
+        _ => Relation::Stranger,
+    }
+}
+
+/// Whether a member that has this `data` and no history may become part of the cluster of `peer`.
+pub(super) fn may_join(data: InitialData, peer: Provenance) -> bool {
+    match peer {
+        Provenance::Undecided(other) => other == data,
+        Provenance::Known(Origin { data: other, .. }) => {
+            other == data || data == InitialData::Empty
+        }
+        Provenance::Missing => data == InitialData::Empty,
+    }
+}
+
+/// Returns the provenance that a member gets if it is admitted, and the answers that count for that.
+/// If it is still undecided, the founders have to agree on a nonce.
+///
+/// # Errors
+/// The reason why the member has to wait.
+pub(super) fn select(
+    own: Provenance,
+    instance: u64,
+    answers: &[Answer],
+) -> Result<(Provenance, Vec<Answer>), &'static str> {
+    let Provenance::Undecided(data) = own else {
+        // Peers with another origin have refused the call.
+        return Ok((own, answers.to_vec()));
+    };
+    // If a peer knows this member with another directory, an empty one is refused. A restored one
+    // belongs to a later restore of the same data.
+    let is_earlier = |peer: &Answer| {
+        let mut knowing = answers.iter().filter(|it| it.knows_another_than(instance));
+        let is_undecided = peer.provenance == own;
+        data != InitialData::Empty
+            && knowing.any(|it| it == peer || it.provenance == peer.provenance && !is_undecided)
+    };
+    let counts = |peer: &&Answer| may_join(data, peer.provenance) && !is_earlier(peer);
+    let counted: Vec<Answer> = answers.iter().filter(counts).copied().collect();
+    let origins = counted.iter().map(|peer| peer.provenance);
+    let mut origins = origins.filter(|provenance| *provenance != own);
+    let is_known = |provenance: &Provenance| *provenance != Provenance::Missing;
+    match origins.clone().max_by_key(is_known) {
+        Some(found) if origins.all(|other| judge(found, other) == Relation::Same) => {
+            Ok((found, counted))
+        }
+        Some(_) => Err(SEVERAL),
+        None if data == InitialData::Empty && counted.len() < answers.len() => Err(OTHERS_RESTORED),
+        None => Ok((own, counted)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_storage::Progress;
+
+    use super::*;
+
+    const OWN: u64 = 7;
+
+    fn provenance(text: &str) -> Provenance {
+        text.parse().unwrap()
+    }
+
+    #[test]
+    fn only_equal_origins_and_upgrades_are_the_same_history() {
+        use Relation::{Elder, Newcomer, Predecessor, Same, Stranger};
+        for (own, caller, expected) in [
+            ("empty/1", "empty/1", Same),
+            ("empty/1", "empty/2", Stranger),
+            ("empty/1", "restored:a/1", Stranger),
+            ("restored:a/1", "restored:b/1", Stranger),
+            ("none", "none", Same),
+            ("none", "upgraded/1", Same),
+            ("upgraded/1", "none", Same),
+            ("upgraded/1", "upgraded/2", Stranger),
+            ("upgraded/1", "empty/1", Stranger),
+            ("none", "restored:a/1", Stranger),
+            ("empty/1", "none", Stranger),
+            ("forced:1/2", "empty/1", Predecessor),
+            ("forced:0/2", "none", Predecessor),
+            ("forced:1/2", "empty/3", Stranger),
+            ("empty/1", "forced:1/2", Stranger),
+            ("empty/1", "empty", Newcomer(InitialData::Empty)),
+            ("empty", "empty/1", Elder),
+            ("restored:a", "none", Elder),
+        ] {
+            let relation = judge(provenance(own), provenance(caller));
+            assert_eq!(relation, expected, "{caller} calls {own}");
+        }
+    }
+
+    /// A peer with a `!` knows another directory of the member. Returns the provenance and the numbers
+    /// of the peers that count.
+    fn selected(own: &str, peers: &[&str]) -> Result<(String, Vec<u64>), &'static str> {
+        let answer = |(peer_id, text): (u64, &&str)| Answer {
+            peer_id,
+            provenance: provenance(text.trim_end_matches('!')),
+            is_founding: false,
+            known_instance: if text.ends_with('!') { OWN + 1 } else { 0 },
+            acknowledged: Progress::default(),
+        };
+        let answers: Vec<Answer> = (1..).zip(peers).map(answer).collect();
+        let (found, counted) = select(provenance(own), OWN, &answers)?;
+        let counted = counted.iter().map(|answer| answer.peer_id);
+        Ok((found.to_string().replace('0', ""), counted.collect()))
+    }
+
+    #[test]
+    fn an_empty_member_adopts_any_origin_but_founds_only_with_empty_ones() {
+        let ok = |found: &str, counted: &[u64]| Ok((found.to_owned(), counted.to_vec()));
+        assert_eq!(selected("empty", &["empty"]), ok("empty", &[1]));
+        let peers = ["restored:a/1", "restored:b", "empty"];
+        assert_eq!(selected("empty", &peers), ok("restored:a/1", &[1, 3]));
+        let peers = ["upgraded/1", "none"];
+        assert_eq!(selected("empty", &peers), ok("upgraded/1", &[1, 2]));
+        assert_eq!(selected("empty", &["empty/1!"]), ok("empty/1", &[1]));
+        assert_eq!(selected("empty", &["empty/1", "empty/2"]), Err(SEVERAL));
+        let peers = ["empty", "restored:a"];
+        assert_eq!(selected("empty", &peers), Err(OTHERS_RESTORED));
+    }
+
+    #[test]
+    fn a_restored_member_counts_only_peers_of_its_own_restore() {
+        let own = "restored:a";
+        let ok = |found: &str, counted: &[u64]| Ok((found.to_owned(), counted.to_vec()));
+        let peers = ["restored:b", "empty", "empty/1", "none", "restored:a"];
+        assert_eq!(selected(own, &peers), ok(own, &[5]));
+        assert_eq!(selected(own, &["restored:a/1"]), ok("restored:a/1", &[1]));
+        let peers = ["restored:a/1!", "restored:a/1", "restored:a!", "restored:a"];
+        assert_eq!(selected(own, &peers), ok(own, &[4]));
+    }
+}

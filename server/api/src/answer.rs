@@ -1,0 +1,251 @@
+//! Responses of the KV service. Large ones are read on other threads, and encoded in steps while the
+//! client reads them.
+
+use futures_util::stream;
+use quorate_core::{
+    Error,
+    kv::KeyValue,
+    response::{DeleteRangeResponse, OpResponse, RangeResponse, TxnResponse},
+    selection::{AppliedTxn, DeferredRange, Selection},
+    values::{Load, Pairs},
+};
+use quorate_net::Steps;
+use quorate_node::memory::Reservation;
+use quorate_proto::etcdserverpb::{self as pb, ResponseHeader};
+use quorate_runtime::task;
+use tonic::{Response, Status};
+
+use super::{
+    INLINE_KEYS_MAX,
+    context::Context,
+    convert::{self, Encoding, STEP_BYTES},
+    errors::ApiError,
+};
+
+/// Messages with more data than this are encoded in steps.
+pub(super) const WHOLE_BYTES_MAX: usize = 32 << 10;
+
+/// Memory for each key while a large response is read. Keys and values are shared with the state.
+const KEY_BYTES: usize = size_of::<usize>();
+
+/// A response, or its encoding if it is large.
+pub(super) enum Answer<R, T> {
+    /// A result whose values are not loaded yet, and what makes it a message.
+    Whole(R, ResponseHeader, fn(R, ResponseHeader) -> T),
+    Steps(Encoding),
+}
+
+pub(super) fn range(
+    selection: Selection,
+    context: &Context,
+) -> Answer<RangeResponse, pb::RangeResponse> {
+    let header = context.header(selection.revision);
+    if selection.len() <= INLINE_KEYS_MAX && selection.data_bytes() <= WHOLE_BYTES_MAX {
+        return Answer::Whole(selection.into(), header, convert::range_response);
+    }
+    Answer::Steps(Encoding::range(selection, header))
+}
+
+pub(super) fn delete_range(
+    deleted: DeleteRangeResponse,
+    context: &Context,
+) -> Answer<DeleteRangeResponse, pb::DeleteRangeResponse> {
+    let header = context.header(deleted.revision);
+    let mut size = Size::default();
+    size.add(&deleted.prev_kvs);
+    match size.is_small() {
+        true => Answer::Whole(deleted, header, convert::delete_range_response),
+        false => Answer::Steps(Encoding::delete_range(deleted, header)),
+    }
+}
+
+pub(super) fn txn(done: AppliedTxn, context: &Context) -> Answer<TxnResponse, pb::TxnResponse> {
+    let header = context.header(done.revision);
+    let mut size = Size::default();
+    if size.add_txn(&done) && size.is_small() {
+        let done = done.map_ranges(&mut DeferredRange::read);
+        return Answer::Whole(done, header, convert::txn_response);
+    }
+    Answer::Steps(Encoding::txn(done, header))
+}
+
+/// Size of the data in a response.
+#[derive(Default)]
+struct Size {
+    keys: usize,
+    bytes: usize,
+}
+
+impl Size {
+    fn add(&mut self, kvs: &[KeyValue]) {
+        self.keys += kvs.len();
+        let bytes = kvs.iter().map(|kv| kv.key.len() + kv.value_bytes());
+        self.bytes += bytes.sum::<usize>();
+    }
+
+    /// Returns `false` if the size is not known, because a range has still to be read.
+    fn add_txn(&mut self, done: &AppliedTxn) -> bool {
+        for response in &done.responses {
+            match response {
+                OpResponse::Range(range) => match range.known() {
+                    Some(read) => self.add(&read.kvs),
+                    None => return false,
+                },
+                OpResponse::Put(put) => self.add(put.prev_kv.as_slice()),
+                OpResponse::DeleteRange(deleted) => self.add(&deleted.prev_kvs),
+                OpResponse::Txn(nested) => {
+                    if !self.add_txn(nested) {
+                        return false;
+                    }
+                }
+            }
+        }
+        true
+    }
+
+    fn is_small(&self) -> bool {
+        self.keys <= INLINE_KEYS_MAX && self.bytes <= WHOLE_BYTES_MAX
+    }
+}
+
+/// What is known about a response before it is built.
+#[derive(Default)]
+pub(super) struct Effort {
+    /// For a response that may take long.
+    memory: Option<Reservation>,
+    /// Whether the request may have changed something, so that its client must not repeat it.
+    is_write: bool,
+}
+
+impl Effort {
+    /// If the response may take long, reserves memory. For a write, this must come before its proposal,
+    /// because the client could not know afterwards that it was executed.
+    ///
+    /// # Errors
+    /// [`ApiError::NoMemory`].
+    pub(super) async fn new(context: &Context, is_long: bool) -> Result<Self, ApiError> {
+        if !is_long {
+            return Ok(Self::default());
+        }
+        let keys = context.node.with_state(|state| state.live_keys());
+        Self::reserve(context, STEP_BYTES + KEY_BYTES * keys).await
+    }
+
+    /// Reserves memory for a response that may take long.
+    ///
+    /// # Errors
+    /// [`ApiError::NoMemory`].
+    pub(super) async fn reserve(context: &Context, bytes: usize) -> Result<Self, ApiError> {
+        let memory = Box::pin(context.node.reserve_memory(bytes as u64)).await;
+        Ok(Self {
+            memory: Some(memory.ok_or(ApiError::NoMemory)?),
+            is_write: false,
+        })
+    }
+
+    /// Marks the response as that of a write.
+    pub(super) fn of_write(self) -> Self {
+        Self {
+            is_write: true,
+            ..self
+        }
+    }
+}
+
+/// Builds a response and returns it.
+///
+/// # Errors
+/// The error of `build`, and those of [`send`].
+pub(super) async fn respond<R: Pairs + Send + 'static, T: Default + Send + 'static>(
+    context: &Context,
+    effort: Effort,
+    build: impl FnOnce() -> Result<Answer<R, T>, Error> + Send + 'static,
+) -> Result<Response<T>, ApiError> {
+    let answer = match &effort.memory {
+        None => build()?,
+        Some(_) => task::run_blocking(build).await?,
+    };
+    send(context, effort, answer).await
+}
+
+/// Returns a response.
+///
+/// # Errors
+/// [`ApiError::ResponseTooLarge`], or a value cannot be read.
+pub(super) async fn send<R: Pairs + Send, T: Default>(
+    context: &Context,
+    effort: Effort,
+    answer: Answer<R, T>,
+) -> Result<Response<T>, ApiError> {
+    let encoding = match answer {
+        Answer::Whole(mut result, header, convert) => {
+            context.node.values().load(&mut result).await?;
+            return Ok(Response::new(convert(result, header)));
+        }
+        Answer::Steps(encoding) => encoding,
+    };
+    let mut response = Response::new(T::default());
+    let is_write = effort.is_write;
+    let steps = Box::pin(steps(context, effort, encoding)).await?;
+    if !is_write {
+        steps.allow_repetition();
+    }
+    response.extensions_mut().insert(steps);
+    Ok(response)
+}
+
+/// An error in the middle of a message cannot say what is wrong. So this waits for the values that are known
+/// to be damaged. For a write, whose client cannot ask again, it also reads all others.
+async fn check_values(
+    context: &Context,
+    encoding: Encoding,
+    is_write: bool,
+) -> Result<Encoding, ApiError> {
+    let values = context.node.values();
+    if !encoding.has_references() || !is_write && values.damaged().next().is_none() {
+        return Ok(encoding);
+    }
+    let (references, encoding) =
+        task::run_blocking(move || (encoding.references(), encoding)).await;
+    values.await_repairs(&references).await?;
+    if is_write {
+        let read = move |load: Load<'_>| references.iter().try_for_each(|it| load(*it).map(drop));
+        values.compute(read).await?;
+    }
+    Ok(encoding)
+}
+
+/// Returns a message that is encoded while it is sent.
+///
+/// # Errors
+/// [`ApiError::ResponseTooLarge`], or a value cannot be read.
+pub(super) async fn steps(
+    context: &Context,
+    effort: Effort,
+    encoding: Encoding,
+) -> Result<Steps, ApiError> {
+    let bytes = u32::try_from(encoding.bytes()).map_err(|_| ApiError::ResponseTooLarge)?;
+    let encoding = check_values(context, encoding, effort.is_write).await?;
+    let (memory, needed) = (context.node.memory(), encoding.memory_bytes());
+    let is_slow = effort.memory.is_some();
+    let mut reservation = effort.memory.unwrap_or_else(|| memory.take(needed));
+    reservation.adapt(needed, encoding.bytes());
+    // The memory is released when the response was sent, or is dropped.
+    let rest = (encoding, reservation, context.node.values().clone());
+    let parts = stream::try_unfold(rest, move |mut rest| async move {
+        // At the end, the rest is dropped on the other thread, too.
+        let next = move || rest.0.next().map(|step| (step, rest));
+        let next = match is_slow {
+            true => task::run_blocking(next).await,
+            false => next(),
+        };
+        let Some((step, rest)) = next else {
+            return Ok::<_, Status>(None);
+        };
+        let part = step.complete(&rest.2).await.map_err(ApiError::from)?;
+        Ok(Some((part, rest)))
+    });
+    let steps = Steps::new(bytes, is_slow, parts);
+    memory.note(&steps);
+    Ok(steps)
+}

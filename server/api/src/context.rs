@@ -1,0 +1,217 @@
+//! The state that all services share.
+
+use std::sync::Arc;
+
+use quorate_auth::{SimpleToken, SimpleTokens, Tokens};
+use quorate_core::{
+    Command, Error, Response as Outcome, Valid, View,
+    auth::{AuthError, Author},
+    probe,
+    request::RangeRequest,
+    response::RangeResponse,
+    values::{self, Load, ReadError},
+};
+use quorate_node::{Node, NodeError};
+use quorate_proto::etcdserverpb::ResponseHeader;
+use quorate_runtime::Signal;
+
+use super::{caller::Caller, errors::ApiError};
+
+/// The node, and the signal that ends streams. Clones share both.
+#[derive(Clone)]
+pub(super) struct Context {
+    pub(super) node: Arc<Node>,
+    pub(super) stop: Signal,
+}
+
+impl Context {
+    pub(super) fn new(node: Arc<Node>, stop: Signal) -> Self {
+        Self { node, stop }
+    }
+
+    /// Returns the header of a response with this revision (docs/etcd/api.md §1.1).
+    pub(super) fn header(&self, revision: i64) -> ResponseHeader {
+        ResponseHeader {
+            cluster_id: self.node.cluster_id(),
+            member_id: self.node.member_id(),
+            revision,
+            raft_term: self.node.term(),
+        }
+    }
+
+    /// Returns a header with the store's current revision on this member.
+    pub(super) fn header_now(&self) -> ResponseHeader {
+        self.header(self.store_revision())
+    }
+
+    /// Returns the store's current revision on this member.
+    pub(super) fn store_revision(&self) -> i64 {
+        self.node.with_state(|state| state.revision())
+    }
+
+    /// Returns the user who makes a call, by the state of this member. While authentication is
+    /// disabled, callers are anonymous.
+    ///
+    /// # Errors
+    /// [`ApiError::InvalidAuthToken`], and the errors of [`Node::caught_up`].
+    pub(super) async fn author(&self, caller: &Caller) -> Result<Author, ApiError> {
+        self.node.caught_up().await?;
+        if !self.node.with_state(|state| state.auth_enabled()) {
+            return Ok(Author::Anonymous);
+        }
+        let Some(token) = caller.token() else {
+            return Ok(self.certificate_author(caller));
+        };
+        let author = match &self.node.auth().tokens {
+            Tokens::Simple(tokens) => Box::pin(self.simple_author(tokens, token)).await,
+            Tokens::Jwt(tokens) => tokens
+                .verify(token)
+                .map(|(name, auth_revision)| Author::User {
+                    name,
+                    auth_revision,
+                }),
+        };
+        author.ok_or(ApiError::InvalidAuthToken)
+    }
+
+    /// Returns the user whose name is in a client certificate. A certificate without a name stands
+    /// for a user that does not exist.
+    fn certificate_author(&self, caller: &Caller) -> Author {
+        match caller.common_name() {
+            None => Author::Anonymous,
+            Some(name) => Author::User {
+                name: name.to_owned(),
+                auth_revision: self.node.with_state(|state| state.auth_revision()),
+            },
+        }
+    }
+
+    /// Returns the user of a simple token. Simple tokens are always valid for the current auth
+    /// revision. If this member may not have applied the login yet, waits until it has (corner case
+    /// 128).
+    async fn simple_author(&self, tokens: &SimpleTokens, token: &str) -> Option<Author> {
+        let token = SimpleToken::parse(token)?;
+        let applied_index = || self.node.with_state(|state| state.applied_index());
+        probe!(TokenAwaited if applied_index() < token.index);
+        // The index of a token from before a restore may never be reached. But a login that was
+        // answered has been applied after a read barrier.
+        tokio::select! {
+            biased;
+            () = self.node.applied(token.index) => {}
+            passed = self.node.read_barrier() => passed.ok()?,
+        }
+        let user = tokens.user(token);
+        probe!(TokenInvalid if user.is_none());
+        let name = user?.to_string();
+        let auth_revision = self.node.with_state(|state| state.auth_revision());
+        Some(Author::User {
+            name,
+            auth_revision,
+        })
+    }
+
+    /// Returns the caller if it has the permission. If this member's state denies it, checks again
+    /// after the member has applied everything that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// The errors of [`Self::author`] and [`Node::read_barrier`], and the reason for the denial.
+    pub(super) async fn permit(
+        &self,
+        caller: &Caller,
+        may: impl Fn(&View, &Author) -> Result<(), Error>,
+    ) -> Result<Author, ApiError> {
+        match self.permit_here(caller, &may).await {
+            Err(ApiError::Node(NodeError::Refused(_))) => {}
+            answer => return answer,
+        }
+        // If this fails, its error is returned instead of a denial that may be outdated.
+        Box::pin(self.node.read_barrier()).await?;
+        let answer = self.permit_here(caller, &may).await;
+        probe!(PermittedAfterBarrier if answer.is_ok());
+        answer
+    }
+
+    async fn permit_here(
+        &self,
+        caller: &Caller,
+        may: impl Fn(&View, &Author) -> Result<(), Error>,
+    ) -> Result<Author, ApiError> {
+        let author = self.author(caller).await?;
+        self.node.with_state(|state| may(state, &author))?;
+        Ok(author)
+    }
+
+    /// Executes a command as the caller. Returns the store's revision and the response.
+    ///
+    /// # Errors
+    /// The errors of [`Self::author`] and [`Node::propose`].
+    pub(super) async fn propose(
+        &self,
+        caller: &Caller,
+        command: Command,
+    ) -> Result<(i64, Outcome), ApiError> {
+        // Commands that would be rejected when they are applied should not get into the log.
+        let may = |state: &View, author: &Author| {
+            if state.auth_enabled() {
+                // For a command that needs the role `root`, the permission is checked before
+                // everything else.
+                if matches!(command, Command::Compact { .. }) {
+                    state.authorize(author, &command)?;
+                }
+                state.check_alarms(&command)?;
+                state.authorize(author, &command)?;
+            }
+            Ok(())
+        };
+        let mut author = self.permit(caller, may).await?;
+        loop {
+            let refusal = match self.node.propose(&author, &command).await {
+                Err(NodeError::Refused(Error::Auth(
+                    refusal @ (AuthError::AuthOldRevision | AuthError::UserEmpty),
+                ))) => refusal,
+                answer => return Ok(answer?),
+            };
+            // Users or roles have changed meanwhile, which does not invalidate a simple token. Or
+            // this member did not know yet that authentication is enabled, and ignored the token.
+            let now = self.permit(caller, may).await?;
+            if now == author {
+                return Err(refusal.into());
+            }
+            probe!(ProposedForNewRights);
+            author = now;
+        }
+    }
+
+    /// Reads linearizably as the caller. Not suitable for large ranges, or for sorting by value.
+    ///
+    /// # Errors
+    /// The errors of [`Self::author`] and [`Node::read_barrier`], and missing permissions.
+    pub(super) async fn range(
+        &self,
+        caller: &Caller,
+        request: &Valid<RangeRequest>,
+    ) -> Result<RangeResponse, ApiError> {
+        self.node.read_barrier().await?;
+        let author = self.author(caller).await?;
+        let view = self.node.view();
+        view.authorize_range(&author, request)?;
+        let mut read = view.range(request)?;
+        self.node.values().load(&mut read).await?;
+        Ok(read)
+    }
+
+    /// Runs a read that may need stored values on another thread.
+    ///
+    /// # Errors
+    /// The refusal of the read, or a value cannot be read.
+    pub(super) async fn with_values<T: Send + 'static>(
+        &self,
+        mut read: impl FnMut(Load<'_>) -> Result<T, ReadError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let computed = self
+            .node
+            .values()
+            .compute(move |load| values::refusal(read(load)));
+        Ok(Box::pin(computed).await??)
+    }
+}

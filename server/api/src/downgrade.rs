@@ -1,0 +1,74 @@
+//! Handles requests to downgrade the cluster (docs/etcd/membership.md §7.1).
+
+use quorate_core::{Command, Version, version::DowngradeError};
+use quorate_node::{Node, NodeError};
+use quorate_proto::etcdserverpb::{
+    DowngradeInfo, DowngradeRequest, downgrade_request::DowngradeAction,
+};
+
+use super::{caller::Caller, context::Context, errors::ApiError};
+
+/// Executes the request, and returns the cluster version before it.
+pub(super) async fn answer(
+    context: &Context,
+    caller: &Caller,
+    request: &DowngradeRequest,
+) -> Result<String, ApiError> {
+    let action = DowngradeAction::try_from(request.action).map_err(|_| ApiError::UnknownMethod)?;
+    let target = match action {
+        DowngradeAction::Cancel => None,
+        DowngradeAction::Validate | DowngradeAction::Enable => {
+            Some(parse(&request.version).ok_or(ApiError::BadDowngradeVersion)?)
+        }
+    };
+    context.node.read_barrier().await?;
+    let check = |state: &quorate_core::StateMachine| {
+        if let Some(target) = target {
+            state.check_downgrade(target)?;
+        }
+        state
+            .cluster_version()
+            .ok_or(DowngradeError::NoClusterVersion)
+    };
+    let version = context.node.with_state(check);
+    let version = version.map_err(|error| NodeError::Refused(error.into()))?;
+    if action != DowngradeAction::Validate {
+        let command = Command::Downgrade { target };
+        context.propose(caller, command).await?;
+    }
+    Ok(version.of_api().to_string())
+}
+
+/// Returns the downgrade that is in progress.
+pub(super) fn info(node: &Node) -> DowngradeInfo {
+    let target = node.with_state(|state| state.downgrade());
+    DowngradeInfo {
+        enabled: target.is_some(),
+        target_version: target.map_or_else(String::new, |target| target.to_string()),
+    }
+}
+
+/// Parses `3.4` or `3.4.7`. As in etcd, the last number does not matter.
+fn parse(text: &str) -> Option<Version> {
+    let minor = match text.split('.').count() {
+        2 => text,
+        _ => text.rsplit_once('.')?.0,
+    };
+    format!("{minor}.0").parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_have_two_or_three_numbers() {
+        for text in ["3.4", "3.4.0", "3.4.7"] {
+            let parsed = parse(text).map(|version| version.to_string());
+            assert_eq!(parsed.as_deref(), Some("3.4.0"), "{text}");
+        }
+        for text in ["", "x", "3", "3.x", "3.4.5.6"] {
+            assert_eq!(parse(text), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,361 @@
+//! The KV service.
+
+use bytes::Bytes;
+use quorate_core::{
+    Command, Error, Response as Outcome, Valid, View,
+    auth::{AuthError, Author},
+    kv::KeyRange,
+    request::{Op, TxnRequest as CoreTxn},
+    values::{self, Load, NotLoaded, ReadError},
+    version::Version,
+};
+use quorate_node::{NodeError, slow_requests::READING, within_value_limit};
+use quorate_proto::etcdserverpb::{
+    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
+    PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
+    kv_server::Kv, request_op,
+};
+use quorate_runtime::{stages, task};
+use tonic::{Request, Response, Status};
+
+use super::{
+    INLINE_KEYS_MAX, ResponseStream,
+    answer::{self, Effort},
+    caller::Caller,
+    context::Context,
+    convert,
+    errors::ApiError,
+    metadata, quota, range_stream,
+};
+
+/// How many more keys a transaction may read than compare. All members evaluate its compares before they
+/// continue, but only one reads, on another thread.
+const READS_PER_COMPARE: usize = 10;
+
+pub(super) struct KvService(Context);
+
+#[tonic::async_trait]
+impl Kv for KvService {
+    type RangeStreamStream = ResponseStream<RangeStreamResponse>;
+
+    async fn range(
+        &self,
+        request: Request<RangeRequest>,
+    ) -> Result<Response<RangeResponse>, Status> {
+        let caller = match request.get_ref().serializable {
+            true => metadata::check_at_learner(&self.0, &request)?,
+            false => metadata::check(&self.0, &request)?,
+        };
+        stages::set_key(&request.get_ref().key);
+        Ok(self.read(&caller, request.into_inner()).await?)
+    }
+
+    async fn range_stream(
+        &self,
+        request: Request<RangeRequest>,
+    ) -> Result<Response<Self::RangeStreamStream>, Status> {
+        let caller = metadata::check(&self.0, &request)?;
+        let stream = range_stream::open(&self.0, &caller, request.into_inner()).await?;
+        Ok(Response::new(stream))
+    }
+
+    async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
+        let caller = metadata::check(&self.0, &request)?;
+        let request = request.into_inner();
+        stages::set_key(&request.key);
+        quota::check_put(&self.0.node, &request).await?;
+        let command = Command::Put(convert::put(request)?);
+        let (_, Outcome::Put(mut put)) = self.0.propose(&caller, command).await? else {
+            unreachable!("unexpected response to a put");
+        };
+        let header = self.0.header(put.revision);
+        self.0
+            .node
+            .values()
+            .load(&mut put)
+            .await
+            .map_err(ApiError::from)?;
+        Ok(Response::new(convert::put_response(put, header)))
+    }
+
+    async fn delete_range(
+        &self,
+        request: Request<DeleteRangeRequest>,
+    ) -> Result<Response<DeleteRangeResponse>, Status> {
+        let caller = metadata::check(&self.0, &request)?;
+        let request = request.into_inner();
+        stages::set_key(&request.key);
+        let request = convert::delete_range(request)?;
+        let is_long = request.prev_kv && self.is_wide(&request.range);
+        let effort = Effort::new(&self.0, is_long).await?;
+        let command = Command::DeleteRange(request);
+        let (_, Outcome::DeleteRange(deleted)) = self.0.propose(&caller, command).await? else {
+            unreachable!("unexpected response to a delete");
+        };
+        let context = self.0.clone();
+        let build = move || Ok(answer::delete_range(deleted, &context));
+        Ok(answer::respond(&self.0, effort.of_write(), build).await?)
+    }
+
+    async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
+        let caller = metadata::check(&self.0, &request)?;
+        Ok(self.transact(&caller, request.into_inner()).await?)
+    }
+
+    async fn compact(
+        &self,
+        request: Request<CompactionRequest>,
+    ) -> Result<Response<CompactionResponse>, Status> {
+        let caller = metadata::check(&self.0, &request)?;
+        let CompactionRequest { revision, physical } = request.into_inner();
+        let (store_revision, _) = self
+            .0
+            .propose(&caller, Command::Compact { revision })
+            .await?;
+        if physical {
+            stages::begin("compacting");
+            self.0.node.compacted().await;
+        }
+        Ok(Response::new(CompactionResponse {
+            header: Some(self.0.header(store_revision)),
+        }))
+    }
+}
+
+impl KvService {
+    pub(super) fn new(context: Context) -> Self {
+        Self(context)
+    }
+
+    /// Validates first, so that an invalid request is rejected even without a leader.
+    async fn read(
+        &self,
+        caller: &Caller,
+        request: RangeRequest,
+    ) -> Result<Response<RangeResponse>, ApiError> {
+        let serializable = request.serializable;
+        let request = convert::range(request)?;
+        if !serializable {
+            self.0.node.read_barrier().await?;
+        }
+        let author = self.0.author(caller).await?;
+        if is_key(&request.range) && !request.sorts_by_value() {
+            let read = self.0.node.with_state(|state| {
+                state.authorize_range(&author, &request)?;
+                state.select(&request)
+            })?;
+            self.0.node.replica().metrics.keys.read();
+            return answer::send(&self.0, Effort::default(), answer::range(read, &self.0)).await;
+        }
+        stages::begin(READING);
+        let (view, context) = (self.0.node.view(), self.0.clone());
+        view.authorize_range(&author, &request)?;
+        let is_long = view.is_wide(&request.range, INLINE_KEYS_MAX);
+        let effort = Effort::new(&self.0, is_long).await?;
+        self.0.node.replica().metrics.keys.read();
+        if request.sorts_by_value() {
+            let read = move |load: Load<'_>| {
+                Ok(answer::range(view.select_with(&request, load)?, &context))
+            };
+            return answer::send(&self.0, effort, self.0.with_values(read).await?).await;
+        }
+        let build = move || Ok(answer::range(view.select(&request)?, &context));
+        answer::respond(&self.0, effort, build).await
+    }
+
+    fn is_wide(&self, range: &KeyRange) -> bool {
+        !is_key(range) && self.0.node.view().is_wide(range, INLINE_KEYS_MAX)
+    }
+
+    async fn transact(
+        &self,
+        caller: &Caller,
+        request: TxnRequest,
+    ) -> Result<Response<TxnResponse>, ApiError> {
+        if let Some(key) = first_key(&request) {
+            stages::set_key(key);
+        }
+        quota::check_txn(&self.0.node, &request).await?;
+        let serializable = convert::is_serializable(&request);
+        let limits = self.0.node.limits();
+        let request = convert::txn(request, limits.max_txn_ops)?;
+        if !request.is_read_only() {
+            return self.write(caller, request).await;
+        }
+        if !serializable {
+            self.0.node.read_barrier().await?;
+        }
+        let author = self.0.author(caller).await?;
+        let needs_values = request.reads_values() || request.sorts_by_value();
+        if request.has_only_keys() {
+            let values = self.0.node.values();
+            let read = self.0.node.with_state(|state| {
+                state
+                    .authorize_txn(&author, &request)
+                    .map_err(Error::from)?;
+                let read = state.read_txn_with(&request, &mut values.prompt())?;
+                Ok(check_age(&author, state).map(|()| read)?)
+            });
+            // If a value has to be read from the disk, the transaction is repeated below.
+            if let Ok(read) = values::refusal(read) {
+                let read = read?;
+                self.0.node.replica().metrics.keys.read_txn(&read);
+                return answer::send(&self.0, Effort::default(), answer::txn(read, &self.0)).await;
+            }
+        }
+        stages::begin(READING);
+        let (view, context) = (self.0.node.view(), self.0.clone());
+        view.authorize_txn(&author, &request)?;
+        let is_long = view.is_wide_txn(&request, INLINE_KEYS_MAX);
+        let effort = Effort::new(&self.0, is_long).await?;
+        let keys_max = limits.max_txn_keys;
+        let read = move |load: Load<'_>| {
+            check_size(&view, &request, keys_max)?;
+            if let Err(refused) = check_compares(&view, &request, keys_max, load)? {
+                return Ok(Err(refused));
+            }
+            let read = view.read_txn_with(&request, load)?;
+            context.node.replica().metrics.keys.read_txn(&read);
+            Ok(Ok(answer::txn(read, &context)))
+        };
+        let answer = match is_long || needs_values {
+            true => self.0.with_values(read).await?,
+            false => {
+                let values = self.0.node.values();
+                let read = values::refusal(read(&mut values.prompt()));
+                read.map_err(|NotLoaded(reference)| values.unreadable(reference))??
+            }
+        };
+        answer::send(&self.0, effort, answer?).await
+    }
+
+    /// Runs a transaction that may write.
+    async fn write(
+        &self,
+        caller: &Caller,
+        request: Valid<CoreTxn>,
+    ) -> Result<Response<TxnResponse>, ApiError> {
+        let is_long = !request.has_only_keys()
+            && returns_keys(&request)
+            && self.0.node.view().is_wide_txn(&request, INLINE_KEYS_MAX);
+        let request = match is_long {
+            true => Box::pin(self.check_reads(request)).await?,
+            false => request,
+        };
+        let effort = Effort::new(&self.0, is_long).await?.of_write();
+        let sorts_by_value = request.sorts_by_value();
+        let command = match compares_range(&request) {
+            true => Box::pin(self.bounded(caller, request)).await?,
+            false => Command::Txn(request),
+        };
+        let (_, Outcome::Txn(done)) = self.0.propose(caller, command).await? else {
+            unreachable!("unexpected response to a transaction");
+        };
+        let context = self.0.clone();
+        if sorts_by_value {
+            let sort = move |load: Load<'_>| {
+                let mut sorted = done.clone();
+                sorted.sort_with(load)?;
+                Ok(answer::txn(sorted, &context))
+            };
+            return answer::send(&self.0, effort, self.0.with_values(sort).await?).await;
+        }
+        let build = move || Ok(answer::txn(done, &context));
+        answer::respond(&self.0, effort, build).await
+    }
+
+    /// Refuses a transaction that reads too many keys, because it could not be refused later.
+    async fn check_reads(&self, request: Valid<CoreTxn>) -> Result<Valid<CoreTxn>, ApiError> {
+        let (view, keys_max) = (self.0.node.view(), self.0.node.limits().max_txn_keys);
+        let check = move || check_size(&view, &request, keys_max).map(|()| request);
+        Ok(task::run_blocking(check).await?)
+    }
+
+    /// Returns the command for a transaction. If it compares too many keys, refuses it here, because
+    /// otherwise all members would have to evaluate it.
+    async fn bounded(&self, caller: &Caller, request: Valid<CoreTxn>) -> Result<Command, ApiError> {
+        let may = |state: &View, author: &Author| Ok(state.authorize_txn(author, &request)?);
+        self.0.permit(caller, may).await?;
+        let view = self.0.node.view();
+        let is_known = view.cluster_version() >= Some(Version::BOUNDED_TXN);
+        let keys_max = self.0.node.limits().max_txn_keys;
+        let checked = request.clone();
+        let check = move |load: Load<'_>| check_compares(&view, &checked, keys_max, load);
+        self.0.with_values(check).await??;
+        Ok(match is_known {
+            true => Command::BoundedTxn { request, keys_max },
+            false => Command::Txn(request),
+        })
+    }
+}
+
+/// Refuses a transaction that compares too many keys, or too many values.
+fn check_compares(
+    view: &View,
+    request: &CoreTxn,
+    keys_max: u64,
+    load: Load<'_>,
+) -> Result<Result<(), NodeError>, ReadError> {
+    within_value_limit(load, |load| {
+        view.check_compares_with(request, keys_max, load)
+    })
+}
+
+/// Returns the key of the first comparison, or else of the first operation.
+fn first_key(request: &TxnRequest) -> Option<&Bytes> {
+    if let Some(compare) = request.compare.first() {
+        return Some(&compare.key);
+    }
+    match request.success.first()?.request.as_ref()? {
+        request_op::Request::RequestRange(range) => Some(&range.key),
+        request_op::Request::RequestPut(put) => Some(&put.key),
+        request_op::Request::RequestDeleteRange(delete) => Some(&delete.key),
+        request_op::Request::RequestTxn(txn) => first_key(txn),
+    }
+}
+
+/// Checks that users and roles have not changed since the token was issued. Reading a key includes
+/// this check, but a transaction may read none.
+fn check_age(author: &Author, state: &View) -> Result<(), Error> {
+    match author {
+        Author::User { auth_revision, .. }
+            if state.auth_enabled() && *auth_revision < state.auth_revision() =>
+        {
+            Err(AuthError::AuthOldRevision.into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks how many keys a transaction reads.
+fn check_size(view: &View, request: &CoreTxn, keys_max: u64) -> Result<(), Error> {
+    let keys_max = usize::try_from(keys_max).unwrap_or(usize::MAX);
+    match view.is_wide_txn(request, keys_max.saturating_mul(READS_PER_COMPARE)) {
+        true => Err(Error::TooManyTxnKeys),
+        false => Ok(()),
+    }
+}
+
+/// Whether the response of a transaction may contain keys.
+fn returns_keys(txn: &CoreTxn) -> bool {
+    let mut ops = txn.success.iter().chain(&txn.failure);
+    ops.any(|op| match op {
+        Op::Range(_) => true,
+        Op::Put(put) => put.prev_kv,
+        Op::DeleteRange(delete) => delete.prev_kv,
+        Op::Txn(nested) => returns_keys(nested),
+    })
+}
+
+/// Whether a transaction compares all keys of a range, also in nested ones.
+fn compares_range(txn: &CoreTxn) -> bool {
+    let mut ops = txn.success.iter().chain(&txn.failure);
+    let has_range = txn.compares.iter().any(|compare| !is_key(&compare.range));
+    has_range || ops.any(|op| matches!(op, Op::Txn(nested) if compares_range(nested)))
+}
+
+/// Returns whether the range is a single key. Single keys are read under the lock of the state,
+/// which takes nanoseconds. Other ranges are read from a view, so that they never delay a write.
+fn is_key(range: &KeyRange) -> bool {
+    matches!(range, KeyRange::Key(_))
+}

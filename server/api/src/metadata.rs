@@ -1,0 +1,132 @@
+//! Handles the metadata that a client sends with a request.
+
+use std::{future::Future, pin::Pin, sync::Arc};
+
+use quorate_node::{Node, NodeError};
+use quorate_runtime::clock;
+use tonic::{Request, metadata::MetadataMap};
+
+use super::{caller::Caller, context::Context, errors::ApiError};
+
+/// Number of election timeouts without a leader after which a stream that requires one ends.
+const LEADERLESS_PERIODS_MAX: u32 = 3;
+
+/// Checks the metadata of a call, in etcd's order, and returns the caller.
+///
+/// # Errors
+/// This member is a learner, `client-api-version` is not UTF-8, or the caller requires a leader and
+/// there is none.
+pub(super) fn check<T>(context: &Context, request: &Request<T>) -> Result<Caller, ApiError> {
+    if context.node.is_learner() {
+        return Err(ApiError::NotSupportedForLearner);
+    }
+    check_at_learner(context, request)
+}
+
+/// Like [`check`], for the few calls that learners answer (docs/etcd/api.md §1).
+pub(super) fn check_at_learner<T>(
+    context: &Context,
+    request: &Request<T>,
+) -> Result<Caller, ApiError> {
+    check_values(request.metadata(), || context.node.leader())?;
+    Ok(Caller::of(request))
+}
+
+fn check_values(
+    metadata: &MetadataMap,
+    leader: impl FnOnce() -> Option<u64>,
+) -> Result<(), ApiError> {
+    let version = metadata.get("client-api-version");
+    if version.is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
+        return Err(ApiError::InvalidClientApiVersion);
+    }
+    if requires_leader(metadata) && leader().is_none() {
+        return Err(NodeError::NoLeader.into());
+    }
+    Ok(())
+}
+
+/// Completes when a stream must end, with the reason.
+pub(super) type StreamEnd = Pin<Box<dyn Future<Output = NodeError> + Send>>;
+
+/// Returns the end of a stream that was opened with this metadata. The stream ends when the server
+/// stops and, if the caller requires a leader, when there has been none for too long.
+pub(super) fn stream_end(context: &Context, metadata: &MetadataMap) -> StreamEnd {
+    let (node, stop) = (Arc::clone(&context.node), context.stop.clone());
+    let requires_leader = requires_leader(metadata);
+    Box::pin(async move {
+        let leader_lost = async {
+            if !requires_leader {
+                return std::future::pending().await;
+            }
+            leader_lost(&node).await;
+        };
+        tokio::select! {
+            biased;
+            () = stop.raised() => NodeError::Stopped,
+            () = leader_lost => NodeError::NoLeader,
+        }
+    })
+}
+
+/// Returns whether the caller wants an error from a member without a leader.
+fn requires_leader(metadata: &MetadataMap) -> bool {
+    metadata
+        .get("hasleader")
+        .is_some_and(|value| value.as_bytes() == b"true")
+}
+
+/// Completes when the node has had no leader for [`LEADERLESS_PERIODS_MAX`] election timeouts.
+pub async fn leader_lost(node: &Node) {
+    let period = node.election_timeout();
+    let mut leaderless_periods = 0;
+    while leaderless_periods < LEADERLESS_PERIODS_MAX {
+        clock::sleep(period).await;
+        match node.leader() {
+            Some(_) => leaderless_periods = 0,
+            None => leaderless_periods += 1,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use http::{HeaderMap, HeaderValue};
+
+    use super::*;
+
+    fn metadata(key: &'static str, value: &[u8]) -> MetadataMap {
+        let mut headers = HeaderMap::new();
+        headers.insert(key, HeaderValue::from_bytes(value).expect("a header value"));
+        MetadataMap::from_headers(headers)
+    }
+
+    #[test]
+    fn a_required_leader_must_exist() {
+        let required = metadata("hasleader", b"true");
+        assert_eq!(
+            check_values(&required, || None),
+            Err(NodeError::NoLeader.into())
+        );
+        assert_eq!(check_values(&required, || Some(1)), Ok(()));
+        assert_eq!(check_values(&metadata("hasleader", b"1"), || None), Ok(()));
+        assert_eq!(check_values(&MetadataMap::new(), || None), Ok(()));
+    }
+
+    #[test]
+    fn the_client_version_must_be_utf_8() {
+        assert_eq!(
+            check_values(&metadata("client-api-version", b"3.7"), || None),
+            Ok(())
+        );
+        assert_eq!(
+            check_values(&metadata("client-api-version", "ü".as_bytes()), || None),
+            Ok(())
+        );
+        let garbage = metadata("client-api-version", b"\xff\xfe");
+        assert_eq!(
+            check_values(&garbage, || None),
+            Err(ApiError::InvalidClientApiVersion)
+        );
+    }
+}

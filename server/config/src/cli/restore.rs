@@ -1,0 +1,84 @@
+//! Arguments of `quorate restore`.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+/// How much the revision increases. Kubernetes recommends this number: no cluster makes so many writes
+/// between two backups.
+const DEFAULT_BUMP_REVISION: i64 = 1_000_000_000;
+
+/// Arguments of `quorate restore`, with the names of `etcdutl snapshot restore`.
+#[derive(Clone, Debug, Args)]
+#[command(after_help = "All members of the new cluster need the same data.")]
+pub struct RestoreCommand {
+    /// The snapshot, for example from `etcdctl snapshot save`, or the data directory of a stopped etcd
+    #[arg(value_name = "FILE")]
+    pub snapshot: PathBuf,
+    /// The member
+    #[command(flatten)]
+    pub member: NewMemberFlags,
+    /// Accept a database that was copied from a data directory and has no checksum
+    #[arg(long)]
+    pub skip_hash_check: bool,
+    /// Accept a data directory of etcd although the new cluster has fewer members
+    #[arg(long)]
+    pub force_new_cluster: bool,
+    /// The new revision
+    #[command(flatten)]
+    pub bump: BumpFlags,
+}
+
+/// Flags that determine the revision after a restore.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct BumpFlags {
+    /// Increase the revision by this number, and mark all earlier ones as compacted: so clients that have
+    /// seen later revisions than the snapshot notice that. 0 keeps the revision and the history
+    #[arg(long, value_name = "N", default_value_t = DEFAULT_BUMP_REVISION,
+          value_parser = clap::value_parser!(i64).range(0..=i64::MAX / 4))]
+    pub bump_revision: i64,
+    /// Always the case, unless --bump-revision is 0
+    #[arg(long, hide = true)]
+    mark_compacted: bool,
+}
+
+/// Flags of a member whose data directory is created without starting it.
+#[derive(Clone, Debug, Args)]
+pub struct NewMemberFlags {
+    /// Directory to create [default: NAME.etcd]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<String>,
+    /// Name of the member [default: default]
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+    /// All members of the new cluster, as NAME=URL,… [default: only this one]
+    #[arg(long, value_name = "MEMBERS")]
+    initial_cluster: Option<String>,
+    /// Distinguishes the new cluster from others [default: etcd-cluster]
+    #[arg(long, value_name = "TOKEN")]
+    initial_cluster_token: Option<String>,
+    /// URLs of this member for other members [default: http://localhost:2380]
+    #[arg(long, value_name = "URLS")]
+    initial_advertise_peer_urls: Option<String>,
+}
+
+impl NewMemberFlags {
+    /// Returns the flags for [`Config::from_flags`](crate::Config::from_flags).
+    pub fn to_flags(&self) -> Vec<String> {
+        let flags = [
+            ("data-dir", &self.data_dir),
+            ("name", &self.name),
+            ("initial-cluster", &self.initial_cluster),
+            ("initial-cluster-token", &self.initial_cluster_token),
+            (
+                "initial-advertise-peer-urls",
+                &self.initial_advertise_peer_urls,
+            ),
+        ];
+        let flags = flags.into_iter().filter_map(|(name, value)| {
+            let value = value.as_deref()?;
+            Some(format!("--{name}={value}"))
+        });
+        flags.collect()
+    }
+}

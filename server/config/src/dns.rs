@@ -1,0 +1,101 @@
+//! Settings of the name server.
+
+use std::{fmt::Display, net::SocketAddr, str::FromStr};
+
+use quorate_dns::Settings;
+
+use super::ConfigError;
+use crate::cli::DnsFlags;
+
+/// Maximum of `--dns-ttl`.
+const TTL_S_MAX: u32 = 86_400;
+
+/// Where and how DNS queries are answered.
+#[derive(Clone, Debug)]
+pub struct DnsConfig {
+    /// At least one address.
+    pub listen: Vec<SocketAddr>,
+    /// Which keys are served under which names.
+    pub settings: Settings,
+    /// Whose permissions apply while authentication is enabled.
+    pub user: Option<String>,
+}
+
+impl DnsConfig {
+    /// Returns `None` if there is no name server.
+    pub(super) fn new(flags: DnsFlags) -> Result<Option<Self>, ConfigError> {
+        let wrong = |flag, reason: &str| ConfigError::Dns {
+            flag,
+            reason: reason.to_owned(),
+        };
+        let listen = list(flags.listen_dns).map_err(|_| {
+            wrong(
+                "listen-dns",
+                "write each address as IP:PORT, such as 127.0.0.1:8600",
+            )
+        })?;
+        let ttl_s = u32::try_from(flags.dns_ttl.0.as_secs()).ok();
+        let ttl_s = ttl_s.filter(|it| *it <= TTL_S_MAX && flags.dns_ttl.0.subsec_nanos() == 0);
+        let settings = Settings {
+            domain: flags.dns_domain,
+            services: flags.services_prefix,
+            zones: list(flags.dns_zones).map_err(|reason| wrong("dns-zones", &reason))?,
+            skydns: flags.dns_zones_prefix,
+            ttl_s: ttl_s.ok_or_else(|| {
+                wrong(
+                    "dns-ttl",
+                    &format!("give whole seconds, up to {TTL_S_MAX}s"),
+                )
+            })?,
+        };
+        if settings.zones.contains(&settings.domain) {
+            return Err(wrong(
+                "dns-zones",
+                "one is --dns-domain; choose another domain, such as one below the zone",
+            ));
+        }
+        let (one, other) = (settings.services.as_str(), settings.skydns.as_str());
+        if !settings.zones.is_empty() && (one.starts_with(other) || other.starts_with(one)) {
+            return Err(wrong(
+                "dns-zones-prefix",
+                "it overlaps with --services-prefix; choose another",
+            ));
+        }
+        let user = flags.dns_user.filter(|it| !it.is_empty());
+        Ok((!listen.is_empty()).then_some(Self {
+            listen,
+            settings,
+            user,
+        }))
+    }
+}
+
+fn list<T: FromStr<Err: Display>>(text: Option<String>) -> Result<Vec<T>, String> {
+    let items = text.iter().flat_map(|it| it.split(',')).map(str::trim);
+    let items = items.filter(|it| !it.is_empty()).map(T::from_str);
+    items
+        .map(|it| it.map_err(|error| error.to_string()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::Config;
+
+    #[test]
+    fn flags_that_cannot_work_are_refused() {
+        for (flags, expected) in [
+            ("--listen-dns=8600", "IP:PORT"),
+            ("--dns-domain=a..b", "no DNS name"),
+            ("--dns-zones=a,*.b", "no DNS name"),
+            ("--dns-zones=Quorate.", "one is --dns-domain"),
+            ("--dns-zones=a --services-prefix=/", "overlaps"),
+            ("--dns-ttl=500ms", "whole seconds"),
+        ] {
+            let error = Config::from_flags(flags.split(' '))
+                .expect_err(flags)
+                .to_string();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

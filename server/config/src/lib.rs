@@ -1,0 +1,416 @@
+//! Configuration of a member, created from the command-line flags and validated as a whole.
+
+use std::{iter, path::PathBuf, time::Duration};
+
+use http::uri::Authority;
+use quorate_auth::{AuthConfig, AuthConfigError};
+use quorate_core::members::Rules;
+use quorate_net::url::{ListenAddr, Url, UrlError};
+use quorate_runtime::memory;
+
+use crate::cli::{Invocation, MetricsLevel, Options, Sources};
+
+pub mod cli;
+pub mod ids;
+pub mod version;
+
+mod access;
+mod backup;
+mod cluster;
+mod discovery;
+mod dns;
+mod port;
+mod reporting;
+mod retention;
+mod timing;
+mod urls;
+
+pub use access::AccessConfig;
+pub use backup::BackupConfig;
+pub use cluster::{ClusterError, Initial, InitialCluster, InitialMember, JoinConfig};
+pub use discovery::{Discovery, Registry, RegistryFlagsError, SrvService};
+pub use dns::DnsConfig;
+pub use port::{Listen, PortConfig, PortTlsError};
+pub use reporting::{LogFormat, LogLevel, SlowRequestLimits, TraceConfig};
+pub use retention::{Retention, RetentionError};
+pub use timing::{CorruptionCheckConfig, KeepAlive, ProgressInterval};
+
+use port::Ports;
+use urls::Urls;
+
+/// Default quota for the size of the data, in bytes.
+pub const DEFAULT_QUOTA_BYTES: u64 = 2 * 1024 * 1024 * 1024;
+
+/// Maximum election timeout. After the loss of a leader, the cluster is unavailable for this time.
+const ELECTION_TIMEOUT_MAX_MS: u64 = 50_000;
+
+/// Minimum ratio of the election timeout to the heartbeat interval.
+const HEARTBEATS_PER_ELECTION_TIMEOUT: u64 = 5;
+
+/// A validated configuration. Member IDs have been derived, listen URLs contain valid addresses,
+/// and intervals are consistent.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// Name of this member.
+    pub name: String,
+    /// Directory for this member's data. Created if it does not exist.
+    pub data_dir: PathBuf,
+    /// Whether the data of etcd in that directory is taken over.
+    pub takes_over_etcd: bool,
+    /// Where etcd has its log, unless this is empty.
+    pub wal_dir: Option<PathBuf>,
+    /// Listeners and TLS settings for clients.
+    pub clients: PortConfig,
+    /// Listeners and TLS settings for other members.
+    pub peers: PortConfig,
+    /// Additional listeners for metrics and health checks, with the TLS settings of `clients`.
+    pub metrics: Vec<Listen>,
+    /// URLs that are announced to clients.
+    pub advertise_client_urls: Vec<Url>,
+    /// Settings for the first start, including the initial members.
+    pub initial: Initial,
+    /// The cluster to which this member is added at its first start.
+    pub join: Option<JoinConfig>,
+    /// Interval between heartbeats of the leader.
+    pub heartbeat_interval: Duration,
+    /// Time without contact to a leader after which a member starts an election.
+    pub election_timeout: Duration,
+    /// Number of applied entries after which a checkpoint is written, even if the log is still
+    /// small.
+    pub snapshot_count: Option<u64>,
+    /// Number of log entries that are kept for slow members after a checkpoint.
+    pub catchup_entries: u64,
+    /// Size of the data in bytes at which writes are refused and an alarm is raised. `None` means
+    /// no limit.
+    pub quota_bytes: Option<u64>,
+    /// Which revisions are kept. `None` disables automatic compaction.
+    pub retention: Option<Retention>,
+    /// Maximum size of a client request, in bytes.
+    pub max_request_bytes: usize,
+    /// Maximum number of operations in a transaction.
+    pub max_txn_ops: usize,
+    /// Maximum number of keys that the compares of a transaction may examine.
+    pub max_txn_keys: u64,
+    /// Memory that the state and responses to clients may use together, in bytes.
+    pub memory_limit_bytes: u64,
+    /// Maximum number of open streams per client connection. `None` means no limit.
+    pub concurrent_streams_max: Option<u32>,
+    /// Settings for HTTP/2 pings in both directions.
+    pub keep_alive: KeepAlive,
+    /// Interval for progress notifications to idle watchers that requested them.
+    pub progress: ProgressInterval,
+    /// Authentication settings.
+    pub auth: AuthConfig,
+    /// Which web pages and host names may use the HTTP pages.
+    pub access: AccessConfig,
+    /// Which metrics are measured.
+    pub metrics_level: MetricsLevel,
+    /// Whether to remove all other members, because their majority is lost.
+    pub force_new_cluster: bool,
+    /// Which changes of the members are refused.
+    pub member_rules: Rules,
+    /// Whether all changes of the members are refused, as in a local cluster.
+    pub has_fixed_members: bool,
+    /// Which requests are logged.
+    pub slow_requests: SlowRequestLimits,
+    /// Whether the memory of the process must not be swapped out.
+    pub locks_memory: bool,
+    /// When the keys of the members are compared.
+    pub corruption_check: CorruptionCheckConfig,
+    /// Where traces are sent. `None` disables them.
+    pub traces: Option<TraceConfig>,
+    /// Scheduled backups. `None` disables them.
+    pub backup: Option<BackupConfig>,
+    /// The name server. `None` disables it.
+    pub dns: Option<DnsConfig>,
+    /// Whether the JSON gateway is served.
+    pub has_gateway: bool,
+    /// Whether the console is wanted. It is served only together with the gateway.
+    pub wants_console: bool,
+    /// Warnings to be logged, about flags that have no effect or an unexpected one.
+    pub warnings: Vec<String>,
+}
+
+/// Reason why the flags are invalid. The messages are those of etcd where it has one, followed by a
+/// remedy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConfigError {
+    /// The name cannot be used in `--initial-cluster`.
+    #[error("--name {0:?} must not be empty or contain ',' or '='; choose another")]
+    Name(String),
+    /// A listen URL contains a host name.
+    #[error("{error}; give --{flag} an IP address or localhost")]
+    Listen {
+        /// Name of the flag.
+        flag: &'static str,
+        /// The error in its URL.
+        error: UrlError,
+    },
+    /// An advertised URL has no host.
+    #[error("--{flag} {:?} must be \"host:port\" ({error}); add the host", .url.as_str())]
+    Advertise {
+        /// Name of the flag.
+        flag: &'static str,
+        /// The invalid URL.
+        url: Url,
+        /// The error in the URL.
+        error: UrlError,
+    },
+    /// Several flags are set that each determine the members.
+    #[error(
+        "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
+         \"discovery\", \"discovery-endpoints\" or \"discovery-srv\""
+    )]
+    SeveralBootstraps,
+    /// Invalid flags of v3 discovery.
+    #[error(transparent)]
+    Registry(#[from] RegistryFlagsError),
+    /// Invalid TLS settings.
+    #[error(transparent)]
+    Tls(#[from] PortTlsError),
+    /// Two listeners use the same address.
+    #[error("--{one} and --{other} both listen on {addr}; use a different address for each URL")]
+    ListenTwice {
+        /// The first flag with this address.
+        one: &'static str,
+        /// The second flag with this address.
+        other: &'static str,
+        /// The common address.
+        addr: ListenAddr,
+    },
+    /// Clients would be directed to the default URL, where this member does not listen.
+    #[error(
+        "--advertise-client-urls is required when --listen-client-urls is set explicitly; add the \
+         URLs by which clients reach this member"
+    )]
+    AdvertiseMissing,
+    /// An interval is zero.
+    #[error("--{0} must be >0 (set to 0ms); omit it to use the default")]
+    Zero(&'static str),
+    /// Followers could start an election although the leader is running.
+    #[error(
+        "--election-timeout[{election_ms}ms] should be at least as 5 times as \
+         --heartbeat-interval[{heartbeat_ms}ms]; increase the first or decrease the second"
+    )]
+    ElectionTooShort {
+        /// The election timeout, in milliseconds.
+        election_ms: u64,
+        /// The heartbeat interval, in milliseconds.
+        heartbeat_ms: u64,
+    },
+    /// The cluster would be unavailable for too long after the loss of a leader.
+    #[error(
+        "--election-timeout[{0}ms] is too long, and should be set less than \
+         {ELECTION_TIMEOUT_MAX_MS}ms; lower it"
+    )]
+    ElectionTooLong(u64),
+    /// Two descriptions of the cluster.
+    #[error(
+        "--join is set together with --initial-cluster or --discovery flags; it needs none of them"
+    )]
+    JoinAndInitialCluster,
+    /// Invalid authentication settings.
+    #[error(transparent)]
+    Auth(#[from] AuthConfigError),
+    /// An invalid retention for automatic compaction.
+    #[error(transparent)]
+    Retention(#[from] RetentionError),
+    /// An invalid address of the collector of traces.
+    #[error("invalid value {0:?} for --distributed-tracing-address; write it as HOST:PORT")]
+    TraceAddress(String),
+    /// An invalid flag of the name server.
+    #[error("invalid value for --{flag}: {reason}")]
+    Dns {
+        /// Name of the flag.
+        flag: &'static str,
+        /// The error and its remedy.
+        reason: String,
+    },
+    /// An origin is not a URL.
+    #[error("invalid value for --cors: {0}; write each origin as http://HOST:PORT, or * for all")]
+    Cors(UrlError),
+}
+
+/// A member either joins a cluster, or gets its members from other flags.
+fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
+    if options.join.is_some() && (initial.list.is_some() || initial.discovery.is_some()) {
+        return Err(ConfigError::JoinAndInitialCluster);
+    }
+    Ok(())
+}
+
+impl Config {
+    /// Validates the flags and derives the settings that depend on several of them.
+    pub fn new(options: Options) -> Result<Self, ConfigError> {
+        check_name(&options.name)?;
+        let keep_alive = KeepAlive::new(&options);
+        let slow_requests = slow_requests(&options);
+        let (heartbeat_interval, election_timeout) = check_intervals(&options)?;
+        let traces = traces(&options)?;
+        let corruption_check = CorruptionCheckConfig::new(&options);
+        let urls = Urls::new(&options)?;
+        let data_dir = options.data_dir();
+        let initial = initial(&options, &urls)?;
+        check_join(&options, &initial)?;
+        let join = options.join.map(|urls| JoinConfig {
+            urls: urls.0,
+            replaced: options.replace,
+        });
+        let has_gateway = options.enable_grpc_gateway;
+        let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
+        Ok(Self {
+            data_dir,
+            takes_over_etcd: options.take_over_etcd,
+            wal_dir: options.wal_dir.map(PathBuf::from),
+            name: options.name,
+            clients: ports.clients,
+            peers: ports.peers,
+            metrics: ports.metrics,
+            advertise_client_urls: urls.advertise_client,
+            initial,
+            join,
+            heartbeat_interval,
+            election_timeout,
+            snapshot_count: options.snapshot_count.filter(|entries| *entries > 0),
+            catchup_entries: options.snapshot_catchup_entries,
+            quota_bytes: quota_bytes(options.quota_backend_bytes),
+            retention: retention::retention(
+                options.auto_compaction_mode,
+                &options.auto_compaction_retention,
+            )?,
+            max_request_bytes: options.max_request_bytes,
+            max_txn_ops: options.max_txn_ops,
+            max_txn_keys: options.max_txn_keys,
+            memory_limit_bytes: memory_limit_bytes(options.memory_limit),
+            concurrent_streams_max: streams_max(options.max_concurrent_streams),
+            keep_alive,
+            progress: ProgressInterval::new(options.watch_progress_notify_interval.0),
+            auth: AuthConfig::new(
+                &options.auth_token,
+                options.auth_token_ttl,
+                options.bcrypt_cost,
+            )?,
+            access: AccessConfig::new(&options.cors, &options.host_whitelist)
+                .map_err(ConfigError::Cors)?,
+            metrics_level: options.metrics,
+            force_new_cluster: options.force_new_cluster,
+            member_rules: Rules {
+                is_strict: options.strict_reconfig_check,
+                learners_max: options.max_learners,
+            },
+            slow_requests,
+            has_fixed_members: false,
+            locks_memory: options.memory_mlock,
+            corruption_check,
+            traces,
+            backup: BackupConfig::new(options.backup)?,
+            dns: DnsConfig::new(options.dns)?,
+            has_gateway,
+            wants_console: options.enable_console,
+            warnings: ports.warnings,
+        })
+    }
+
+    /// Creates a configuration from flags, ignoring the environment. For tests and simulations. The
+    /// error is the message that the server would print.
+    pub fn from_flags<'a>(flags: impl IntoIterator<Item = &'a str>) -> Result<Self, String> {
+        let arguments = iter::once("quorate").chain(flags);
+        match cli::parse(arguments, &Sources::NONE).map_err(|error| error.to_string())? {
+            Invocation::Run { options, .. } => {
+                Self::new(*options).map_err(|error| error.to_string())
+            }
+            Invocation::Print(text) => Err(format!("these flags only print information:\n{text}")),
+        }
+    }
+}
+
+fn slow_requests(options: &Options) -> SlowRequestLimits {
+    SlowRequestLimits {
+        apply: options.warning_apply_duration.0,
+        total: options.warning_unary_request_duration.0,
+    }
+}
+
+fn streams_max(flag: u32) -> Option<u32> {
+    Some(flag).filter(|count| !matches!(*count, 0 | u32::MAX))
+}
+
+fn quota_bytes(flag: i64) -> Option<u64> {
+    match flag {
+        0 => Some(DEFAULT_QUOTA_BYTES),
+        bytes => u64::try_from(bytes).ok(),
+    }
+}
+
+fn memory_limit_bytes(flag: u64) -> u64 {
+    match flag {
+        0 => memory::available_bytes().map_or(u64::MAX, |bytes| bytes / 4 * 3),
+        bytes => bytes,
+    }
+}
+
+fn initial(options: &Options, urls: &Urls) -> Result<Initial, ConfigError> {
+    let list = options.initial_cluster.clone();
+    let list = list.filter(|text| !text.is_empty());
+    let discovery = Discovery::new(&options.discovery, list.is_some())?;
+    let token = match &discovery {
+        Some(Discovery::Registry(registry)) => &registry.token,
+        _ => &options.initial_cluster_token,
+    };
+    Ok(Initial {
+        name: options.name.clone(),
+        advertised: urls.advertise_peer.clone(),
+        list,
+        token: token.clone(),
+        state: options.initial_cluster_state,
+        discovery,
+    })
+}
+
+fn traces(options: &Options) -> Result<Option<TraceConfig>, ConfigError> {
+    if !options.enable_distributed_tracing {
+        return Ok(None);
+    }
+    let address = &options.distributed_tracing_address;
+    let authority: Option<Authority> = address.parse().ok();
+    let authority = authority.filter(|authority| authority.port().is_some());
+    Ok(Some(TraceConfig {
+        address: authority.ok_or_else(|| ConfigError::TraceAddress(address.clone()))?,
+        service_name: options.distributed_tracing_service_name.clone(),
+        instance_id: options.distributed_tracing_instance_id.clone(),
+        sampled_per_million: options.distributed_tracing_sampling_rate,
+    }))
+}
+
+fn check_name(name: &str) -> Result<(), ConfigError> {
+    if name.is_empty() || name.contains([',', '=']) {
+        return Err(ConfigError::Name(name.to_owned()));
+    }
+    Ok(())
+}
+
+fn check_intervals(options: &Options) -> Result<(Duration, Duration), ConfigError> {
+    let (heartbeat_ms, election_ms) = (options.heartbeat_interval, options.election_timeout);
+    if heartbeat_ms == 0 {
+        return Err(ConfigError::Zero("heartbeat-interval"));
+    }
+    if election_ms == 0 {
+        return Err(ConfigError::Zero("election-timeout"));
+    }
+    if election_ms < heartbeat_ms.saturating_mul(HEARTBEATS_PER_ELECTION_TIMEOUT) {
+        return Err(ConfigError::ElectionTooShort {
+            election_ms,
+            heartbeat_ms,
+        });
+    }
+    if election_ms > ELECTION_TIMEOUT_MAX_MS {
+        return Err(ConfigError::ElectionTooLong(election_ms));
+    }
+    Ok((
+        Duration::from_millis(heartbeat_ms),
+        Duration::from_millis(election_ms),
+    ))
+}
+
+#[cfg(test)]
+mod tests;

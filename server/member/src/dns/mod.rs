@@ -1,0 +1,199 @@
+//! The name server of `--listen-dns`. It has a thread of its own, so queries do not delay clients.
+//!
+//! `mirror` keeps a [`Catalog`] equal to this member's keys, and `rights` decides what may be served.
+
+mod mirror;
+mod rights;
+
+use std::{
+    io,
+    num::NonZeroUsize,
+    panic::{self, AssertUnwindSafe},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use futures_util::future::{join, join_all};
+use quorate_config::DnsConfig;
+use quorate_dns::{Access, Catalog, Code, Transport};
+use quorate_net::{
+    ConnectionLimit,
+    dns::{Port, Responder},
+};
+use quorate_node::Node;
+use quorate_runtime::{
+    Signal,
+    clock::{self, Instant},
+    task::{self, Workers},
+};
+use rand::{SeedableRng as _, rngs::SmallRng};
+
+use self::rights::Rights;
+
+/// How often the member checks that its keys are up to date.
+const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Minimum time between two warnings of one kind.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Answers DNS queries from the keys of this member.
+pub(crate) struct NameServer {
+    node: Arc<Node>,
+    config: DnsConfig,
+    state: Mutex<State>,
+}
+
+struct State {
+    catalog: Catalog,
+    /// Whether the catalog has all keys.
+    is_complete: bool,
+    /// The member had all acknowledged writes at this time. Initially the time of its start.
+    confirmed_at: Instant,
+    random: SmallRng,
+    counts: Counts,
+    refusals: Warnings,
+    malformed: Warnings,
+}
+
+/// Queries since the start.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Counts {
+    /// By [`Code`].
+    pub(crate) responses: [u64; Code::NAMES.len()],
+    pub(crate) truncated: u64,
+    pub(crate) dropped: u64,
+}
+
+/// The values of the metrics.
+pub(crate) struct Figures {
+    pub(crate) counts: Counts,
+    pub(crate) valid_keys: usize,
+    pub(crate) malformed_keys: usize,
+    pub(crate) staleness: Duration,
+}
+
+/// When a kind of warning was last logged.
+#[derive(Default)]
+struct Warnings(Option<Instant>);
+
+impl Warnings {
+    fn allow(&mut self) -> bool {
+        let is_due = self.0.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
+        if is_due {
+            self.0 = Some(clock::now());
+        }
+        is_due
+    }
+}
+
+impl NameServer {
+    /// Serves the ports until `stop` is raised.
+    pub(crate) fn start(
+        config: &DnsConfig,
+        node: &Arc<Node>,
+        ports: Vec<Port>,
+        connections: &ConnectionLimit,
+        stop: &Signal,
+    ) -> io::Result<Arc<Self>> {
+        let state = State {
+            catalog: Catalog::new(config.settings.clone()),
+            is_complete: false,
+            confirmed_at: clock::now(),
+            random: SmallRng::seed_from_u64(getrandom::u64().map_err(io::Error::other)?),
+            counts: Counts::default(),
+            refusals: Warnings::default(),
+            malformed: Warnings::default(),
+        };
+        let server = Arc::new(Self {
+            node: node.clone(),
+            config: config.clone(),
+            state: Mutex::new(state),
+        });
+        let serving = join_all(ports.into_iter().map(|port| {
+            tracing::info!(addr = %port.local_addr(), domain = %config.settings.domain, "serving DNS");
+            port.serve(server.clone(), connections.clone())
+        }));
+        let thread = Workers::start(NonZeroUsize::MIN)?;
+        thread.spawn_on_each(|| server.clone().mirror());
+        let (stop, confirming) = (stop.clone(), server.clone().confirm());
+        // The thread ends with this task.
+        task::spawn(async move {
+            stop.unless_raised(join(thread.run_on_next(serving), confirming))
+                .await;
+        });
+        Ok(server)
+    }
+
+    pub(crate) fn figures(&self) -> Figures {
+        let state = self.state();
+        Figures {
+            counts: state.counts,
+            valid_keys: state.catalog.valid_keys(),
+            malformed_keys: state.catalog.malformed_keys(),
+            staleness: state.confirmed_at.elapsed(),
+        }
+    }
+
+    /// A query that panics has not changed the catalog.
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn confirm(self: Arc<Self>) {
+        loop {
+            let asked_at = clock::now();
+            if self.is_up_to_date().await && self.state().is_complete {
+                self.state().confirmed_at = asked_at;
+            }
+            clock::sleep(CONFIRMATION_INTERVAL).await;
+        }
+    }
+
+    /// Whether the member has all writes that were acknowledged before this call.
+    async fn is_up_to_date(&self) -> bool {
+        self.node.leader().is_some() && self.node.read_barrier().await.is_ok()
+    }
+
+    /// As with a call of a client, a panic ends only this query.
+    fn respond(&self, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
+        panic::catch_unwind(AssertUnwindSafe(|| self.look_up(query, transport))).ok()?
+    }
+
+    fn look_up(&self, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
+        let rights = self
+            .node
+            .with_state(|it| Rights::of(it, self.config.user.as_deref()));
+        let may_read = |key: &[u8]| rights.as_ref().is_ok_and(|it| it.allow(key));
+        let state = &mut *self.state();
+        let access = match &rights {
+            _ if !state.is_complete => Access::NotReady,
+            Ok(_) => Access::Keys(&may_read),
+            Err(reason) => {
+                if state.refusals.allow() {
+                    tracing::warn!("DNS queries are refused: {reason}");
+                }
+                Access::Denied
+            }
+        };
+        let Some(response) = state
+            .catalog
+            .respond(query, transport, access, &mut state.random)
+        else {
+            state.counts.dropped += 1;
+            return None;
+        };
+        state.counts.responses[response.code as usize] += 1;
+        state.counts.truncated += u64::from(response.is_truncated);
+        Some(response.bytes)
+    }
+}
+
+impl Responder for NameServer {
+    fn respond_to_datagram(&self, query: &[u8]) -> Option<Vec<u8>> {
+        self.respond(query, Transport::Udp)
+    }
+
+    fn respond_to_stream(&self, query: &[u8]) -> Option<Vec<u8>> {
+        self.respond(query, Transport::Tcp)
+    }
+}

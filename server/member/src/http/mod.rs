@@ -1,0 +1,132 @@
+//! The plain HTTP pages of the client and peer ports (docs/etcd/server.md §7).
+
+mod access;
+mod checks;
+mod debug;
+mod health;
+mod metrics;
+mod peer_port;
+mod starting;
+mod version;
+
+use std::{future::Future, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{Request, State},
+    middleware,
+    response::{IntoResponse, Response},
+    routing::{MethodRouter, any},
+};
+use http::{HeaderName, Method, StatusCode, header};
+use quorate_config::Config;
+use quorate_gateway::Gateway;
+use quorate_net::CommonName;
+use quorate_node::Node;
+
+pub(crate) use self::{
+    peer_port::peer_pages,
+    starting::{Activity, starting_pages},
+};
+use crate::metrics::Metrics;
+
+const TEXT: &str = "text/plain; charset=utf-8";
+
+/// The pages of the client port, and the JSON gateway to its gRPC services.
+pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
+    let (node, services) = (metrics.node.clone(), &metrics.calls);
+    let mut router = health_pages()
+        .route("/version", get_only(version::version))
+        .route("/debug/vars", get_only(debug::vars));
+    if config.has_gateway {
+        let bytes_max = quorate_api::received_bytes_max(&node);
+        let gateway = Arc::new(Gateway::new(services.clone(), bytes_max));
+        for prefix in [quorate_gateway::PREFIX, quorate_gateway::OLD_PREFIX] {
+            let gateway = gateway.clone();
+            let call = move |State(node): State<Arc<Node>>, request: Request| {
+                call_gateway(node, gateway.clone(), request)
+            };
+            router = router.route(&format!("{prefix}{{*path}}"), any(call));
+        }
+        if config.wants_console {
+            router = router.merge(quorate_console::pages());
+        }
+    }
+    let access = Arc::new(config.access.clone());
+    router
+        .layer(middleware::from_fn_with_state(access, access::control))
+        .with_state(node)
+        .merge(metrics::page(metrics.clone()))
+}
+
+/// The pages of `--listen-metrics-urls`.
+pub(crate) fn monitoring_pages(metrics: Arc<Metrics>) -> Router {
+    let health = health_pages().with_state(metrics.node.clone());
+    health.merge(metrics::page(metrics))
+}
+
+fn health_pages() -> Router<Arc<Node>> {
+    checks::add_to(no_pages()).route("/health", get_only(health::health))
+}
+
+/// With `--client-cert-auth`, gRPC calls use the common name of the certificate as the user name.
+/// The gateway does not, so requests with a common name are refused, as in etcd.
+async fn call_gateway(node: Arc<Node>, gateway: Arc<Gateway>, request: Request) -> Response {
+    let name = request.extensions().get::<CommonName>();
+    if name.is_some_and(|name| !name.0.is_empty()) && node.with_state(|state| state.auth_enabled())
+    {
+        let reason = "CommonName of client sending a request against gateway will be ignored and \
+                      not used as expected";
+        return text_error(StatusCode::BAD_REQUEST, reason);
+    }
+    gateway.answer(request).await
+}
+
+/// Returns a router that answers "not found" to everything.
+fn no_pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
+    Router::new().fallback(|| async { text_error(StatusCode::NOT_FOUND, "404 page not found") })
+}
+
+/// Allows only GET and, as in etcd, not even HEAD.
+fn get_only<S, F, A>(
+    handler: impl Fn(Arc<S>, Option<String>) -> F + Copy + Send + Sync + 'static,
+) -> MethodRouter<Arc<S>>
+where
+    S: Send + Sync + 'static,
+    F: Future<Output = A> + Send + 'static,
+    A: IntoResponse,
+{
+    any(
+        move |State(state): State<Arc<S>>, request: Request| async move {
+            if request.method() != Method::GET {
+                return only_get_is_allowed();
+            }
+            let query = request.uri().query().map(str::to_owned);
+            handler(state, query).await.into_response()
+        },
+    )
+}
+
+fn only_get_is_allowed() -> Response {
+    let error = text_error(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
+    ([(header::ALLOW, "GET")], error).into_response()
+}
+
+/// Returns the parameters of a query. Those without a value are empty.
+fn parameters(query: &str) -> impl Iterator<Item = (&str, &str)> {
+    let pairs = query.split('&');
+    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+}
+
+/// Headers of a page as text, which browsers must not interpret as anything else.
+fn text_headers() -> [(HeaderName, &'static str); 2] {
+    [
+        (header::CONTENT_TYPE, TEXT),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ]
+}
+
+/// An error page in the form of Go's HTTP server.
+fn text_error(status: StatusCode, text: &str) -> Response {
+    (status, text_headers(), format!("{text}\n")).into_response()
+}

@@ -1,0 +1,13 @@
+//! A running member: its start and shutdown, and everything that it serves beside etcd's gRPC services.
+
+mod dns;
+mod http;
+pub mod import;
+mod metrics;
+mod peer_service;
+pub mod registration;
+mod request_times;
+pub mod server;
+#[cfg(test)]
+mod tests;
+mod traces;

@@ -1,0 +1,73 @@
+//! The page `/metrics` for Prometheus, with the names of etcd (docs/etcd/metrics.md).
+//!
+//! Counters and histograms are updated by the parts of the server that own them. Everything else is
+//! read when the page is requested, in constant time: the page must not delay clients.
+
+mod backups;
+mod calls;
+mod disk;
+mod dns;
+mod maintenance;
+mod peers;
+mod process;
+mod raft;
+mod state;
+mod unused;
+
+use std::sync::Arc;
+
+use quorate_metrics::Page;
+use quorate_net::GrpcServices;
+use quorate_node::Node;
+use quorate_storage::{Checkpoints, Log, Storage};
+use quorate_tls::Tls;
+
+use crate::dns::NameServer;
+
+/// Everything that is measured.
+pub struct Metrics {
+    pub(crate) node: Arc<Node>,
+    pub(crate) calls: Arc<GrpcServices>,
+    log: Log,
+    checkpoints: Checkpoints,
+    /// The TLS configuration of each port that has one.
+    certificates: Vec<(&'static str, Arc<Tls>)>,
+    dns: Option<Arc<NameServer>>,
+}
+
+impl Metrics {
+    pub(crate) fn new(
+        node: Arc<Node>,
+        calls: GrpcServices,
+        storage: &Storage,
+        certificates: Vec<(&'static str, Arc<Tls>)>,
+        dns: Option<Arc<NameServer>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            node,
+            calls: Arc::new(calls),
+            log: storage.log.clone(),
+            checkpoints: storage.checkpoints.clone(),
+            certificates,
+            dns,
+        })
+    }
+
+    /// Returns the page.
+    pub fn render(&self) -> String {
+        let mut page = Page::default();
+        calls::add(&mut page, self.calls.metrics());
+        raft::add(&mut page, &self.node);
+        state::add(&mut page, &self.node);
+        peers::add(&mut page, &self.node);
+        maintenance::add(&mut page, &self.node);
+        backups::add(&mut page, &self.node);
+        disk::add(&mut page, &self.node, &self.log, &self.checkpoints);
+        process::add(&mut page, &self.certificates);
+        if let Some(server) = &self.dns {
+            dns::add(&mut page, &server.figures());
+        }
+        unused::add(&mut page);
+        page.render()
+    }
+}

@@ -1,0 +1,337 @@
+//! The service of the peer port. Checks that the caller belongs to the same cluster and has the
+//! same history, and passes each call to raft or to the node.
+
+use std::{
+    pin::Pin,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use futures_util::Stream;
+use quorate_admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN, Relation};
+use quorate_core::{Version, kv::LeaseId};
+use quorate_node::{Node, PeerCalls};
+use quorate_proto::{
+    insight::{ReportRequest, ReportResponse},
+    peer::{self, peer_server},
+};
+use quorate_replication::{
+    peers::{Claim, MEMBER_REMOVED, PEER_MESSAGE_BYTES_MAX},
+    raft::TracedService,
+    values,
+};
+use quorate_runtime::clock::{self, Instant};
+use quorate_storage::{InitialData, Provenance};
+use tonic::{Request, Response, Status, Streaming};
+
+/// Minimum time between two warnings about callers from a different cluster.
+const MISMATCH_WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// These warnings.
+const CLUSTER_ID_MISMATCH: &str = "request cluster ID mismatch: all members must be started with the \
+                                   same initial cluster, or restored from the same data";
+const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another history, because it or \
+                               this member was restored, founded again or started with \
+                               --force-new-cluster; stop the members of the cluster that is no longer \
+                               wanted, and empty their data directories before they are added again";
+const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earlier release, which cannot \
+                               take part in this cluster; upgrade it, or stop it if it belongs to a \
+                               cluster that is no longer wanted";
+
+/// Implements the protocol between members.
+pub(crate) struct PeerService {
+    admission: Arc<Admission>,
+    cluster_id: u64,
+    /// The newest cluster version that this member supports.
+    version: Version,
+    next_warning: Mutex<Instant>,
+}
+
+/// Creates the service. Until the member takes part in the cluster, it only answers introductions.
+pub(crate) fn service(
+    cluster_id: u64,
+    version: Version,
+    admission: Arc<Admission>,
+) -> peer_server::PeerServer<PeerService> {
+    let service = PeerService {
+        admission,
+        cluster_id,
+        version,
+        next_warning: Mutex::new(Instant::START),
+    };
+    peer_server::PeerServer::new(service)
+        .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(PEER_MESSAGE_BYTES_MAX)
+}
+
+impl PeerService {
+    /// Checks that the caller of a request has the same history, or none. A removed member learns from
+    /// the error that it must stop.
+    fn relation<T>(&self, request: &Request<T>) -> Result<Relation, Status> {
+        let claim = Claim::of(request.metadata());
+        if claim.cluster_id != Some(self.cluster_id) {
+            self.warn_of_mismatch(claim, CLUSTER_ID_MISMATCH);
+            return Err(Status::failed_precondition(OTHER_CLUSTER));
+        }
+        let relation = self.admission.relation(claim);
+        let may_be_removed = matches!(
+            relation,
+            Relation::Same | Relation::Predecessor | Relation::Newcomer(InitialData::Empty)
+        );
+        let is_removed = |node: &Arc<Node>| {
+            node.with_state(|state| {
+                claim
+                    .member_id
+                    .is_some_and(|id| state.members().is_removed(id))
+            })
+        };
+        if may_be_removed && self.admission.node().is_ok_and(is_removed) {
+            return Err(Status::permission_denied(MEMBER_REMOVED));
+        }
+        match relation {
+            Relation::Same | Relation::Newcomer(_) => Ok(relation),
+            Relation::Elder => Err(Status::unavailable(NOT_JOINED)),
+            Relation::Predecessor | Relation::Stranger => {
+                let warning = claim
+                    .provenance
+                    .map_or(EARLIER_RELEASE, |_| ORIGIN_MISMATCH);
+                self.warn_of_mismatch(claim, warning);
+                Err(Status::failed_precondition(OTHER_ORIGIN))
+            }
+        }
+    }
+
+    /// Checks that the caller of a request has the same history.
+    fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        match self.relation(request)? {
+            Relation::Same => Ok(()),
+            _ => Err(Status::failed_precondition("the caller has no origin yet")),
+        }
+    }
+
+    fn warn_of_mismatch(&self, claim: Claim, message: &str) {
+        let mut next = self.next_warning.lock().expect("lock is not poisoned");
+        if clock::now() < *next {
+            return;
+        }
+        *next = clock::now() + MISMATCH_WARNING_INTERVAL;
+        let text = |id: u64| format!("{id:x}");
+        tracing::warn!(
+            local_cluster_id = text(self.cluster_id),
+            remote_cluster_id = claim.cluster_id.map(text),
+            remote_member_id = claim.member_id.map(text),
+            local_origin = %self.admission.provenance(),
+            remote_origin = %claim.provenance.unwrap_or(Provenance::Missing),
+            "{message}"
+        );
+    }
+
+    /// Like [`Self::raft`], for calls that only a leader makes.
+    fn follower<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
+        self.raft(request).inspect_err(|status| {
+            if status.message() == OTHER_ORIGIN {
+                self.admission.notice_other_leader();
+            }
+        })
+    }
+
+    /// Returns the handler of Raft calls, after a check of the caller.
+    fn raft<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
+        self.check(request)?;
+        Ok(self.admission.node()?.consensus().service())
+    }
+
+    /// Returns the handler of other calls, after a check of the caller.
+    fn node<T>(&self, request: &Request<T>) -> Result<&PeerCalls, Status> {
+        self.check(request)?;
+        Ok(self.admission.node()?.peer_calls())
+    }
+}
+
+type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+
+#[tonic::async_trait]
+impl peer_server::Peer for PeerService {
+    type AppendStream = Answers<peer::AppendResponse>;
+    type SnapshotStream = Answers<peer::SnapshotResponse>;
+    type FetchSnapshotStream = Answers<peer::SnapshotRequest>;
+    type ProposeStream = Answers<peer::ProposalRefused>;
+    type LeaseKeepAliveStream = Answers<peer::KeepAliveResponse>;
+
+    async fn append(
+        &self,
+        request: Request<Streaming<peer::AppendRequest>>,
+    ) -> Result<Response<Self::AppendStream>, Status> {
+        let answers = self.follower(&request)?.append(request);
+        Ok(Response::new(Box::pin(answers)))
+    }
+
+    async fn vote(
+        &self,
+        request: Request<peer::VoteRequest>,
+    ) -> Result<Response<peer::VoteResponse>, Status> {
+        let answer = self.raft(&request)?.vote(request).await;
+        answer.map(Response::new)
+    }
+
+    async fn pre_vote(
+        &self,
+        request: Request<peer::VoteRequest>,
+    ) -> Result<Response<peer::VoteResponse>, Status> {
+        let answer = self.raft(&request)?.pre_vote(request).await;
+        answer.map(Response::new)
+    }
+
+    async fn transfer_leader(
+        &self,
+        request: Request<peer::TransferLeaderRequest>,
+    ) -> Result<Response<peer::TransferLeaderResponse>, Status> {
+        let answer = self.raft(&request)?.transfer_leader(request).await;
+        answer.map(Response::new)
+    }
+
+    async fn snapshot(
+        &self,
+        request: Request<Streaming<peer::SnapshotRequest>>,
+    ) -> Result<Response<Self::SnapshotStream>, Status> {
+        let answers = self.follower(&request)?.snapshot(request);
+        Ok(Response::new(Box::pin(answers)))
+    }
+
+    async fn fetch_snapshot(
+        &self,
+        request: Request<Streaming<peer::SnapshotResponse>>,
+    ) -> Result<Response<Self::FetchSnapshotStream>, Status> {
+        let parts = self.raft(&request)?.fetch_snapshot(request.into_inner());
+        Ok(Response::new(Box::pin(parts)))
+    }
+
+    async fn prepare_repair(
+        &self,
+        request: Request<peer::RepairRequest>,
+    ) -> Result<Response<peer::RepairResponse>, Status> {
+        self.check(&request)?;
+        let answer = self.admission.prepare_repair(request.into_inner()).await;
+        answer.map(Response::new)
+    }
+
+    async fn values(
+        &self,
+        request: Request<peer::ValuesRequest>,
+    ) -> Result<Response<peer::ValuesResponse>, Status> {
+        self.check(&request)?;
+        let own = self
+            .admission
+            .values()
+            .ok_or_else(|| Status::unavailable(NOT_JOINED))?;
+        Ok(Response::new(values::answer(own, request.get_ref()).await))
+    }
+
+    async fn propose(
+        &self,
+        request: Request<Streaming<peer::Proposal>>,
+    ) -> Result<Response<Self::ProposeStream>, Status> {
+        let refusals = self.node(&request)?.propose(request.into_inner());
+        Ok(Response::new(Box::pin(refusals)))
+    }
+
+    async fn read_index(
+        &self,
+        request: Request<peer::ReadIndexRequest>,
+    ) -> Result<Response<peer::ReadIndexResponse>, Status> {
+        let index = self.node(&request)?.read_index(request.get_ref()).await?;
+        Ok(Response::new(peer::ReadIndexResponse { index }))
+    }
+
+    async fn lease_keep_alive(
+        &self,
+        request: Request<Streaming<peer::KeepAliveRequest>>,
+    ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
+        let answers = self.node(&request)?.keep_alive(request.into_inner());
+        Ok(Response::new(Box::pin(answers)))
+    }
+
+    async fn lease_time_to_live(
+        &self,
+        request: Request<peer::LeaseRequest>,
+    ) -> Result<Response<peer::LeaseResponse>, Status> {
+        let node = self.node(&request)?;
+        let id = LeaseId::new(request.into_inner().id);
+        let id = id.ok_or_else(|| Status::invalid_argument("lease id 0"))?;
+        node.time_to_live(id).await.map(Response::new)
+    }
+
+    async fn hash_kv(
+        &self,
+        request: Request<peer::HashKvRequest>,
+    ) -> Result<Response<peer::HashKvResponse>, Status> {
+        let node = self.node(&request)?;
+        node.hash_kv(request.into_inner().revision)
+            .await
+            .map(Response::new)
+    }
+
+    async fn running_hash(
+        &self,
+        request: Request<peer::HashMark>,
+    ) -> Result<Response<peer::RunningHashResponse>, Status> {
+        let node = self.node(&request)?;
+        Ok(Response::new(node.running_hash(request.into_inner()).await))
+    }
+
+    async fn report(
+        &self,
+        request: Request<ReportRequest>,
+    ) -> Result<Response<ReportResponse>, Status> {
+        self.check(&request)?;
+        let (node, revision) = (self.admission.node()?, request.into_inner().hash_revision);
+        Ok(Response::new(node.report(revision).await))
+    }
+
+    async fn change_members(
+        &self,
+        request: Request<peer::ChangeMembersRequest>,
+    ) -> Result<Response<peer::ChangeMembersResponse>, Status> {
+        let node = self.node(&request)?;
+        let changed = node.change_members(request.into_inner()).await;
+        changed.map(Response::new)
+    }
+
+    async fn members(
+        &self,
+        _request: Request<peer::MembersRequest>,
+    ) -> Result<Response<peer::MembersResponse>, Status> {
+        let members = self.admission.node()?.peer_calls().members().await?;
+        let origin = self.admission.provenance().to_string();
+        Ok(Response::new(peer::MembersResponse { origin, ..members }))
+    }
+
+    async fn version(
+        &self,
+        request: Request<peer::VersionRequest>,
+    ) -> Result<Response<peer::VersionResponse>, Status> {
+        self.check(&request)?;
+        let version = self.version.to_string();
+        Ok(Response::new(peer::VersionResponse { version }))
+    }
+
+    async fn introduce(
+        &self,
+        request: Request<peer::IntroduceRequest>,
+    ) -> Result<Response<peer::IntroduceResponse>, Status> {
+        let caller = self.relation(&request)?;
+        let answer = self.admission.answer(caller, request.into_inner()).await;
+        answer.map(Response::new)
+    }
+
+    async fn agree(
+        &self,
+        request: Request<peer::AgreeRequest>,
+    ) -> Result<Response<peer::AgreeResponse>, Status> {
+        let Relation::Newcomer(data) = self.relation(&request)? else {
+            return Err(Status::failed_precondition("the caller has an origin"));
+        };
+        let answer = self.admission.answer_founder(data, request.into_inner());
+        answer.await.map(Response::new)
+    }
+}

@@ -1,0 +1,88 @@
+//! Writes backups regularly while this member leads (docs/backup.md).
+
+use std::{
+    error::Error,
+    io,
+    panic::AssertUnwindSafe,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use futures_util::FutureExt as _;
+use quorate_backup::{Store, Writer};
+use quorate_config::BackupConfig;
+use quorate_node::Node;
+use quorate_runtime::{clock, task};
+
+use super::Server;
+
+impl Server {
+    /// Starts to write backups to `store`, on a thread with low priority.
+    ///
+    /// # Errors
+    /// The thread cannot be started.
+    pub fn schedule_backups(&self, config: &BackupConfig, store: Arc<dyn Store>) -> io::Result<()> {
+        let interval_ms = u64::try_from(config.interval.as_millis()).unwrap_or(u64::MAX);
+        self.node
+            .metrics()
+            .backups
+            .interval_ms
+            .store(interval_ms, Relaxed);
+        let (node, config) = (self.node.clone(), config.clone());
+        task::spawn_thread("backup", move || run(node, config, store)).map(drop)
+    }
+}
+
+async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
+    task::lower_priority();
+    let metrics = &node.metrics().backups;
+    while !node.is_stopping() {
+        clock::sleep(node.election_timeout()).await;
+        let Some(term) = node.consensus().leading_term() else {
+            continue;
+        };
+        let mut writer = Writer::new(store.clone(), config.policy, node.cluster_id(), term)
+            .with_values(node.read_value());
+        while node.consensus().leading_term() == Some(term) && !node.is_stopping() {
+            let next = clock::now() + config.interval;
+            // A fault in the library of a store would end one leader after the other.
+            let ended = AssertUnwindSafe(back_up(&node, &mut writer))
+                .catch_unwind()
+                .await;
+            if let Err(error) = ended.unwrap_or_else(|_| Err("it has panicked".into())) {
+                metrics.failures.increment();
+                tracing::error!(%error, location = config.location, "backup failed");
+            }
+            clock::sleep_until(next).await;
+        }
+    }
+}
+
+async fn back_up(node: &Node, writer: &mut Writer) -> Result<(), Box<dyn Error>> {
+    // A leader that was replaced without noticing it must not write the newest backup.
+    node.read_barrier().await?;
+    let (view, now) = (node.view(), clock::wall());
+    let written = writer.back_up(view, now).await?;
+    node.metrics()
+        .backups
+        .succeeded_at_s
+        .store(now.as_secs(), Relaxed);
+    let Some(backup) = written else {
+        return Ok(());
+    };
+    let (file, revision, bytes) = (backup.name(), backup.revision, backup.bytes);
+    if backup.is_full() {
+        tracing::info!(file, revision, bytes, "full backup written and verified");
+        if let Err(error) = writer.prune(now).await {
+            node.metrics().backups.failures.increment();
+            tracing::warn!(%error, "cannot remove old backups");
+        }
+    } else {
+        tracing::debug!(
+            file,
+            revision,
+            bytes,
+            "incremental backup written and verified"
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,134 @@
+//! Errors at startup.
+
+use std::{io, path::PathBuf};
+
+use quorate_admission::{AdmissionError, OpenError};
+use quorate_config::ClusterError;
+use quorate_net::url::ListenAddr;
+use quorate_runtime::disk::DirectoryError;
+use quorate_storage::{REPLACE_REMEDY, StorageError};
+use quorate_tls::TlsError;
+
+use super::{TakeoverError, discovery::DiscoveryError, joining::JoinError};
+
+/// Why a member cannot start. The message is a single line and contains a remedy.
+#[derive(Debug, thiserror::Error)]
+pub enum StartError {
+    /// The data directory cannot be used.
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    /// The data in the directory cannot be used.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The data is damaged, and the other members have not helped.
+    #[error(
+        "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
+         other members, and then this one again; if a majority is damaged or lost for good, follow \
+         \"Recover from the loss of a majority\" in docs/members.md, which can lose acknowledged \
+         writes, or use `quorate export --salvage` with all directories, which loses least; if a majority runs and the repair still fails: {damage}"
+    )]
+    NotRepaired {
+        /// The damage, with its remedy.
+        damage: StorageError,
+        /// The last error of a peer.
+        reason: String,
+    },
+    /// The directory contains data of etcd that is not taken over.
+    #[error(transparent)]
+    Takeover(#[from] TakeoverError),
+    /// The location of backups cannot be used.
+    #[error("--backup-to {0}")]
+    BackupStore(io::Error),
+    /// The member has lost acknowledged data, or has an older copy of its data directory.
+    #[error(transparent)]
+    AdmissionError(#[from] AdmissionError),
+    /// The flags that describe the cluster are invalid. They are checked only when they are needed.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// The other members of a new cluster were not found.
+    #[error(transparent)]
+    Discovery(#[from] DiscoveryError),
+    /// The cluster that the member is to join was not found.
+    #[error(transparent)]
+    Join(#[from] JoinError),
+    /// A listen address cannot be used.
+    #[error("{flag}: cannot listen on {addr}: {error}; {remedy}")]
+    Listen {
+        /// The flag that contains the address.
+        flag: &'static str,
+        /// The address.
+        addr: ListenAddr,
+        /// Error of the operating system.
+        error: io::Error,
+        /// Remedy.
+        remedy: &'static str,
+    },
+    /// Certificates cannot be used.
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    /// The keys for signing tokens cannot be used.
+    #[error(transparent)]
+    Auth(#[from] quorate_auth::StartError),
+    /// A directory that should have data has none.
+    #[error("{} has no data of a member of Quorate", .0.display())]
+    NoData(PathBuf),
+    /// The stored data is inconsistent.
+    #[error("cannot restore this member's state: {0}; {REPLACE_REMEDY}")]
+    Restore(io::Error),
+    /// The memory cannot be locked.
+    #[error(
+        "--memory-mlock: {0}; the limit for locked memory must be unlimited, because reserved memory counts; for example LimitMEMLOCK=infinity"
+    )]
+    LockMemory(io::Error),
+    /// Too few files can be open.
+    #[error(
+        "the limit of open files is too low: {limit}, but the server itself needs {needed}; raise it, for \
+         example with `ulimit -n 65536` or LimitNOFILE=65536"
+    )]
+    FileLimit {
+        /// The hard limit.
+        limit: u64,
+        /// What the log, checkpoints and other members may need.
+        needed: u64,
+    },
+    /// Threads cannot be started, or random numbers are not available.
+    #[error("cannot start threads: {0}; raise the limits on processes and memory")]
+    System(io::Error),
+}
+
+impl From<OpenError> for StartError {
+    fn from(error: OpenError) -> Self {
+        match error {
+            OpenError::Storage(error) => error.into(),
+            OpenError::Refused(error) => error.into(),
+            OpenError::NotRepaired(damage, reason) => Self::NotRepaired { damage, reason },
+        }
+    }
+}
+
+impl StartError {
+    /// Whether the member does not start because it was removed from the cluster. This is no
+    /// failure.
+    pub fn is_removal(&self) -> bool {
+        matches!(
+            self,
+            Self::AdmissionError(AdmissionError::Removed)
+                | Self::Storage(StorageError::Retired { .. })
+        )
+    }
+
+    pub(super) fn listen(flag: &'static str, addr: &ListenAddr, error: io::Error) -> Self {
+        let remedy = match error.kind() {
+            io::ErrorKind::AddrInUse => "stop the process that uses it, or give another URL",
+            io::ErrorKind::AddrNotAvailable => "give an address of this machine",
+            io::ErrorKind::PermissionDenied => "give a port above 1023, or grant the permission",
+            _ => "give another URL",
+        };
+        Self::Listen {
+            flag,
+            addr: addr.clone(),
+            error,
+            remedy,
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! Changes of the data directory that have to wait for the cluster.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_core::Version;
+use quorate_node::Node;
+use quorate_runtime::clock;
+use quorate_storage::{Layout, StorageError};
+
+/// How often the state is checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Pause after a change has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Gives up the files of etcd when the member has a state, and moves the files of a flat directory when
+/// no member can return to an earlier release.
+pub(super) async fn keep_in_order(
+    layout: Arc<Layout>,
+    node: Arc<Node>,
+    on_fatal: Arc<dyn Fn(String) + Send + Sync>,
+) {
+    while node.members().is_empty() && !node.is_stopping() {
+        clock::sleep(CHECK_INTERVAL).await;
+    }
+    if let Err(error) = retire_etcd_files(&layout).await {
+        // The next start tries again.
+        tracing::debug!(%error, "cannot rename the files of etcd");
+    }
+    while layout.is_flat() && !node.is_stopping() {
+        clock::sleep(CHECK_INTERVAL).await;
+        let version = node.with_state(|state| state.cluster_version());
+        if version < Some(Version::MEMBER_DIRECTORY) {
+            continue;
+        }
+        match layout.move_files().await {
+            Ok(()) => tracing::info!("the files were moved to member/ in the data directory"),
+            Err(error) if layout.is_flat() => {
+                tracing::warn!(%error, "cannot move the files to member/ yet; they stay in use");
+                clock::sleep(RETRY_INTERVAL).await;
+            }
+            Err(error) => return on_fatal(error.to_string()),
+        }
+    }
+}
+
+/// Gives up the files of etcd, if there are any and the member has a state. Returns whether it has.
+pub(super) async fn retire_etcd_files(layout: &Arc<Layout>) -> Result<bool, StorageError> {
+    let is_due = layout.etcd_files().await?.is_some() && layout.has_state().await?;
+    if is_due {
+        give_up_etcd_files(layout).await?;
+    }
+    Ok(is_due)
+}
+
+/// Sets the files of etcd aside for good.
+pub(super) async fn give_up_etcd_files(layout: &Arc<Layout>) -> Result<(), StorageError> {
+    layout.set_etcd_aside().await?;
+    let directory = layout.retire_etcd_files().await?;
+    tracing::info!(
+        directory,
+        "the files of etcd are no longer used, and can be removed"
+    );
+    Ok(())
+}

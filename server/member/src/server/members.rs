@@ -1,0 +1,276 @@
+//! The identity of this member and the members of its cluster at start-up. They come from the data
+//! directory. If it is empty, they come from the flags, or from the cluster that the member joins.
+
+use std::sync::Arc;
+
+use quorate_admission::{Admission, AdmissionError};
+use quorate_config::{Config, Discovery, InitialCluster, InitialMember, cli::ClusterState};
+use quorate_core::{
+    StateMachine,
+    command::MemberAttributes,
+    members::{Member, MemberChange, Members, Role},
+};
+use quorate_replication::{peers::Peers, raft::Consensus};
+use quorate_runtime::disk::Disk;
+use quorate_storage::{Directory, Identity, InitialData, Owner, Provenance, Storage};
+use quorate_tls::Tls;
+
+use super::{
+    StartError, discovery,
+    joining::{self, Joined},
+    random_id,
+};
+
+/// The members of the cluster at start-up.
+pub(super) struct KnownCluster {
+    pub(super) members: Members,
+    pub(super) source: Source,
+}
+
+/// What has determined the members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// The flags list them as the founders of a cluster.
+    Founded,
+    /// A running cluster with this origin has listed them. This member has no data yet.
+    Joined(Provenance),
+    /// They are those of the cluster of etcd that was taken over. This member has no data yet.
+    TakenOver,
+    /// They are in the data directory.
+    Stored,
+    /// This member has removed all others from an existing cluster.
+    Forced,
+}
+
+impl KnownCluster {
+    fn joined(members: Members, provenance: Provenance) -> Self {
+        Self {
+            members,
+            source: Source::Joined(provenance),
+        }
+    }
+
+    /// Waits until a member without a history may take part in this cluster, and stores its origin.
+    pub(super) async fn admit(
+        &self,
+        peers: &Peers,
+        admission: &Admission,
+    ) -> Result<(), StartError> {
+        peers.follow(&self.members);
+        if let Source::Joined(provenance) = self.source {
+            admission.record_provenance(provenance).await?;
+        }
+        let votes = self.members.voters().any(|id| id == peers.member_id());
+        let may_found = votes && !matches!(self.source, Source::Joined(_));
+        let provenance = admission.wait_for_admission(&self.members, may_found);
+        Ok(admission.record_provenance(provenance.await?).await?)
+    }
+
+    /// Prepares the connections to the other members. With `--force-new-cluster`, they are removed
+    /// instead. A restored member waits for its admission.
+    pub(super) async fn connect(
+        mut self,
+        config: &Config,
+        peers: &Peers,
+        admission: &Admission,
+    ) -> Result<Self, StartError> {
+        peers.follow(&self.members);
+        let may_force = config.force_new_cluster && self.source != Source::Founded;
+        if may_force && admission.removes_others().await? {
+            self.force(peers, admission).await?;
+        }
+        if !config.force_new_cluster {
+            admission.check_not_forcing().await?;
+            // Even if this start fails, the flag has an effect again.
+            admission.record_forced(false).await?;
+        }
+        admission.check_not_displaced().await?;
+        if matches!(peers.provenance(), Provenance::Undecided(_)) {
+            self.admit(peers, admission).await?;
+        }
+        Ok(self)
+    }
+
+    /// Begins a new history in which this member is the only one.
+    async fn force(&mut self, peers: &Peers, admission: &Admission) -> Result<(), StartError> {
+        let id = peers.member_id();
+        let alone = self.members.with(&MemberChange::RemoveOthers { id });
+        let (Ok(alone), Source::Stored) = (alone, self.source) else {
+            return Err(AdmissionError::NothingToForce.into());
+        };
+        let has_others = self.members.len() > 1;
+        // The origin comes first: the entry that removes the others must never be in the old history.
+        let left = admission.leave_history(has_others).await;
+        left.map_err(StartError::System)?;
+        if has_others {
+            tracing::warn!(
+                members = self.members.len(),
+                "--force-new-cluster: removing all other members; their data directories must be \
+                 emptied before they are added again"
+            );
+            (self.members, self.source) = (alone, Source::Forced);
+            peers.follow(&self.members);
+        }
+        Ok(())
+    }
+
+    /// The members of the founding entry, if a member with this provenance and an empty log is to write
+    /// it. In a history that may have begun with data, the same log ID stands for that data.
+    pub(super) fn founders(&self, provenance: Provenance) -> Vec<Member> {
+        let began_empty = match provenance {
+            Provenance::Known(origin) => origin.data == InitialData::Empty,
+            Provenance::Missing => self.members.len() == 1,
+            Provenance::Undecided(_) => false,
+        };
+        match self.source == Source::Founded && began_empty {
+            true => self.members.iter().cloned().collect(),
+            false => Vec::new(),
+        }
+    }
+}
+
+/// Opens the data directory. If it is empty, it is initialized for the member that the flags
+/// describe. Only then is its cluster returned.
+pub(super) async fn claim(
+    config: &Config,
+    disk: Arc<dyn Disk>,
+    tls: Option<Arc<Tls>>,
+) -> Result<(Directory, Option<KnownCluster>), StartError> {
+    if let Some(directory) = Directory::open_joined(disk.clone()).await? {
+        let Owner {
+            member_id, name, ..
+        } = &directory.identity().owner;
+        if *name != config.name {
+            let member_id = format!("{member_id:x}");
+            tracing::warn!(
+                member_id,
+                name,
+                "--name differs from the name in the data directory; the member keeps its identity"
+            );
+        }
+        return Ok((directory, None));
+    }
+    let instance = random_id().map_err(StartError::System)?;
+    // After an interrupted start, the cluster may know it already.
+    let instance = Directory::instance(disk.clone()).await?.unwrap_or(instance);
+    let (owner, initial) = first_start(config, instance, tls).await?;
+    let directory = Directory::claim(disk, &owner, instance).await?;
+    Ok((directory, Some(initial)))
+}
+
+/// Returns the cluster of a member that has no data yet.
+async fn first_start(
+    config: &Config,
+    instance: u64,
+    tls: Option<Arc<Tls>>,
+) -> Result<(Owner, KnownCluster), StartError> {
+    if let Some(join) = &config.join {
+        let joined = joining::join(join, config.initial.advertised(), instance, tls).await?;
+        return Ok(known(config, joined));
+    }
+    let cluster = discovery::cluster(&config.initial).await?;
+    if cluster.state == ClusterState::Existing {
+        return Ok(known(config, joining::find(&cluster, tls).await?));
+    }
+    let owner = Owner {
+        cluster_id: cluster.cluster_id,
+        member_id: cluster.member_id,
+        name: config.name.clone(),
+    };
+    Ok((owner, founded(config, &cluster)))
+}
+
+/// Returns the cluster of a member that was admitted, but has stopped before it had written or received
+/// an entry.
+async fn start_again(
+    config: &Config,
+    owner: &Owner,
+    provenance: Provenance,
+    tls: Option<Arc<Tls>>,
+) -> Result<KnownCluster, StartError> {
+    let urls = match &config.join {
+        Some(join) => join.urls.clone(),
+        None => {
+            let cluster = discovery::cluster(&config.initial).await?;
+            // The flags describe the cluster only if it was formed with them.
+            if (cluster.cluster_id, cluster.member_id) == (owner.cluster_id, owner.member_id) {
+                return Ok(founded(config, &cluster));
+            }
+            let others = cluster.members.into_iter();
+            let others = others.filter(|member| member.id != cluster.member_id);
+            others.flat_map(|member| member.peer_urls).collect()
+        }
+    };
+    let members = joining::members(&urls, owner.cluster_id, provenance, tls).await?;
+    Ok(KnownCluster::joined(members, provenance))
+}
+
+/// Returns the members of the cluster according to the data directory, or to the first start.
+pub(super) async fn recover(
+    config: &Config,
+    owner: &Owner,
+    provenance: Provenance,
+    storage: &Storage,
+    state: &StateMachine,
+    initial: Option<KnownCluster>,
+    tls: Option<Arc<Tls>>,
+) -> Result<KnownCluster, StartError> {
+    let members = Consensus::stored_members(storage, state).await;
+    let members = members.map_err(StartError::Restore)?;
+    if !members.is_empty() {
+        let source = Source::Stored;
+        return Ok(KnownCluster { members, source });
+    }
+    match initial {
+        Some(initial) => Ok(initial),
+        None => start_again(config, owner, provenance, tls).await,
+    }
+}
+
+fn known(config: &Config, joined: Joined) -> (Owner, KnownCluster) {
+    let owner = Owner {
+        cluster_id: joined.cluster_id,
+        member_id: joined.member_id,
+        name: config.name.clone(),
+    };
+    (
+        owner,
+        KnownCluster::joined(joined.members, joined.provenance),
+    )
+}
+
+pub(super) fn founded(config: &Config, cluster: &InitialCluster) -> KnownCluster {
+    // All founders must write the same entry, but each one gives the others in SRV records different
+    // names.
+    let has_names = !matches!(config.initial.discovery(), Some(Discovery::Srv(_)));
+    let founder = |member: &InitialMember| Member {
+        id: member.id,
+        role: Role::Voter,
+        peer_urls: member.peer_urls.iter().map(ToString::to_string).collect(),
+        name: match has_names {
+            true => member.name.clone(),
+            false => String::new(),
+        },
+        client_urls: Vec::new(),
+        instance: 0,
+    };
+    let members = cluster.members.iter().map(founder).collect();
+    let formed = Members::default().with(&MemberChange::Found { members });
+    KnownCluster {
+        members: formed.expect("there were no members before"),
+        source: Source::Founded,
+    }
+}
+
+pub(super) fn attributes(config: &Config, identity: &Identity) -> MemberAttributes {
+    MemberAttributes {
+        member_id: identity.owner.member_id,
+        name: config.name.clone(),
+        client_urls: config
+            .advertise_client_urls
+            .iter()
+            .map(ToString::to_string)
+            .collect(),
+        instance: identity.instance,
+    }
+}

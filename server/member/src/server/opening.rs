@@ -1,0 +1,102 @@
+//! The first half of a start: from a data directory to the state and the cluster of its member.
+
+use std::sync::Arc;
+
+use quorate_admission::{Admission, Opening};
+use quorate_config::Config;
+use quorate_core::StateMachine;
+use quorate_replication::peers::Peers;
+use quorate_runtime::disk::Disk;
+use quorate_storage::{Identity, Layout, Storage, StorageError};
+use quorate_tls::Tls;
+
+use super::{
+    Hooks, StartError, Tuning,
+    members::{self, KnownCluster, attributes},
+    recovery,
+    serving::{Gates, Port, peer_services},
+    takeover::{self, FirstElection, Standing},
+};
+
+/// A member that has joined its cluster, but has not started Raft.
+pub(super) struct Opened {
+    pub(super) layout: Arc<Layout>,
+    /// As it was at the start.
+    pub(super) identity: Identity,
+    pub(super) peers: Arc<Peers>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) storage: Storage,
+    /// The state of the newest checkpoint.
+    pub(super) state: StateMachine,
+    pub(super) cluster: KnownCluster,
+    /// If the member has just taken over the data of etcd for its cluster.
+    pub(super) election: Option<FirstElection>,
+}
+
+/// Opens the data directory, and waits until the member has joined its cluster. Also returns the port for
+/// other members, which it needs for that.
+pub(super) async fn open(
+    config: &Config,
+    disk: Arc<dyn Disk>,
+    tuning: &Tuning,
+    hooks: &Hooks,
+    gates: &mut Gates,
+    tls: Option<Arc<Tls>>,
+) -> Result<(Opened, Port), StartError> {
+    let layout = Layout::open(disk).await?;
+    let standing = Arc::new(Standing::default());
+    let takeover = takeover::prepare(config, tuning, &layout, gates, &standing, &tls).await?;
+    let (directory, mut initial) = match &takeover {
+        Some(takeover) => (takeover.claim(layout.clone()).await?, None),
+        None => members::claim(config, layout.clone(), tls.clone()).await?,
+    };
+    let identity = directory.identity().clone();
+    let (owner, provenance) = (&identity.owner, identity.provenance());
+    let peers = Peers::new(owner.cluster_id, owner.member_id, provenance, tls.clone());
+    let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
+    let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
+    standing.set_directory(&identity, admission.clone());
+    let services = peer_services(owner.cluster_id, tuning, &admission, standing);
+    let peer_port = gates.peers.serve(services);
+    let mut founded = None;
+    if let Some(takeover) = takeover {
+        let (cluster, with_state) = takeover
+            .complete(&identity, &peers, &admission, tuning.values)
+            .await?;
+        (initial, founded) = (Some(cluster), with_state);
+    } else if let Some(initial) = &initial {
+        initial.admit(&peers, &admission).await?;
+    }
+    let on_fatal = hooks.on_fatal.clone();
+    let log_failed = Arc::new(move |error: &StorageError| on_fatal(error.to_string()));
+    let opening = Opening {
+        log: tuning.log.clone(),
+        values: tuning.values,
+        on_fatal: log_failed,
+        election_timeout: config.election_timeout,
+        is_forced: admission.is_forced(config.force_new_cluster).await,
+    };
+    let storage = admission.open(&opening).await?;
+    let (state, election) = match founded {
+        Some((state, election)) => {
+            let missing = storage.values.claim(&state);
+            debug_assert!(missing.is_empty(), "the values were just stored");
+            (state, Some(election))
+        }
+        None => (recovery::restore(&storage).await?, None),
+    };
+    peers.check_removal(state.members());
+    let cluster = members::recover(config, owner, provenance, &storage, &state, initial, tls);
+    let cluster = cluster.await?.connect(config, &peers, &admission).await?;
+    let opened = Opened {
+        layout,
+        identity,
+        peers,
+        admission,
+        storage,
+        state,
+        cluster,
+        election,
+    };
+    Ok((opened, peer_port))
+}

@@ -1,0 +1,128 @@
+//! Restores the state from the data directory, and starts the node with it.
+
+use std::{io, sync::Arc};
+
+use quorate_auth::Auth;
+use quorate_config::Config;
+use quorate_core::{StateMachine, limits::WatchLimits};
+use quorate_node::{KnownUsers, Node, NodeOptions};
+use quorate_replication::{
+    peers::Peers,
+    raft::{self, Consensus, ConsensusOptions, Tap},
+    replica::Replica,
+};
+use quorate_storage::{LogPosition, Storage};
+
+use super::{
+    Hooks, StartError, Tuning,
+    members::{KnownCluster, Source},
+    random_id,
+};
+
+/// Restores the state from the newest checkpoint.
+pub(super) async fn restore(storage: &Storage) -> Result<StateMachine, StartError> {
+    let Some(checkpoint) = storage.checkpoints.latest() else {
+        return Ok(StateMachine::with_threshold(
+            storage.values.options().threshold,
+        ));
+    };
+    let reader = storage.checkpoints.read(checkpoint).await?;
+    raft::restore(reader, storage.values.clone())
+        .await
+        .map_err(StartError::Restore)
+}
+
+/// What a node is created from.
+pub(super) struct Recovered {
+    pub(super) options: NodeOptions,
+    pub(super) state: StateMachine,
+    pub(super) cluster: KnownCluster,
+    /// The instance of the data directory.
+    pub(super) instance: u64,
+    pub(super) peers: Arc<Peers>,
+    pub(super) auth: Auth,
+}
+
+pub(super) async fn start_node(
+    config: &Config,
+    recovered: Recovered,
+    tuning: &Tuning,
+    storage: &Storage,
+    hooks: &Hooks,
+) -> io::Result<Arc<Node>> {
+    let Recovered {
+        options: node_options,
+        state,
+        cluster,
+        instance,
+        peers,
+        auth,
+    } = recovered;
+    let request_bytes_max = config.max_request_bytes + quorate_api::MESSAGE_OVERHEAD_BYTES;
+    let watch_limits = WatchLimits {
+        fragment_bytes: tuning.watch_fragment_bytes.unwrap_or(request_bytes_max),
+        ..tuning.watch
+    };
+    let restored = storage.checkpoints.latest();
+    let checkpoint_bytes = restored.map_or(0, |checkpoint| checkpoint.content.bytes);
+    let observer = hooks.observer.clone();
+    let last = storage.recovered.last;
+    let last_index = last.map_or(0, LogPosition::entry_index);
+    let replica = Arc::new(Replica::new(
+        state,
+        storage.values.clone(),
+        auth.ignoring_tokens_until(last_index),
+        watch_limits,
+        tuning.inline_command_keys,
+        checkpoint_bytes,
+        observer,
+    ));
+    let options = ConsensusOptions {
+        member_id: node_options.member_id,
+        heartbeat_interval: config.heartbeat_interval,
+        election_timeout: config.election_timeout,
+        catchup_entries: tuning.catchup_entries.unwrap_or(config.catchup_entries),
+        append_entries_max: tuning.append_entries_max,
+        checkpoint_chunk_bytes: tuning.checkpoint_chunk_bytes,
+        founders: cluster.founders(peers.provenance()),
+        remove_others: cluster.source == Source::Forced,
+        version: tuning.version,
+    };
+    let tap = Tap::new(hooks.traffic.clone(), hooks.audit.clone());
+    let consensus = Consensus::start(options, storage, replica.clone(), peers.clone(), tap).await?;
+    let users = known_users(&replica, &consensus, instance).await?;
+    let node = Node::start(
+        node_options,
+        replica,
+        consensus,
+        peers,
+        storage.space.clone(),
+        random_id()?,
+        users,
+    );
+    node.consensus().elect_if_sole_voter().await;
+    Ok(node)
+}
+
+/// Finds out how much the state that a member starts with says about users and permissions.
+async fn known_users(
+    replica: &Replica,
+    consensus: &Consensus,
+    instance: u64,
+) -> io::Result<KnownUsers> {
+    // The instance is registered after the first start, so a state that has it is newer than that.
+    let (applied_index, has_instance) = replica.with_state(|state| {
+        let own = state.members().get(consensus.member_id());
+        (
+            state.applied_index(),
+            own.is_some_and(|own| own.instance == instance),
+        )
+    });
+    if !has_instance {
+        return Ok(KnownUsers::NotReceived);
+    }
+    Ok(match consensus.may_change_auth(applied_index).await? {
+        true => KnownUsers::InLog,
+        false => KnownUsers::Applied,
+    })
+}

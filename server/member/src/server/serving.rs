@@ -1,0 +1,268 @@
+//! Serves the ports for clients and for other members.
+
+use std::{io, sync::Arc, time::Duration};
+
+use quorate_admission::Admission;
+use quorate_config::Config;
+use quorate_net::{
+    ConnectionLimit, GrpcServices, Listener, PortSignals, Security, ServeOptions, Services, dns,
+};
+use quorate_node::{Node, Surroundings, slow_requests::SlowRequests};
+use quorate_runtime::{
+    Signal, clock,
+    task::{self, JoinHandle, Workers},
+};
+use quorate_storage::Log;
+
+use super::{
+    StartError,
+    certificates::{Bound, Certificates},
+    options::Tuning,
+    takeover::Standing,
+};
+use crate::{
+    dns::NameServer, http, metrics::Metrics, peer_service, request_times::RequestTimes,
+    traces::Traces,
+};
+
+/// How long client calls may continue after their port is closed.
+pub(super) const CALLS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// After that, calls are refused. This is how long clients have to receive the refusals.
+const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// See [`Tuning::release_memory`].
+const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Starts the threads that serve clients.
+pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {
+    let workers = Workers::start_per_core()?;
+    if let Some(release) = tuning.release_memory {
+        let repeat = || async move {
+            loop {
+                clock::sleep(RELEASE_INTERVAL).await;
+                release();
+            }
+        };
+        task::spawn(repeat());
+        workers.spawn_on_each(repeat);
+    }
+    Ok(workers)
+}
+
+/// The listeners of a port until the member serves on them.
+pub(super) struct Gate {
+    listeners: Vec<(Listener, Security)>,
+    workers: Workers,
+    options: ServeOptions,
+    /// Whether calls are served before the member is ready.
+    is_open_at_once: bool,
+    /// The port if it has provisional services.
+    port: Option<Port>,
+}
+
+/// The ports of a starting member.
+pub(super) struct Gates {
+    pub(super) clients: Gate,
+    pub(super) peers: Gate,
+    pub(super) monitoring: Gate,
+}
+
+impl Gates {
+    pub(super) fn new(config: &Config, tuning: &Tuning, bound: Bound, workers: &Workers) -> Self {
+        let gate = |listeners, workers, options, is_open_at_once| Gate {
+            listeners,
+            workers,
+            options,
+            is_open_at_once,
+            port: None,
+        };
+        // Members keep streams open permanently and can handle broken connections, so these ports do
+        // not wait for open requests when they are stopped.
+        let impatient = ServeOptions {
+            grace: Duration::ZERO,
+            ..ServeOptions::default()
+        };
+        // Other members are served on the caller's thread, which also runs Raft. Their messages therefore
+        // stay on one thread and do not wait behind client requests. TLS handshakes run on `workers`, so
+        // that unauthenticated callers cannot delay Raft with them.
+        let for_peers = ServeOptions {
+            handshakes: Some(workers.clone()),
+            ..impatient.clone()
+        };
+        let for_monitoring = ServeOptions {
+            connections: ConnectionLimit::new(MONITORING_CONNECTIONS_MAX),
+            ..impatient
+        };
+        let for_clients = client_serve_options(config, tuning);
+        Self {
+            clients: gate(bound.clients, workers.clone(), for_clients, false),
+            peers: gate(bound.peers, Workers::current(), for_peers, true),
+            monitoring: gate(bound.metrics, workers.clone(), for_monitoring, true),
+        }
+    }
+}
+
+impl Gate {
+    /// Serves `services` until [`Self::serve`] replaces them, which closes no connection.
+    pub(super) fn serve_meanwhile(&mut self, services: Services) {
+        self.port = Some(self.open(services));
+    }
+
+    /// Serves `services` for good.
+    pub(super) fn serve(&mut self, services: Services) -> Port {
+        match self.port.take() {
+            Some(port) => {
+                port.services.hand_over(services);
+                port
+            }
+            None => self.open(services),
+        }
+    }
+
+    fn open(&mut self, services: Services) -> Port {
+        let (services, phases) = (Arc::new(services), PortSignals::default());
+        if self.is_open_at_once {
+            phases.ready.raise();
+        }
+        let serve = |(listener, security)| {
+            let (services, workers) = (services.clone(), self.workers.clone());
+            let options = ServeOptions {
+                security,
+                ..self.options.clone()
+            };
+            let serving = quorate_net::serve(listener, services, workers, phases.clone(), options);
+            task::spawn(serving)
+        };
+        Port {
+            serving: self.listeners.drain(..).map(serve).collect(),
+            phases,
+            services,
+        }
+    }
+}
+
+/// The running listeners for clients, or those for other members.
+pub(super) struct Port {
+    pub(super) phases: PortSignals,
+    services: Arc<Services>,
+    serving: Vec<JoinHandle<()>>,
+}
+
+impl Port {
+    /// Waits until all connections are closed. May be canceled and called again.
+    pub(super) async fn closed(&mut self) {
+        while let Some(serving) = self.serving.last_mut() {
+            let _ = serving.await;
+            self.serving.pop();
+        }
+    }
+}
+
+fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOptions {
+    ServeOptions {
+        keep_alive_interval: config.keep_alive.interval,
+        keep_alive_timeout: config.keep_alive.timeout,
+        keep_alive_min_time: Some(config.keep_alive.min_time),
+        concurrent_streams_max: config.concurrent_streams_max,
+        connections: tuning.client_connections.clone(),
+        grace: CALLS_TIMEOUT + REFUSALS_TIMEOUT,
+        ..ServeOptions::default()
+    }
+}
+
+/// Maximum number of connections to `--listen-metrics-urls`. They use the files that clients cannot.
+const MONITORING_CONNECTIONS_MAX: usize = 50;
+
+/// Gives the node the information about its disk and ports that it needs for its reports.
+pub(super) fn complete_reports(
+    config: &Config,
+    node: &Node,
+    log: &Log,
+    certificates: &Certificates,
+) {
+    node.set_surroundings(Surroundings {
+        started: clock::now(),
+        log: log.clone(),
+        certificates: certificates.ports(),
+        is_peer_port_open: config.peers.is_open_to_other_hosts(),
+    });
+}
+
+/// The gRPC services for clients.
+pub(super) fn client_calls(
+    config: &Config,
+    node: &Arc<Node>,
+    end_streams: &Signal,
+) -> GrpcServices {
+    let calls = quorate_api::services(
+        node.clone(),
+        end_streams.clone(),
+        config.metrics_level,
+        (!config.has_fixed_members).then_some(config.member_rules),
+    );
+    let metrics = node.metrics().clone();
+    let calls = calls.with_observer(Arc::new(RequestTimes(metrics.clone())));
+    let keep = move |request| metrics.requests.add_slow(request);
+    let calls = calls.with_observer(Arc::new(SlowRequests::new(config.slow_requests, keep)));
+    match &config.traces {
+        Some(traces) => calls.with_observer(Arc::new(Traces::start(traces))),
+        None => calls,
+    }
+}
+
+pub(super) fn client_services(config: &Config, metrics: &Arc<Metrics>) -> Services {
+    Services::new(metrics.calls.clone(), http::pages(config, metrics))
+}
+
+pub(super) fn monitoring_services(metrics: Arc<Metrics>) -> Services {
+    Services::new(Arc::default(), http::monitoring_pages(metrics))
+}
+
+pub(super) fn peer_services(
+    cluster_id: u64,
+    tuning: &Tuning,
+    admission: &Arc<Admission>,
+    standing: Arc<Standing>,
+) -> Services {
+    let service = peer_service::service(cluster_id, tuning.version, admission.clone());
+    let services = standing.services().with(service);
+    Services::new(Arc::new(services), http::peer_pages(admission.clone()))
+}
+
+/// Opens the ports of `--listen-dns`.
+pub(super) async fn bind_dns(config: &Config) -> Result<Vec<dns::Port>, StartError> {
+    let mut ports = Vec::new();
+    for &addr in config.dns.iter().flat_map(|it| &it.listen) {
+        let port = dns::Port::bind(addr).await;
+        ports.push(port.map_err(|error| StartError::listen("--listen-dns", &addr.into(), error))?);
+    }
+    Ok(ports)
+}
+
+pub(super) fn start_dns(
+    config: &Config,
+    tuning: &Tuning,
+    node: &Arc<Node>,
+    ports: Vec<dns::Port>,
+    stop: &Signal,
+) -> Result<Option<Arc<NameServer>>, StartError> {
+    let start = |config| NameServer::start(config, node, ports, &tuning.client_connections, stop);
+    config
+        .dns
+        .as_ref()
+        .map(start)
+        .transpose()
+        .map_err(StartError::System)
+}
+
+/// Warns if authentication suggests a protection that the open peer port does not have.
+pub(super) fn warn_of_open_peer_port(node: &Node) {
+    if node.with_state(|state| state.auth_enabled()) {
+        tracing::warn!(
+            "authentication is enabled, but other hosts can reach the peer port without a client \
+             certificate, and can use it to join the cluster and read all data; use https peer URLs with \
+             --peer-trusted-ca-file and --peer-client-cert-auth, or a firewall"
+        );
+    }
+}

@@ -1,0 +1,58 @@
+//! Errors for directories of etcd that are not taken over.
+
+use std::{io, path::PathBuf};
+
+use quorate_config::Config;
+
+use crate::import::ReadError;
+
+/// Why the data of etcd is not taken over.
+#[derive(Debug, thiserror::Error)]
+pub enum TakeoverError {
+    /// The operator has turned the takeover off.
+    #[error(
+        "data directory holds the data of an etcd member, and --take-over-etcd is false; remove that \
+         flag, give another --data-dir, or import the data with: {0}"
+    )]
+    TurnedOff(String),
+    /// The files cannot be read.
+    #[error("cannot take over the data of etcd: {0}")]
+    Read(#[from] ReadError),
+    /// The data may be damaged or outdated.
+    #[error(
+        "cannot take over the data of etcd: it has the alarm CORRUPT; after `quorate migrate`, give the \
+         --data-dir that it has created; otherwise start etcd, resolve the cause, and run `etcdctl alarm \
+         disarm`"
+    )]
+    Corrupt,
+    /// The files of both do not fit on the disk.
+    #[error(
+        "cannot take over the data of etcd: that needs {needed_mb} MB beside its files, but only \
+         {free_mb} MB are free; free space on the file system, or use `quorate migrate` with another one"
+    )]
+    NoSpace {
+        /// An estimate, in megabytes.
+        needed_mb: u64,
+        /// Free space, in megabytes.
+        free_mb: u64,
+    },
+    /// The directory has data of Quorate, and data of etcd that may be newer.
+    #[error(
+        "{0} has the files of Quorate, and {0}/member has data of etcd that is not known to be what they \
+         were imported from; to go on with Quorate's data, move member out of the directory; to take over \
+         etcd's, move everything else out"
+    )]
+    Both(PathBuf),
+    /// The files of Quorate cannot be written.
+    #[error("cannot store the data of etcd: {0}")]
+    Write(io::Error),
+}
+
+impl TakeoverError {
+    pub(super) fn turned_off(config: &Config) -> Self {
+        let (directory, flags) = (config.data_dir.display(), config.initial.to_flags());
+        Self::TurnedOff(format!(
+            "quorate restore {directory} --data-dir {directory} --bump-revision 0 {flags}"
+        ))
+    }
+}

@@ -1,0 +1,262 @@
+//! Takes over a data directory of etcd. This is the one place that states the procedure and why it is safe.
+//!
+//! # The procedure
+//!
+//! 1. The member reads the database and the whole log, and keeps the lock of the database. It refuses
+//!    what it cannot take over now, while etcd can still use the directory.
+//! 2. It waits, without changing anything, until it and the other members that run Quorate could
+//!    [elect](crate::import::winner) a log, or have done so.
+//! 3. It syncs etcd's log, and makes etcd refuse the directory. Only when that is durable does it create
+//!    its identity. The instance in it turns its answers to other members into a *report* of its log.
+//! 4. The member whose log wins among the reports proposes its instance as the nonce of the origin
+//!    `etcd`. The founders agree on one nonce as for any other origin, but with the majorities of that log.
+//! 5. The member with that instance stores its data as the first checkpoint, in a term above its term in
+//!    etcd. The others begin with an empty log, and get the state as a snapshot. So do later ones.
+//!
+//! A directory that was restored and has never had a leader, and one that is started with
+//! `--force-new-cluster`, skip steps 2 and 4. They become founders as after `quorate restore`.
+//!
+//! # No acknowledged write is lost
+//!
+//! A report is a vote that is never taken back, because etcd cannot append to that log again. So the
+//! winner is elected in a term after all those of etcd, and by Raft's argument its log has every entry
+//! that etcd has committed *or will commit*: the members that still run etcd are no majority, and one that
+//! goes back to etcd has not reported. The order in which members stop does not matter, nor does their
+//! load. Entries that were not committed are kept; no client was told that they failed.
+//!
+//! Responses of etcd have the terms of applied entries. The winner has these entries, so the terms that
+//! clients see do not decrease.
+//!
+//! # No second cluster arises
+//!
+//! Different members can win among different reports. But the supporters of any two winners overlap, so
+//! the agreement chooses one nonce, and its pledges are durable. Raft begins with one state, which only
+//! the chosen member has. No member takes part before it is [admitted](quorate_admission).
+//!
+//! # Limits
+//!
+//! * The argument needs what Raft needs: etcd must have synced its log, so not `--unsafe-no-fsync`, and
+//!   nobody may bring back older files, or those that were set aside.
+//! * `--force-new-cluster` makes a second cluster if a majority of the others goes on. That is prevented
+//!   only if they run Quorate and reach this member before they have chosen a log.
+//! * From the choice until a majority has the state, the cluster needs the chosen member.
+//! * A restored directory that has never had a leader takes no part in the takeover of others that had one.
+//! * A member whose last entry removes itself cannot win. If no other one can, all keep waiting in step 2.
+
+use std::sync::Arc;
+
+use quorate_admission::{Admission, AdmissionError};
+use quorate_config::Config;
+use quorate_core::{
+    StateMachine,
+    members::{MemberChange, Members},
+};
+use quorate_net::Services;
+use quorate_replication::{
+    peers::Peers,
+    raft::{self, FOUNDING_TERM},
+};
+use quorate_runtime::disk::{Disk, DiskFile};
+use quorate_storage::{
+    Directory, EtcdFiles, Identity, InitialData, Layout, Owner, Provenance, ValueOptions,
+};
+use quorate_tls::Tls;
+
+use super::{
+    StartError, Tuning, files,
+    members::{KnownCluster, Source},
+    random_id,
+    serving::Gates,
+};
+use crate::{
+    http::{self, Activity},
+    import::{EtcdPaths, ImportedValues},
+};
+
+mod choice;
+mod error;
+mod leftover;
+mod source;
+mod standing;
+mod survey;
+
+pub(super) use choice::FirstElection;
+pub use error::TakeoverError;
+pub(super) use standing::Standing;
+
+use choice::{Choice, Chosen};
+use survey::Survey;
+
+/// A directory that etcd refuses, and whose member has no state yet.
+pub(super) struct Takeover {
+    owner: Owner,
+    /// The state after etcd's log.
+    state: StateMachine,
+    values: ImportedValues,
+    /// The term before that of the first leader.
+    term: u64,
+    way: Way,
+    activity: Arc<Activity>,
+    /// They stay locked until the takeover is over.
+    _files: Vec<Arc<dyn DiskFile>>,
+}
+
+/// How the cluster gets its first state.
+enum Way {
+    /// The members choose the log of one of them.
+    Choice(Choice),
+    /// All founders have the state with this hash.
+    Restore(u64),
+}
+
+/// Carries out the first three steps, if the directory has data of etcd that is still needed.
+pub(super) async fn prepare(
+    config: &Config,
+    tuning: &Tuning,
+    layout: &Arc<Layout>,
+    gates: &mut Gates,
+    standing: &Arc<Standing>,
+    tls: &Option<Arc<Tls>>,
+) -> Result<Option<Takeover>, StartError> {
+    let Some(found) = layout.etcd_files().await? else {
+        return Ok(None);
+    };
+    let paths = EtcdPaths::new(found, config.wal_dir.as_deref());
+    if layout.is_flat() {
+        leftover::check(config, tuning.values, layout, paths).await?;
+        files::give_up_etcd_files(layout).await?;
+        return Ok(None);
+    }
+    if files::retire_etcd_files(layout).await? {
+        return Ok(None);
+    }
+    if found == EtcdFiles::InPlace && !config.takes_over_etcd {
+        return Err(TakeoverError::turned_off(config).into());
+    }
+    let activity = Arc::new(Activity::default());
+    serve_meanwhile(gates, standing, &activity);
+    announce(&activity, "reading the data of etcd");
+    let Some(source) = source::read(config, tuning, layout, found, paths).await? else {
+        files::give_up_etcd_files(layout).await?;
+        return Ok(None);
+    };
+    let owner = Owner {
+        member_id: source.owner.member_id,
+        cluster_id: source.owner.cluster_id,
+        name: config.name.clone(),
+    };
+    let (log, mut term) = (source.log.clone(), source.term.saturating_add(1));
+    let survey = Survey::new(source.owner, tls.clone());
+    let way = if config.force_new_cluster {
+        survey.check_that_none_runs(&log).await?;
+        Way::Restore(source.hash().await?)
+    } else if source.is_restored {
+        term = FOUNDING_TERM;
+        Way::Restore(source.hash().await?)
+    } else {
+        standing.set_log(source.owner, log.clone());
+        let choice = Choice::new(config, owner.member_id, log, survey, activity.clone());
+        if found == EtcdFiles::InPlace {
+            choice.wait_for_a_majority().await?;
+        }
+        Way::Choice(choice)
+    };
+    source::fence(layout, &source.files).await?;
+    Ok(Some(Takeover {
+        owner,
+        state: source.state,
+        values: source.values,
+        term,
+        way,
+        activity,
+        _files: source.files,
+    }))
+}
+
+fn serve_meanwhile(gates: &mut Gates, standing: &Arc<Standing>, activity: &Arc<Activity>) {
+    let pages = || http::starting_pages(activity.clone());
+    for gate in [&mut gates.clients, &mut gates.monitoring] {
+        gate.serve_meanwhile(Services::new(Arc::default(), pages()));
+    }
+    let services = Arc::new(standing.clone().services());
+    gates
+        .peers
+        .serve_meanwhile(Services::new(services, pages()));
+}
+
+/// Shows a step in the log and on `/readyz`.
+fn announce(activity: &Activity, step: &str) {
+    if activity.set(step) {
+        tracing::info!("takeover: {step}");
+    }
+}
+
+/// Returns the members of the cluster that continues this log.
+fn founders(config: &Config, id: u64, members: &Members) -> Result<Members, AdmissionError> {
+    match config.force_new_cluster {
+        true => members.with(&MemberChange::RemoveOthers { id }),
+        false => Ok(members.clone()),
+    }
+    .map_err(|_| AdmissionError::NothingToForce)
+}
+
+impl Takeover {
+    /// Creates the identity, or opens that of an earlier start.
+    pub(super) async fn claim(&self, disk: Arc<dyn Disk>) -> Result<Directory, StartError> {
+        let instance = random_id().map_err(StartError::System)?;
+        let mut directory = Directory::claim(disk, &self.owner, instance).await?;
+        let data = match (&self.way, directory.identity().provenance()) {
+            (Way::Restore(hash), _) => InitialData::Restored(*hash),
+            (Way::Choice(_), Provenance::Undecided(InitialData::Empty)) => InitialData::Etcd,
+            (Way::Choice(_), Provenance::Undecided(InitialData::Restored(_))) => {
+                return Err(AdmissionError::ForceInterrupted.into());
+            }
+            (Way::Choice(_), _) => return Ok(directory),
+        };
+        directory
+            .record_provenance(Provenance::Undecided(data))
+            .await?;
+        Ok(directory)
+    }
+
+    /// Carries out the last two steps. Returns the cluster, and the state if this member begins with it.
+    pub(super) async fn complete(
+        self,
+        identity: &Identity,
+        peers: &Peers,
+        admission: &Admission,
+        options: ValueOptions,
+    ) -> Result<(KnownCluster, Option<(StateMachine, FirstElection)>), StartError> {
+        let mut cluster = KnownCluster {
+            members: self.state.members().clone(),
+            source: Source::TakenOver,
+        };
+        let mut election = FirstElection::default();
+        if let Way::Choice(choice) = self.way {
+            let chosen = choice.choose(identity.instance, peers, admission).await?;
+            if let Chosen::Another(members) = &chosen {
+                cluster.members = members.clone();
+            }
+            announce(&self.activity, "joining the other members");
+            if !identity.is_member {
+                cluster.admit(peers, admission).await?;
+            }
+            if chosen != Chosen::Own {
+                announce(&self.activity, "waiting for the state from the leader");
+                return Ok((cluster, None));
+            }
+            election = choice.into_election();
+        }
+        announce(&self.activity, "storing the data");
+        let (files, read) = (
+            admission.state_files(options).await?,
+            self.values.into_source(),
+        );
+        let state = raft::found_with(&files, self.term, self.state, &*read).await;
+        let state = state.map_err(TakeoverError::Write)?;
+        let revision = state.revision();
+        tracing::info!(revision, "the data of etcd was taken over");
+        announce(&self.activity, "joining the other members");
+        Ok((cluster, Some((state, election))))
+    }
+}

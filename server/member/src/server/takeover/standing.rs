@@ -1,0 +1,145 @@
+//! What a member tells those that take over a cluster of etcd.
+
+use std::sync::{Arc, OnceLock};
+
+use quorate_admission::Admission;
+use quorate_core::members::Members;
+use quorate_net::GrpcServices;
+use quorate_node::{Changed, members_from_wire, members_to_wire};
+use quorate_proto::peer::{
+    self, StandingRequest, StandingResponse,
+    takeover_server::{self, TakeoverServer},
+};
+use quorate_replication::peers::Claim;
+use quorate_snapshot::{WalOwner, WalPosition};
+use quorate_storage::{Identity, InitialData, Origin, Provenance};
+use tonic::{Request, Response, Status};
+
+use crate::import::EtcdLog;
+
+/// How far this member is. Every member answers, because others may be switched much later.
+#[derive(Default)]
+pub(in crate::server) struct Standing {
+    log: OnceLock<(WalOwner, EtcdLog)>,
+    directory: OnceLock<(Identity, Arc<Admission>)>,
+}
+
+/// The answer of another member.
+#[derive(Clone, Debug)]
+pub(super) struct Answer {
+    pub(super) owner: WalOwner,
+    pub(super) provenance: Provenance,
+    /// The instance that it has recorded for the asking member.
+    pub(super) known_instance: Option<u64>,
+    pub(super) log: Option<EtcdLog>,
+    /// Whether etcd can no longer change that log.
+    pub(super) is_report: bool,
+    /// The members of the cluster, if it has its state.
+    pub(super) members: Option<Members>,
+    pub(super) takes_part: bool,
+}
+
+impl Standing {
+    /// The service of the peer port.
+    pub(in crate::server) fn services(self: Arc<Self>) -> GrpcServices {
+        GrpcServices::default().with(TakeoverServer::from_arc(self))
+    }
+
+    pub(super) fn set_log(&self, owner: WalOwner, log: EtcdLog) {
+        let _ = self.log.set((owner, log));
+    }
+
+    /// From now on, the answers are reports. So etcd must refuse the directory.
+    pub(in crate::server) fn set_directory(&self, identity: &Identity, admission: Arc<Admission>) {
+        let _ = self.directory.set((identity.clone(), admission));
+    }
+
+    async fn answer(&self, caller_id: u64) -> Option<StandingResponse> {
+        let log = self.log.get().map(|(_, log)| log);
+        let mut response = StandingResponse {
+            origin: Provenance::Undecided(InitialData::Etcd).to_string(),
+            log: log.map(log_to_wire),
+            ..StandingResponse::default()
+        };
+        let Some((identity, admission)) = self.directory.get() else {
+            let (owner, _) = self.log.get()?;
+            (response.cluster_id, response.member_id) = (owner.cluster_id, owner.member_id);
+            return Some(response);
+        };
+        let (provenance, node) = (admission.provenance(), admission.node().ok());
+        let own_origin = Origin {
+            data: InitialData::Etcd,
+            nonce: identity.instance,
+        };
+        let chosen_log = log.filter(|_| provenance == Provenance::Known(own_origin));
+        let members = node.map(|node| node.members()).filter(|it| !it.is_empty());
+        let members = members.as_ref().or(chosen_log.map(|log| &log.after));
+        Some(StandingResponse {
+            cluster_id: identity.owner.cluster_id,
+            member_id: identity.owner.member_id,
+            origin: provenance.to_string(),
+            known_instance: admission.instance_of(caller_id).await.unwrap_or(0),
+            instance: identity.instance,
+            members: members.map(to_wire),
+            takes_part: node.is_some(),
+            ..response
+        })
+    }
+}
+
+#[tonic::async_trait]
+impl takeover_server::Takeover for Standing {
+    async fn standing(
+        &self,
+        request: Request<StandingRequest>,
+    ) -> Result<Response<StandingResponse>, Status> {
+        let caller_id = Claim::of(request.metadata()).member_id.unwrap_or(0);
+        let answer = self.answer(caller_id).await.map(Response::new);
+        answer.ok_or_else(|| Status::unavailable("this member is reading the data of etcd"))
+    }
+}
+
+impl Answer {
+    /// Returns `None` if the response is malformed.
+    pub(super) fn from_wire(wire: StandingResponse) -> Option<Self> {
+        Some(Self {
+            owner: WalOwner {
+                member_id: wire.member_id,
+                cluster_id: wire.cluster_id,
+            },
+            provenance: wire.origin.parse().ok()?,
+            known_instance: Some(wire.known_instance).filter(|it| *it != 0),
+            log: wire.log.and_then(log_from_wire),
+            is_report: wire.instance != 0,
+            members: wire.members.and_then(from_wire),
+            takes_part: wire.takes_part,
+        })
+    }
+}
+
+fn to_wire(members: &Members) -> peer::MembersResponse {
+    let members = members.clone();
+    members_to_wire(0, &Changed { members, index: 0 })
+}
+
+fn from_wire(wire: peer::MembersResponse) -> Option<Members> {
+    Some(members_from_wire(wire).ok()?.members)
+}
+
+fn log_to_wire(log: &EtcdLog) -> peer::EtcdLog {
+    let WalPosition { term, index } = log.last;
+    peer::EtcdLog {
+        last: Some(peer::LogId { term, index }),
+        before: Some(to_wire(&log.before)),
+        after: Some(to_wire(&log.after)),
+    }
+}
+
+fn log_from_wire(wire: peer::EtcdLog) -> Option<EtcdLog> {
+    let peer::LogId { term, index } = wire.last?;
+    Some(EtcdLog {
+        last: WalPosition { term, index },
+        before: from_wire(wire.before?)?,
+        after: from_wire(wire.after?)?,
+    })
+}

@@ -1,0 +1,151 @@
+//! Background tasks of a leader for leases: it takes over their deadlines from the previous leader,
+//! proposes renewals and expiries, and replicates all renewals before another member takes over.
+
+use std::{sync::Arc, time::Duration};
+
+use quorate_core::{Command, probe};
+use quorate_replication::{raft::Consensus, replica::Replica};
+use quorate_runtime::clock;
+
+use crate::{Setup, proposals::LeaderLog};
+
+/// How often the leader checks for expired leases and for renewals to replicate.
+const LEASE_TICK: Duration = Duration::from_millis(100);
+
+/// Maximum number of batches of expired leases that are proposed at each check. This limits the
+/// rate to about 100,000 leases per second, so that other commands are not blocked.
+const EXPIRY_BATCHES_MAX: usize = 20;
+
+/// How long a leader that transfers leadership or stops tries to replicate the renewals of its
+/// leases. The next leader allows for missing renewals by extending leases.
+const SETTLE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Replicates the renewals and expiries of leases while this member leads.
+pub(crate) struct LeaseUpkeep {
+    replica: Arc<Replica>,
+    consensus: Consensus,
+    log: Arc<LeaderLog>,
+    /// Maximum number of leases in one command.
+    batch_max: usize,
+}
+
+impl LeaseUpkeep {
+    pub(crate) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
+        Self {
+            replica: setup.replica.clone(),
+            consensus: setup.consensus.clone(),
+            log,
+            batch_max: setup.options.lease_batch_max,
+        }
+    }
+
+    /// Maintains the leases while this member leads. Runs as long as the server.
+    pub(crate) async fn run(self: Arc<Self>) {
+        let leases = &self.replica.leases;
+        loop {
+            clock::sleep(LEASE_TICK).await;
+            let Some(term) = self.update_leadership().await else {
+                continue;
+            };
+            self.propose_expiries(term).await;
+            if leases.batch_due() {
+                self.propose_renewals(term).await;
+            }
+            if leases.stamp_due(term) {
+                let renewals = Vec::new();
+                let command = Command::LeaseRenew { renewals };
+                self.log.propose(term, &command, |_| {}).await;
+            }
+        }
+    }
+
+    /// Takes over the leases after this member has become leader, and clears them when it no longer
+    /// is. Returns the term in which this member maintains the leases.
+    async fn update_leadership(&self) -> Option<u64> {
+        let leases = &self.replica.leases;
+        loop {
+            let Some(term) = self.consensus.leading_term() else {
+                leases.forget();
+                return None;
+            };
+            // Before the first entry of this term is applied, the state may lack renewals that the
+            // previous leader has replicated.
+            if self.replica.with_state(|state| state.applied_term()) != term {
+                return None;
+            }
+            if leases.take_over(term, self.batch_max, || self.replica.view()) {
+                return Some(term);
+            }
+            // A million leases at once would delay heartbeats by most of an election timeout.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Proposes the expiry of leases whose deadline has passed.
+    async fn propose_expiries(&self, term: u64) {
+        for _ in 0..EXPIRY_BATCHES_MAX {
+            let ids = self.replica.leases.expired(term, self.batch_max);
+            if ids.is_empty() {
+                return;
+            }
+            debug_assert!(
+                ids.len() <= self.batch_max,
+                "other members refuse a larger batch"
+            );
+            let batches = self.replica.view().expiry_batches(&ids);
+            for ids in batches {
+                let (replica, failed) = (self.replica.clone(), ids.clone());
+                let refused = move |_| {
+                    probe!(ExpiryRefused);
+                    replica.leases.expiries_failed(term, &failed);
+                };
+                let command = Command::LeaseExpire { term, ids };
+                self.log.propose(term, &command, refused).await;
+            }
+        }
+    }
+
+    /// Proposes all renewals that are not replicated yet.
+    pub(crate) async fn propose_renewals(&self, term: u64) {
+        // Refused renewals are queued again. Without the check of the term, this loop would not end
+        // after a loss of leadership.
+        while self.consensus.leading_term() == Some(term)
+            && let Some(batch) = self.replica.leases.renewals(term, self.batch_max)
+        {
+            debug_assert!(
+                batch.len() <= self.batch_max,
+                "other members refuse a larger batch"
+            );
+            let (replica, failed) = (self.replica.clone(), batch.clone());
+            let refused = move |_| replica.leases.renewals_failed(term, &failed);
+            let command = Command::LeaseRenew { renewals: batch };
+            self.log.propose(term, &command, refused).await;
+        }
+    }
+
+    /// See [`Node::flush_lease_renewals`](crate::Node::flush_lease_renewals).
+    pub(crate) async fn flush_renewals(&self) {
+        let Some(term) = self.consensus.leading_term() else {
+            return;
+        };
+        let settle = async {
+            loop {
+                let renewals = self.replica.leases.close(term, self.batch_max)?;
+                if renewals.is_empty() {
+                    break;
+                }
+                probe!(LeasesSettledLate);
+                let command = Command::LeaseRenew { renewals };
+                self.log.apply(term, &command).await?;
+            }
+            let command = Command::LeaseRenewalsFlushed { term };
+            self.log.apply(term, &command).await
+        };
+        let has_leases = |state: &quorate_core::StateMachine| state.leases().next().is_some();
+        if self.replica.with_state(has_leases)
+            && !matches!(clock::timeout(SETTLE_TIMEOUT, settle).await, Ok(Some(())))
+        {
+            tracing::debug!(term, "cannot replicate all renewals; leases expire later");
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Proposes commands and waits for their outcomes.
+
+mod forward;
+mod heavy_commands;
+mod leader_log;
+mod value_reads;
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use quorate_core::{
+    Command, Response, auth::Author, codec::encode_command, probe, probe::ProposalStep,
+};
+use quorate_proto::peer;
+use quorate_replication::{
+    raft::{Consensus, Leadership, NotAccepted},
+    replica::{Lost, Outcome, Replica},
+};
+use quorate_runtime::{Signal, clock, stages};
+
+use self::forward::Forwarder;
+pub use self::value_reads::within_value_limit;
+pub(super) use self::{
+    heavy_commands::HeavyCommands, leader_log::LeaderLog, value_reads::check_values,
+};
+use super::{NodeError, NodeMetrics, Setup};
+use crate::slow_requests::APPLYING;
+
+/// What etcd counts against `--max-request-bytes` in addition to an encoded command. With it, a put
+/// of a large value is refused at the same size as in etcd.
+const ENVELOPE_BYTES: usize = 15;
+
+/// Commands up to this size are encoded with one allocation.
+const COMMAND_BYTES_USUAL: usize = 512;
+
+/// Maximum number of proposals of one member that wait to be applied. etcd limits the gap between
+/// the committed and the applied index to the same number instead.
+pub(super) const PROPOSALS_MAX: usize = 5000;
+
+/// Pause before a proposal is sent again to a leader that was unreachable or refused it. A new
+/// leader is tried as soon as it is known. Without this pause, waiting requests would keep the
+/// members busy during an election.
+const SAME_LEADER_PAUSE: Duration = Duration::from_millis(100);
+
+/// How often overdue requests are ended.
+const OVERDUE_TICK: Duration = Duration::from_millis(200);
+
+/// Proposes the commands of clients and of this member, to the leader or as the leader.
+pub(super) struct Proposer {
+    replica: Arc<Replica>,
+    consensus: Consensus,
+    log: Arc<LeaderLog>,
+    forwarder: Forwarder,
+    max_request_bytes: usize,
+    request_timeout: Duration,
+    stopping: Signal,
+    metrics: Arc<NodeMetrics>,
+}
+
+impl Proposer {
+    pub(super) fn new(setup: &Setup, log: Arc<LeaderLog>) -> Self {
+        Self {
+            replica: setup.replica.clone(),
+            consensus: setup.consensus.clone(),
+            log,
+            forwarder: Forwarder::new(setup),
+            max_request_bytes: setup.options.limits.max_request_bytes,
+            request_timeout: setup.options.limits.request_timeout,
+            stopping: setup.stopping.clone(),
+            metrics: setup.metrics.clone(),
+        }
+    }
+
+    /// Number of proposals that wait to be sent to a leader.
+    pub(super) fn forwarded(&self) -> usize {
+        self.forwarder.longest()
+    }
+
+    /// Ends overdue requests, even while Raft is blocked.
+    pub(super) async fn run(self: Arc<Self>) {
+        loop {
+            clock::sleep(OVERDUE_TICK).await;
+            self.replica.proposals.end_overdue(clock::now());
+        }
+    }
+
+    /// See [`Node::propose`](super::Node::propose).
+    pub(super) async fn propose(
+        &self,
+        author: &Author,
+        command: &Command,
+    ) -> Result<(i64, Response), NodeError> {
+        if command.since().is_some() && !self.replica.with_state(|state| state.supports(command)) {
+            return Err(NodeError::NotSupported);
+        }
+        let mut encoded = Vec::with_capacity(COMMAND_BYTES_USUAL);
+        encode_command(author, command, &mut encoded);
+        if encoded.len() + ENVELOPE_BYTES > self.max_request_bytes {
+            return Err(NodeError::TooLarge);
+        }
+        if self.replica.proposals.len() >= PROPOSALS_MAX {
+            return Err(NodeError::TooManyRequests);
+        }
+        let outcome = self.propose_encoded(encoded.into()).await;
+        if outcome.is_err() {
+            self.metrics.proposals_failed.increment();
+        }
+        let outcome = outcome?;
+        Ok((outcome.revision, outcome.result?))
+    }
+
+    async fn propose_encoded(&self, command: Bytes) -> Result<Outcome, NodeError> {
+        let deadline = clock::now() + self.request_timeout;
+        loop {
+            if self.stopping.is_raised() {
+                return Err(NodeError::Stopped);
+            }
+            if clock::now() >= deadline {
+                return Err(NodeError::NotProposed);
+            }
+            let Leadership {
+                term,
+                leader: Some(leader),
+            } = self.consensus.leadership()
+            else {
+                stages::begin("waiting for a leader");
+                let found = self
+                    .stopping
+                    .unless_raised(self.consensus.wait_for_leader());
+                let _ = Box::pin(clock::timeout_at(deadline, found)).await;
+                continue;
+            };
+            stages::begin("consensus");
+            // Each attempt has its own id, so that a late result of an earlier one is not mistaken
+            // for its result.
+            let request_id = self.log.new_request_id();
+            let heard = self.replica.proposals.wait(request_id, term, deadline);
+            let proposal = peer::Proposal {
+                request_id,
+                command: command.clone(),
+                term,
+            };
+            let send = self.send(leader, proposal);
+            // Usually Raft accepts the proposal immediately, and no timer is set.
+            if clock::timeout(self.request_timeout, send).await.is_err() {
+                self.replica.proposals.lost(request_id, Lost::Overdue);
+            }
+            return match heard.await {
+                Ok(Ok(outcome)) => {
+                    stages::begin_at(APPLYING, outcome.begun);
+                    Ok(outcome)
+                }
+                Ok(Err(Lost::NotProposed)) => {
+                    probe!(ProposalOfferedAgain);
+                    if probe::ENABLED {
+                        let applied_term = self.replica.with_state(|state| state.applied_term());
+                        probe::proposal(request_id, ProposalStep::Retried { applied_term });
+                    }
+                    let pause = clock::sleep(SAME_LEADER_PAUSE);
+                    Box::pin(self.consensus.while_led_by(leader, pause)).await;
+                    continue;
+                }
+                Ok(Err(Lost::Superseded)) => {
+                    probe!(ProposalSuperseded);
+                    continue;
+                }
+                Ok(Err(Lost::Unknown)) => {
+                    probe!(ProposalUnknown);
+                    Err(NodeError::LeaderFailed)
+                }
+                Ok(Err(Lost::Overloaded)) => Err(NodeError::TooManyRequests),
+                Ok(Err(Lost::Overdue)) => Err(NodeError::Timeout),
+                Err(_) => Err(NodeError::Stopped),
+            };
+        }
+    }
+
+    async fn send(&self, leader: u64, proposal: peer::Proposal) {
+        if leader != self.consensus.member_id() {
+            probe!(ProposalForwarded);
+            self.forwarder.forward(leader, proposal);
+            return;
+        }
+        let peer::Proposal {
+            request_id,
+            command,
+            term,
+        } = proposal;
+        let replica = self.replica.clone();
+        let refused = move |reason| {
+            // An entry that was in the log may still take effect. Applying later entries shows
+            // whether it does.
+            if reason == NotAccepted::NotLeader {
+                replica.proposals.lost(request_id, Lost::NotProposed);
+            }
+        };
+        self.log.append(request_id, term, command, refused).await;
+    }
+}

@@ -1,0 +1,216 @@
+//! Reports on this member, and collects the reports of the others, for the console and `quorate doctor`.
+
+use std::{
+    fmt,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use quorate_config::version::{ETCD_VERSION, QUORATE_VERSION};
+use quorate_core::{View, alarm::AlarmKind};
+use quorate_doctor::{Answer, NoReport};
+use quorate_proto::{
+    etcdserverpb::ResponseHeader,
+    insight::{
+        Backups, Certificate, Details, Hash, Member, OverviewResponse, ReportRequest,
+        ReportResponse,
+    },
+};
+use quorate_runtime::{
+    clock::{self, Instant},
+    task,
+};
+use quorate_storage::Log;
+use quorate_tls::Tls;
+use tonic::Code;
+
+use super::Node;
+
+/// Time limit for the report of another member, without and with a hash.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
+const HASH_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A report does not wait longer for a stalled disk.
+const DISK_TIMEOUT: Duration = Duration::from_millis(200);
+
+/// Number of damaged values that a report names.
+const DAMAGED_NAMED_MAX: usize = 5;
+
+/// What a report needs from the server around the node.
+pub struct Surroundings {
+    /// When the member has started.
+    pub started: Instant,
+    /// The log, which knows the state of its disk.
+    pub log: Log,
+    /// The TLS configuration of each port that has one.
+    pub certificates: Vec<(&'static str, Arc<Tls>)>,
+    /// Whether other hosts can call the peer port without a certificate.
+    pub is_peer_port_open: bool,
+}
+
+impl fmt::Debug for Surroundings {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter
+            .debug_struct("Surroundings")
+            .finish_non_exhaustive()
+    }
+}
+
+impl Node {
+    /// Completes the reports. Only the first call has an effect.
+    pub fn set_surroundings(&self, surroundings: Surroundings) {
+        let _ = self.metrics.surroundings.set(surroundings);
+    }
+
+    /// Returns the state of this member. It has a hash if the revision is positive and can be read.
+    pub async fn report(&self, hash_revision: i64) -> ReportResponse {
+        let (status, view) = (self.status(), self.view());
+        let alarms = view.alarms().map(|alarm| match alarm.kind {
+            AlarmKind::Corrupt => "CORRUPT".to_owned(),
+            AlarmKind::NoSpace => "NOSPACE".to_owned(),
+        });
+        ReportResponse {
+            header: Some(ResponseHeader {
+                cluster_id: self.cluster_id(),
+                member_id: self.member_id(),
+                revision: view.revision(),
+                raft_term: status.term,
+            }),
+            leader: status.leader.unwrap_or(0),
+            committed_index: status.committed_index,
+            applied_index: status.applied_index,
+            size_bytes: status.db_size_bytes,
+            quota_bytes: status.quota_bytes.unwrap_or(0),
+            alarms: alarms.collect::<Vec<_>>(),
+            version: ETCD_VERSION.to_owned(),
+            details: Some(self.details(&view).await),
+            hash: hash(view.clone(), hash_revision).await,
+        }
+    }
+
+    /// How often another member had a different running hash.
+    pub fn hash_mismatches(&self) -> u64 {
+        self.replica.running_hash.mismatches.get()
+    }
+
+    async fn details(&self, view: &View) -> Details {
+        let requests = &self.metrics.requests;
+        let election_ages = self.consensus.election_ages();
+        let mut details = Details {
+            version: QUORATE_VERSION.to_owned(),
+            cluster_version: self.options.version.to_string(),
+            now_s: i64::try_from(clock::wall().as_secs()).unwrap_or(i64::MAX),
+            keys: view.live_keys() as u64,
+            compact_revision: view.compact_revision(),
+            compacts_itself: self.options.retention.is_some(),
+            memory_bytes: self.replica.memory_bytes(),
+            memory_limit_bytes: self.options.state_memory_bytes_max,
+            disk_trouble: self
+                .consensus
+                .disk_trouble()
+                .map(|it| it.to_string())
+                .unwrap_or_default(),
+            hash_mismatches: self.hash_mismatches(),
+            is_cut_off: self.consensus.is_cut_off(),
+            damaged_values: self.values().usage().damaged as u64,
+            first_damaged: (self.values().damaged().take(DAMAGED_NAMED_MAX))
+                .map(|it| self.values().unreadable(it).name())
+                .collect(),
+            is_disk_full: self.is_disk_full(),
+            election_ages_s: election_ages.iter().map(Duration::as_secs).collect(),
+            backups: self.backups(),
+            has_authentication: view.auth_enabled(),
+            bounds_s: requests.reads.bounds(),
+            reads: requests.reads.counts(),
+            writes: requests.writes.counts(),
+            ..Details::default()
+        };
+        if let Some(around) = self.metrics.surroundings.get() {
+            let free = clock::timeout(DISK_TIMEOUT, around.log.free_bytes()).await;
+            details.disk_free_bytes = free.ok().and_then(Result::ok);
+            details.sync_s = around.log.pace().last_known().as_secs_f64();
+            details.uptime_s = around.started.elapsed().as_secs();
+            details.is_peer_port_open = around.is_peer_port_open;
+            details.certificates = around.certificates.iter().flat_map(certificates).collect();
+        }
+        details
+    }
+
+    fn backups(&self) -> Option<Backups> {
+        let metrics = &self.metrics.backups;
+        let interval = Duration::from_millis(metrics.interval_ms.load(Relaxed));
+        let succeeded_at_s = Some(metrics.succeeded_at_s.load(Relaxed)).filter(|it| *it > 0);
+        (!interval.is_zero()).then(|| Backups {
+            interval_s: interval.as_secs_f64(),
+            age_s: succeeded_at_s.map(|at| clock::wall().as_secs().saturating_sub(at)),
+            failures: metrics.failures.get(),
+        })
+    }
+
+    /// Examines all members. Needs no leader.
+    pub async fn overview(&self, compares_hashes: bool) -> OverviewResponse {
+        let members = self.members();
+        let members = members.iter().map(|member| Member {
+            id: member.id,
+            name: member.name.clone(),
+            client_urls: member.client_urls.clone(),
+            is_learner: !member.is_voter(),
+            ..Member::default()
+        });
+        let ask = |id, hash_revision| self.report_of(id, hash_revision);
+        quorate_doctor::examine(members.collect(), compares_hashes, ask).await
+    }
+
+    async fn report_of(&self, id: u64, hash_revision: i64) -> Answer {
+        if id == self.member_id() {
+            return Ok(self.report(hash_revision).await);
+        }
+        let failed = |error: &str| NoReport::Failed(format!("its peer port: {error}"));
+        let mut rpc = self.peers.get(id).ok_or_else(|| failed("unknown"))?.rpc();
+        let limit = if hash_revision > 0 {
+            HASH_TIMEOUT
+        } else {
+            REPORT_TIMEOUT
+        };
+        match clock::timeout(limit, rpc.report(ReportRequest { hash_revision })).await {
+            Ok(Ok(report)) => Ok(report.into_inner()),
+            Ok(Err(status)) if status.code() == Code::Unimplemented => {
+                Err(NoReport::EarlierRelease)
+            }
+            Ok(Err(status)) => Err(failed(status.message())),
+            Err(_) => Err(failed(&format!("no answer in {limit:?}"))),
+        }
+    }
+}
+
+async fn hash(view: View, revision: i64) -> Option<Hash> {
+    if revision <= 0 {
+        return None;
+    }
+    let hash = task::run_blocking(move || view.hash_kv(revision))
+        .await
+        .ok()?;
+    Some(Hash {
+        revision,
+        compact_revision: hash.compact_revision,
+        hash: hash.hash,
+    })
+}
+
+fn certificates((port, tls): &(&'static str, Arc<Tls>)) -> Vec<Certificate> {
+    let all = tls.certificates();
+    let is_authority =
+        |it: &&quorate_tls::Certificate| tls.options().trusted_ca_file.as_ref() == Some(&it.file);
+    let last = all
+        .iter()
+        .filter(is_authority)
+        .map(|it| it.valid_until)
+        .max();
+    let described = all.iter().map(|it| Certificate {
+        port: (*port).to_owned(),
+        file: it.file.display().to_string(),
+        expires_at_s: it.valid_until.unix_timestamp(),
+        has_successor: is_authority(&it) && Some(it.valid_until) < last,
+    });
+    described.collect()
+}

@@ -1,0 +1,133 @@
+//! Options, errors and status of a node.
+
+use std::time::Duration;
+
+use quorate_config::Retention;
+use quorate_core::Error;
+use quorate_storage::Unreadable;
+
+/// Why a request failed, or why its outcome is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NodeError {
+    /// The state machine refused the command.
+    #[error(transparent)]
+    Refused(#[from] Error),
+    /// There is no leader, or it cannot confirm its leadership.
+    #[error("no leader")]
+    NoLeader,
+    /// No leader was found within the request timeout. Nothing was proposed.
+    #[error("context deadline exceeded")]
+    NotProposed,
+    /// There was no answer within the request timeout. A write may still take effect.
+    #[error("request timed out")]
+    Timeout,
+    /// The leader that received the proposal was replaced. The proposal may still take effect.
+    #[error("request timed out, possibly due to previous leader failure")]
+    LeaderFailed,
+    /// The proposal is larger than `--max-request-bytes`.
+    #[error("request is too large")]
+    TooLarge,
+    /// A value cannot be read from its file, and no other member has sent it in time. A write may have
+    /// taken effect.
+    #[error("{0}")]
+    DamagedValue(Box<Unreadable>),
+    /// The disk of this member is full, but the others take writes. Nothing was proposed.
+    #[error("the disk is full")]
+    DiskFull,
+    /// All members would have to read too many values to apply the command.
+    #[error("the transaction compares too many values")]
+    TooManyValues,
+    /// Too many proposals are waiting.
+    #[error("too many requests")]
+    TooManyRequests,
+    /// Some members run a version that does not know this kind of request.
+    #[error("not supported before all members are upgraded")]
+    NotSupported,
+    /// This member is not the leader.
+    #[error("not leader")]
+    NotLeader,
+    /// Leadership cannot be transferred to this member.
+    #[error("bad leader transferee")]
+    BadLeaderTransferee,
+    /// Leadership was not transferred in time.
+    #[error("request timed out, leader transfer took too long")]
+    LeaderTransferTimeout,
+    /// The server is stopping.
+    #[error("server stopped")]
+    Stopped,
+}
+
+impl From<Unreadable> for NodeError {
+    fn from(value: Unreadable) -> Self {
+        Self::DamagedValue(Box::new(value))
+    }
+}
+
+/// Limits of client requests.
+#[derive(Clone, Debug)]
+pub struct RequestLimits {
+    /// `--max-request-bytes`.
+    pub max_request_bytes: usize,
+    /// `--max-txn-ops`.
+    pub max_txn_ops: usize,
+    /// `--max-txn-keys`.
+    pub max_txn_keys: u64,
+    /// Minimum time to live of a lease, seconds. Lower values are raised to it.
+    pub min_lease_ttl_s: i64,
+    /// How long a request may wait for consensus.
+    pub request_timeout: Duration,
+}
+
+/// Options of a node.
+#[derive(Clone, Debug)]
+pub struct NodeOptions {
+    /// How often the leader compares the keys of all members. `None` disables this.
+    pub corruption_check_interval: Option<Duration>,
+    /// Cluster id.
+    pub cluster_id: u64,
+    /// Id of this member.
+    pub member_id: u64,
+    /// Limits of client requests.
+    pub limits: RequestLimits,
+    /// A checkpoint is started when the log has grown since the last one by this many bytes, or by
+    /// the size of the last one if that is more.
+    pub checkpoint_log_bytes: u64,
+    /// If set, a checkpoint is also started after this many entries, while the state is small.
+    pub checkpoint_entries: Option<u64>,
+    /// Size of the state at which writes that need space are refused; `None` means no limit.
+    pub quota_bytes: Option<u64>,
+    /// `--memory-limit`, bytes.
+    pub memory_limit_bytes: u64,
+    /// Memory of the state at which writes that need space are refused, bytes.
+    pub state_memory_bytes_max: u64,
+    /// The cluster version is not raised to [`Version::VALUE_FILES`](quorate_core::Version::VALUE_FILES)
+    /// before this log index.
+    pub value_files_from_index: u64,
+    /// The newest cluster version that this member supports.
+    pub version: quorate_core::Version,
+    /// Maximum number of keys that one step of physical compaction examines.
+    pub compact_step_keys: usize,
+    /// Maximum number of leases in one replicated batch of renewals or expiries.
+    pub lease_batch_max: usize,
+    /// Which revisions are kept. `None` disables automatic compaction.
+    pub retention: Option<Retention>,
+    /// How often idle watchers that requested progress notifications get one.
+    pub progress_interval: Duration,
+}
+
+/// Status of the cluster as seen by one member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Status {
+    /// The leader, if known.
+    pub leader: Option<u64>,
+    /// The current term.
+    pub term: u64,
+    /// Highest index known to be committed.
+    pub committed_index: u64,
+    /// Highest index that this member has applied.
+    pub applied_index: u64,
+    /// Size of the state, bytes.
+    pub db_size_bytes: u64,
+    /// The quota, bytes.
+    pub quota_bytes: Option<u64>,
+}

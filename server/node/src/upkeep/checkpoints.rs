@@ -1,0 +1,187 @@
+//! Starts checkpoints, which allow the log to be trimmed.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use quorate_core::probe;
+use quorate_replication::{raft::Consensus, replica::Replica};
+use quorate_runtime::{Signal, clock};
+use quorate_storage::LargeValues;
+
+use crate::{NodeError, Setup};
+
+/// Interval between checks whether a requested checkpoint is complete.
+const POLL: Duration = Duration::from_millis(10);
+
+/// While a checkpoint is being sent to a peer, the log may grow to this many times the size that
+/// otherwise triggers the next one.
+pub(crate) const SENDING_LOG_FACTOR: u64 = 4;
+
+/// Size of the state from which the number of entries starts no checkpoint. Each one writes all
+/// keys, and deployments pass a `--snapshot-count` that suits etcd, which writes only what has changed.
+const COUNTED_STATE_BYTES_MAX: u64 = 64 << 20;
+
+/// Checkpoints are written to free disk space if that is this many times their size. It takes two to
+/// replace both old ones.
+const FREED_FACTOR_MIN: u64 = 2;
+
+/// After an entry has read a stored value, the next checkpoint is due when the last one is this old, and a
+/// second older for each of these bytes that it has.
+const READING_INTERVAL: Duration = Duration::from_secs(60);
+const READING_BYTES_PER_S: u64 = 256 << 10;
+
+/// Decides when checkpoints are written.
+pub(crate) struct Checkpoints {
+    replica: Arc<Replica>,
+    consensus: Consensus,
+    /// See [`NodeOptions::checkpoint_log_bytes`](crate::NodeOptions::checkpoint_log_bytes).
+    log_bytes: u64,
+    /// See [`NodeOptions::checkpoint_entries`](crate::NodeOptions::checkpoint_entries).
+    entries: Option<u64>,
+    /// The log is trimmed when a checkpoint covers this index; `u64::MAX` if that is not due.
+    trim_index: AtomicU64,
+    created: clock::Instant,
+    /// Seconds from `created` until the last checkpoint was started.
+    started_s: AtomicU64,
+    stopping: Signal,
+}
+
+impl Checkpoints {
+    pub(crate) fn new(setup: &Setup) -> Self {
+        Self {
+            replica: setup.replica.clone(),
+            consensus: setup.consensus.clone(),
+            log_bytes: setup.options.checkpoint_log_bytes,
+            entries: setup.options.checkpoint_entries,
+            trim_index: AtomicU64::new(u64::MAX),
+            created: clock::now(),
+            started_s: AtomicU64::new(0),
+            stopping: setup.stopping.clone(),
+        }
+    }
+
+    /// Trims the log behind the checkpoints. Starts another one if the log has grown enough or needs stored
+    /// values, if the last one cannot be sent, or to free space.
+    pub(crate) async fn start_if_due(&self) {
+        self.consensus.purge_log().await;
+        self.trim_if_due().await;
+        let growth = self.replica.log_growth();
+        let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
+        let applied_index = self.replica.applied_index.get();
+        let entries = applied_index.saturating_sub(growth.checkpoint_index());
+        let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
+        let entries_max = self.entries.filter(|_| is_small);
+        let many = entries_max.is_some_and(|max| entries >= max);
+        let is_due = growth.bytes() >= bytes_max || many || self.has_read_values();
+        let damaged = self.consensus.take_damaged_checkpoint();
+        // A new checkpoint trims the log. But a peer that is receiving the last one then continues
+        // with the entries after it, so it is better to keep the log for a while.
+        let in_use = self.consensus.is_sending_checkpoint()
+            && growth.bytes() / SENDING_LOG_FACTOR < bytes_max
+            && entries_max.is_none_or(|max| entries / SENDING_LOG_FACTOR < max);
+        let frees_space = !self.consensus.is_sending_checkpoint() && self.holds_space();
+        if frees_space && growth.written_index() >= applied_index {
+            self.consensus.retire_older_checkpoint().await;
+        } else if frees_space || damaged || is_due && !in_use {
+            probe!(CheckpointForLogSize if growth.bytes() >= bytes_max);
+            if growth.bytes() >= bytes_max || frees_space {
+                self.trim_index.fetch_min(applied_index, Relaxed);
+            }
+            growth.restart(applied_index);
+            (self.started_s).store(self.created.elapsed().as_secs(), Relaxed);
+            self.consensus.checkpoint().await;
+        }
+    }
+
+    /// Whether a restart would need a value that an entry has read, and that has been so for long enough. It
+    /// is urgent if values are damaged.
+    fn has_read_values(&self) -> bool {
+        let growth = self.replica.log_growth();
+        let age_s = self.created.elapsed().as_secs() - self.started_s.load(Relaxed);
+        let age_s_min = match self.replica.values.damaged().next() {
+            Some(_) => 1,
+            None => READING_INTERVAL.as_secs() + growth.checkpoint_bytes() / READING_BYTES_PER_S,
+        };
+        growth.needs_values() && age_s >= age_s_min
+    }
+
+    /// With large values, the entries that are kept for slow members could have gigabytes, which each
+    /// start reads. A snapshot is as cheap then, because it includes only the values that a member lacks.
+    async fn trim_if_due(&self) {
+        let is_due = self.replica.log_growth().written_index() >= self.trim_index.load(Relaxed);
+        if is_due && !self.consensus.is_sending_checkpoint() {
+            self.trim_index.store(u64::MAX, Relaxed);
+            if self.replica.values.usage().files > 0 {
+                self.consensus.trim_log().await;
+            }
+        }
+    }
+
+    /// Whether the oldest checkpoint keeps much space in use: by values that only it needs, or by values
+    /// that it includes although they are in files now.
+    fn holds_space(&self) -> bool {
+        let values = &self.replica.values;
+        let Some(oldest) = self
+            .consensus
+            .oldest_checkpoint()
+            .filter(|_| values.uses_files())
+        else {
+            return false;
+        };
+        let (stored_bytes, index_bytes) = self
+            .replica
+            .with_state(|it| (it.stored_value_bytes(), it.memory_bytes()));
+        let held_bytes = values.held_by_checkpoints(oldest.position.entry_index())
+            + match oldest.values {
+                LargeValues::Included => oldest.content.bytes.min(stored_bytes),
+                LargeValues::InFiles => 0,
+            };
+        let next_bytes = self
+            .replica
+            .log_growth()
+            .checkpoint_bytes()
+            .min(index_bytes);
+        let worthwhile_bytes = match values.space().is_out() {
+            true => 0,
+            false => values.options().file_bytes,
+        };
+        held_bytes > (FREED_FACTOR_MIN * next_bytes).max(worthwhile_bytes)
+    }
+
+    /// Starts a checkpoint if this member has applied `index`, and no checkpoint contains it yet.
+    pub(crate) async fn start_for(&self, index: u64) {
+        let (growth, applied_index) = (self.replica.log_growth(), self.replica.applied_index.get());
+        if growth.written_index() < index && index <= applied_index {
+            growth.restart(applied_index);
+            self.consensus.checkpoint().await;
+        }
+    }
+
+    /// See [`Node::defragment`](crate::Node::defragment).
+    pub(crate) async fn defragment(&self) -> Result<(), NodeError> {
+        let growth = self.replica.log_growth();
+        let index = self.replica.applied_index.get();
+        let mut began = false;
+        while growth.written_index() < index {
+            if self.stopping.is_raised() {
+                return Err(NodeError::Stopped);
+            }
+            // While a checkpoint is sent to a peer, the log must keep the entries after it. The
+            // request has no effect while another checkpoint is being written, so it is repeated.
+            if !self.consensus.is_sending_checkpoint() {
+                if !began {
+                    growth.restart(self.replica.applied_index.get());
+                    began = true;
+                }
+                self.consensus.checkpoint().await;
+            }
+            clock::sleep(POLL).await;
+        }
+        Ok(())
+    }
+}

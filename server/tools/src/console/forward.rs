@@ -1,0 +1,126 @@
+//! gRPC services that pass the calls of the console on to a cluster. Other calls are refused.
+
+use std::{
+    convert::Infallible,
+    sync::Arc,
+    task::{Context, Poll},
+};
+
+use quorate_client::{Client, Credentials, Rpc};
+use quorate_net::{GrpcServices, RequestBody};
+use quorate_proto::{MessageCodec, etcdserverpb::*, insight::*};
+use tonic::{
+    Code, Status,
+    body::Body,
+    codegen::BoxFuture,
+    server::{Grpc, NamedService},
+};
+use tower::Service;
+
+use super::{REQUEST_BYTES_MAX, etcd};
+use crate::{connection::Connection, examination::examine};
+
+type Call = http::Request<RequestBody>;
+type Reply = http::Response<Body>;
+
+const SERVICES: [&str; 6] = [
+    "etcdserverpb.KV",
+    "etcdserverpb.Lease",
+    "etcdserverpb.Auth",
+    "etcdserverpb.Cluster",
+    "etcdserverpb.Maintenance",
+    "quoratepb.Insight",
+];
+
+pub(super) fn services(connection: &Arc<Connection>) -> GrpcServices {
+    GrpcServices::default()
+        .with(Forward::<0>(connection.clone()))
+        .with(Forward::<1>(connection.clone()))
+        .with(Forward::<2>(connection.clone()))
+        .with(Forward::<3>(connection.clone()))
+        .with(Forward::<4>(connection.clone()))
+        .with(Forward::<5>(connection.clone()))
+}
+
+/// One of [`SERVICES`].
+#[derive(Clone)]
+struct Forward<const SERVICE: usize>(Arc<Connection>);
+
+impl<const SERVICE: usize> NamedService for Forward<SERVICE> {
+    const NAME: &'static str = SERVICES[SERVICE];
+}
+
+impl<const SERVICE: usize> Service<Call> for Forward<SERVICE> {
+    type Response = Reply;
+    type Error = Infallible;
+    type Future = BoxFuture<Reply, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, call: Call) -> Self::Future {
+        let connection = self.0.clone();
+        Box::pin(async move { Ok(answer(&connection, call).await) })
+    }
+}
+
+async fn answer(connection: &Connection, call: Call) -> Reply {
+    // A login in the page takes the place of the credentials in the flags.
+    let token = call.headers().get(http::header::AUTHORIZATION);
+    let login = token
+        .and_then(|it| it.as_bytes().try_into().ok())
+        .map(Credentials::Token);
+    let client = &connection.client.with(|options| {
+        if let Some(login) = &login {
+            options.credentials = login.clone();
+        }
+    });
+    macro_rules! methods {
+        ($($request:ty => $handler:expr,)* ; $($plain:ty),*) => {
+            match call.uri().path() {
+                $(<$request>::METHOD => unary::<$request, _>(call, $handler).await,)*
+                $(<$plain>::METHOD => unary(call, |request: $plain| client.call(request)).await,)*
+                _ => Status::permission_denied("the console does not use this call").into_http(),
+            }
+        };
+    }
+    methods! {
+        ListRequest => |request| or_else(client, request, etcd::list),
+        HistoryRequest => |request| or_else(client, request, etcd::history),
+        ChangesRequest => |request| or_else(client, request, etcd::changes),
+        LeasesRequest => |request| or_else(client, request, etcd::leases),
+        OverviewRequest => |request| examine(connection, login.clone(), request.compare_hashes),
+        ; QueuesRequest, SizesRequest, ActivityRequest,
+        RangeRequest, TxnRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
+        MemberListRequest, StatusRequest,
+        AuthenticateRequest, AuthStatusRequest, AuthUserGetRequest, AuthUserListRequest,
+        AuthRoleGetRequest, AuthRoleListRequest
+    }
+}
+
+async fn unary<R, F>(call: Call, handler: impl Fn(R) -> F + Send) -> Reply
+where
+    R: Rpc<Response: prost::Message> + prost::Message + Default,
+    F: Future<Output = Result<R::Response, Status>> + Send,
+{
+    let service = tower::service_fn(move |request: tonic::Request<R>| {
+        let answer = handler(request.into_inner());
+        async { answer.await.map(tonic::Response::new) }
+    });
+    let mut grpc = Grpc::new(MessageCodec::<R::Response, R>::default())
+        .max_decoding_message_size(REQUEST_BYTES_MAX);
+    grpc.unary(service, call).await
+}
+
+/// Makes a call. If the member does not know it, gets the answer from calls that etcd has.
+async fn or_else<'a, R: Rpc, F: Future<Output = Result<R::Response, Status>>>(
+    client: &'a Client,
+    request: R,
+    substitute: fn(&'a Client, R) -> F,
+) -> Result<R::Response, Status> {
+    match client.call(request.clone()).await {
+        Err(status) if status.code() == Code::Unimplemented => substitute(client, request).await,
+        answer => answer,
+    }
+}

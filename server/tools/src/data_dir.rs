@@ -1,0 +1,146 @@
+//! Creates the data directory of a restored member, and locks that of a stopped one.
+
+use std::{
+    ffi::OsStr,
+    fs::{self, DirEntry, File, TryLockError},
+    io::{self, Write as _},
+    path::Path,
+    sync::Arc,
+};
+
+use quorate_config::{Config, cli::NewMemberFlags};
+use quorate_member::{
+    import::{EtcdPaths, fingerprint},
+    server::RestoredMember,
+};
+use quorate_runtime::disk::{Disk as _, RealDisk};
+use quorate_storage::{
+    ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY, REPLACES_FILE,
+};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use super::{Result, at, progress::Step, say};
+
+/// Directory in the data directory for files while they are written.
+const PARTIAL: &str = ".restoring";
+
+/// What an empty data directory may contain: the lock of an earlier release, an interrupted attempt,
+/// the data of etcd, automatic certificates, and what the root of a file system has.
+const IGNORED: [&str; 5] = [
+    LOCK_FILE,
+    PARTIAL,
+    MEMBER_DIRECTORY,
+    "fixtures",
+    "lost+found",
+];
+
+/// Whether a directory contains the data of a member, of Quorate or of etcd.
+pub fn has_data(directory: &Path) -> bool {
+    let names = [IDENTITY_FILE, MEMBER_DIRECTORY];
+    names.iter().any(|name| directory.join(name).exists())
+}
+
+/// Keeps the member of a directory from starting, until the result is dropped.
+pub(super) fn lock_for_reading(directory: &Path) -> Result<File> {
+    let lock = File::open(directory).map_err(at(directory))?;
+    // A file system without locks cannot have a running member.
+    if let Err(TryLockError::WouldBlock) = lock.try_lock_shared() {
+        let advice = "in use; stop the member, or use a file from `etcdctl snapshot save`";
+        return Err(at(directory)(advice).into());
+    }
+    allow_open_files();
+    Ok(lock)
+}
+
+/// Raises the limit of open files, because each value file stays open.
+pub(super) fn allow_open_files() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let current = maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
+}
+
+/// Returns the configuration of a new member. Its data directory must be empty.
+pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
+    let config = Config::from_flags(member.to_flags().iter().map(String::as_str))?;
+    config.initial.cluster()?;
+    let mut files = config.data_dir.read_dir().into_iter().flatten().flatten();
+    let is_ignored = |file: DirEntry| IGNORED.iter().any(|name| file.file_name() == *name);
+    let own = [FENCE_FILE, &format!("{MEMBER_DIRECTORY}/{IDENTITY_FILE}")];
+    match files.all(is_ignored) && !own.iter().any(|it| config.data_dir.join(it).is_file()) {
+        true => Ok(config),
+        false => Err(format!(
+            "data-dir {:?} not empty or could not be read",
+            config.data_dir
+        )
+        .into()),
+    }
+}
+
+/// Writes the data of a member. After an error, no member can start with a part of it.
+pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result {
+    let disk = RealDisk::open(directory)?;
+    let partial = directory.join(PARTIAL);
+    let clean = || match partial.exists() {
+        true => fs::remove_dir_all(&partial).map_err(at(&partial)),
+        false => Ok(()),
+    };
+    clean()?;
+    let created = async {
+        let step = Step::begin("writing the data directory");
+        member.write(Arc::new(RealDisk::open(&partial)?)).await?;
+        drop(step);
+        let files = partial.join(MEMBER_DIRECTORY);
+        if ![FENCE_FILE, ETCD_WAL]
+            .iter()
+            .any(|it| directory.join(it).exists())
+        {
+            disk.create_dir(MEMBER_DIRECTORY)
+                .await
+                .map_err(at(directory))?;
+            disk.sync_dir().await.map_err(at(directory))?;
+            return Ok(publish(&files, &directory.join(MEMBER_DIRECTORY)).map_err(at(directory))?);
+        }
+        // etcd may still run, or be needed again. The first start sets its files aside.
+        let replaced = fingerprint(&disk, &EtcdPaths::new(EtcdFiles::InPlace, None)).await;
+        let beside_etcd = || {
+            fs::remove_file(partial.join(FENCE_FILE))?;
+            let mut record = File::create(files.join(REPLACES_FILE))?;
+            record.write_all(replaced.unwrap_or_default().as_bytes())?;
+            record.sync_all()?;
+            publish(&files, directory)
+        };
+        beside_etcd().map_err(at(directory))?;
+        say(
+            "From the first start on, member/ has the data of Quorate, and member/etcd that of etcd.",
+        );
+        Ok(())
+    };
+    let created = created.await;
+    // What remains is ignored.
+    let _ = clean();
+    created
+}
+
+/// Prints how to start the member.
+pub(super) fn say_start(config: &Config) {
+    let (name, directory) = (&config.name, config.data_dir.display());
+    say(format!(
+        "Start the member with its usual URLs: quorate --name {name} --data-dir {directory} …"
+    ));
+}
+
+/// Moves the files to their place. The identity is the last one, so that a member never starts with a
+/// part of the data.
+fn publish(partial: &Path, directory: &Path) -> io::Result<()> {
+    let sync = || File::open(directory)?.sync_all();
+    let move_file = |name: &OsStr| fs::rename(partial.join(name), directory.join(name));
+    for file in partial.read_dir()? {
+        let name = file?.file_name();
+        if name != IDENTITY_FILE {
+            move_file(&name)?;
+        }
+    }
+    sync()?;
+    move_file(IDENTITY_FILE.as_ref())?;
+    sync()
+}

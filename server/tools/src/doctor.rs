@@ -1,0 +1,166 @@
+//! `quorate doctor`: examines a cluster, and prints the findings.
+
+use std::process::ExitCode;
+
+use quorate_config::cli::{DoctorCommand, Output};
+use quorate_doctor::units::{bytes, counted};
+use quorate_net::GRPC_REFUSED;
+use quorate_proto::insight::{Finding, Member, OverviewResponse, finding::Severity};
+use serde_json::{Value, json};
+use tonic::{Code, Status};
+
+use super::{
+    Result,
+    connection::Connection,
+    examination::{examine, is_silence},
+    progress::Step,
+    say,
+    text::{escape, table},
+};
+
+/// Runs `quorate doctor`.
+pub async fn run(command: DoctorCommand) -> Result<ExitCode> {
+    let connection = Connection::new(&command.connection).await?;
+    let step = Step::begin("examining");
+    let examined = examine(&connection, None, !command.skip_hashes).await;
+    drop(step);
+    let overview = examined.unwrap_or_else(|status| OverviewResponse {
+        members: Vec::new(),
+        findings: vec![not_examined(&status)],
+    });
+    let failing = if command.strict {
+        Severity::Warning
+    } else {
+        Severity::Failure
+    };
+    let is_ok = overview.findings.iter().all(|it| it.severity() < failing);
+    match command.output {
+        Output::Text => print(&overview),
+        Output::Json => say(format!("{:#}", to_json(&overview, is_ok))),
+    }
+    Ok(if is_ok {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
+    })
+}
+
+/// Scripts get this as a finding, too.
+fn not_examined(status: &Status) -> Finding {
+    let (cause, next_step) = match status.code() {
+        _ if is_silence(status) => (
+            "No endpoint answers. With a password, a cluster without a leader looks the same, because a login needs one.",
+            "Check that the members run, and --endpoints, --cacert, --cert and --key. `curl URL/health` needs no login.",
+        ),
+        _ if status.message() == GRPC_REFUSED => (
+            "The endpoint is a URL of --listen-client-http-urls.",
+            "Give an https URL of --listen-client-urls, with --cacert, --cert and --key.",
+        ),
+        Code::Unimplemented => (
+            "The endpoint is not a client port.",
+            "Give a URL of --listen-client-urls, which usually has the port 2379.",
+        ),
+        Code::FailedPrecondition => (
+            "The endpoints are not voters of one cluster.",
+            "Correct --endpoints, or the --initial-cluster of a member that has founded a cluster of its own.",
+        ),
+        _ => (
+            "The cluster has refused the call.",
+            "Give --user or --cert of a user with the role root.",
+        ),
+    };
+    Finding {
+        check: "no-access".to_owned(),
+        severity: Severity::Failure.into(),
+        summary: "The cluster cannot be examined".to_owned(),
+        cause: cause.to_owned(),
+        evidence: status.message().to_owned(),
+        next_step: next_step.to_owned(),
+    }
+}
+
+fn print(overview: &OverviewResponse) {
+    if !overview.members.is_empty() {
+        table(
+            ["MEMBER", "ID", "ROLE", "REVISION", "LAG", "SIZE"],
+            overview.members.iter().map(row),
+        );
+        say("");
+    }
+    // Names and errors come from the members.
+    let text = |text: &str| escape(text.as_bytes());
+    for finding in &overview.findings {
+        let severity = finding.severity().as_str_name();
+        say(format!(
+            "{severity}: {} [{}]",
+            text(&finding.summary),
+            finding.check
+        ));
+        say(format!("  evidence:  {}", text(&finding.evidence)));
+        say(format!("  cause:     {}", finding.cause));
+        say(format!("  next step: {}\n", finding.next_step));
+    }
+    let count = |severity, noun| {
+        let found = overview
+            .findings
+            .iter()
+            .filter(|it| it.severity() == severity);
+        counted(found.count() as u64, noun)
+    };
+    say(format!(
+        "{}, {}",
+        count(Severity::Failure, "failure"),
+        count(Severity::Warning, "warning")
+    ));
+}
+
+fn role(member: &Member) -> &'static str {
+    match &member.report {
+        None => "unreachable",
+        Some(_) if member.is_learner => "learner",
+        Some(report) if report.leader == member.id => "leader",
+        Some(_) => "follower",
+    }
+}
+
+fn revision(member: &Member) -> Option<i64> {
+    Some(member.report.as_ref()?.header?.revision)
+}
+
+fn row(member: &Member) -> [String; 6] {
+    let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
+    let report = member.report.as_ref();
+    [
+        escape(member.name.as_bytes()),
+        format!("{:x}", member.id),
+        role(member).to_owned(),
+        known(revision(member).map(|it| it.to_string())),
+        known(report.map(|_| member.lag.to_string())),
+        known(report.map(|it| bytes(it.size_bytes))),
+    ]
+}
+
+fn to_json(overview: &OverviewResponse, is_ok: bool) -> Value {
+    let members = overview.members.iter().map(|member| {
+        let report = member.report.as_ref();
+        json!({
+            "name": member.name,
+            "id": format!("{:x}", member.id),
+            "role": role(member),
+            "revision": revision(member),
+            "lag": report.map(|_| member.lag),
+            "size_bytes": report.map(|it| it.size_bytes),
+        })
+    });
+    let findings = overview.findings.iter().map(|finding| {
+        json!({
+            "check": finding.check,
+            "severity": finding.severity().as_str_name().to_lowercase(),
+            "summary": finding.summary,
+            "cause": finding.cause,
+            "evidence": finding.evidence,
+            "next_step": finding.next_step,
+        })
+    });
+    json!({"ok": is_ok, "members": Value::from_iter(members), "findings": Value::from_iter(findings)})
+}

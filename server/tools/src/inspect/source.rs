@@ -1,0 +1,143 @@
+//! Finds out what a path is, and reads its state.
+
+use std::{
+    fs::File,
+    mem::ManuallyDrop,
+    path::{Path, PathBuf},
+};
+
+use humantime::format_rfc3339_seconds as format_time;
+use quorate_backup::{BackupId, Selection};
+use quorate_config::cli::InspectCommand;
+use quorate_core::{StateMachine, members::Member};
+use quorate_member::import::Imported;
+use quorate_snapshot::ReadValue;
+use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY};
+
+use super::member::StoppedMember;
+use crate::{Result, at, backup, etcd_dir, progress::Step, snapshot_file};
+
+pub(super) enum Source {
+    Member(PathBuf),
+    Etcd(PathBuf),
+    Snapshot(PathBuf),
+    Backups(String, Option<BackupId>),
+}
+
+/// The content of a source.
+pub(super) struct Content {
+    /// Not dropped, because freeing each key would only delay the end of the process.
+    pub(super) state: ManuallyDrop<StateMachine>,
+    pub(super) values: ReadValue,
+    /// Names and values of what the summary says about the source.
+    pub(super) facts: Vec<(&'static str, String)>,
+}
+
+impl Source {
+    pub(super) fn find(command: &InspectCommand) -> Result<Self> {
+        let path = &command.path;
+        let backups = || Self::Backups(path.to_string_lossy().into_owned(), command.backup);
+        if path.to_string_lossy().starts_with("s3://") {
+            return Ok(backups());
+        }
+        let is_directory = path.metadata().map_err(at(path))?.is_dir();
+        let directory = data_directory(path);
+        let has_identity = |place: &Path| place.join(IDENTITY_FILE).is_file();
+        let source = if !is_directory {
+            Self::Snapshot(path.clone())
+        } else if has_identity(&directory) || has_identity(&directory.join(MEMBER_DIRECTORY)) {
+            // The log of Quorate may still be empty, and would be shown as a store without keys.
+            if etcd_dir::locate(&directory).is_some() {
+                let advice = "has data of both Quorate and etcd, as in an unfinished takeover; let the \
+                              member finish it, or inspect a snapshot from `quorate export`";
+                return Err(at(path)(advice).into());
+            }
+            Self::Member(directory)
+        } else if etcd_dir::locate(&directory).is_some() {
+            Self::Etcd(directory)
+        } else {
+            return Ok(backups());
+        };
+        match command.backup {
+            Some(_) => Err(at(path)("--backup needs the location of --backup-to").into()),
+            None => Ok(source),
+        }
+    }
+
+    pub(super) async fn read(&self) -> Result<Content> {
+        match self {
+            Self::Member(path) => StoppedMember::open(path).await?.content().await,
+            Self::Etcd(path) => {
+                let found = etcd_dir::find(path)
+                    .await?
+                    .ok_or("has no member/snap/db")
+                    .map_err(at(path))?;
+                let facts = vec![
+                    ("source", "data directory of etcd".to_owned()),
+                    ("member", format!("{:x}", found.owner.member_id)),
+                    ("cluster", format!("{:x}", found.owner.cluster_id)),
+                ];
+                finish(found.data, found.log.after.iter().cloned().collect(), facts)
+            }
+            Self::Snapshot(path) => {
+                if path.extension().is_some_and(|it| it == "incremental") {
+                    let advice = "has only changes; give the location of --backup-to, and --backup";
+                    return Err(at(path)(advice).into());
+                }
+                let data =
+                    snapshot_file::read(File::open(path).map_err(at(path))?).map_err(at(path))?;
+                finish(data, Vec::new(), vec![("source", "snapshot".to_owned())])
+            }
+            Self::Backups(location, id) => {
+                let advice = |error| {
+                    format!(
+                        "{error}; give a data directory, a snapshot, or the location of --backup-to"
+                    )
+                };
+                let (store, catalog) = backup::open(location).await.map_err(advice)?;
+                let backups = catalog.select(&Selection {
+                    id: *id,
+                    ..Selection::default()
+                })?;
+                let last = backup::last(backups);
+                let facts = vec![
+                    (
+                        "source",
+                        format!("backup {} of {}", last.id(), format_time(last.time)),
+                    ),
+                    ("cluster", format!("{:x}", last.series.cluster_id)),
+                ];
+                finish(
+                    backup::load(&*store, backups, None, backup::spool()?).await?,
+                    Vec::new(),
+                    facts,
+                )
+            }
+        }
+    }
+}
+
+/// Accepts `member/` in place of the data directory. Otherwise the lock of a running member would be missed.
+fn data_directory(path: &Path) -> PathBuf {
+    let whole = path.canonicalize().unwrap_or_else(|_| path.to_owned());
+    let is_inner = whole.ends_with(MEMBER_DIRECTORY) && !whole.join(MEMBER_DIRECTORY).exists();
+    whole
+        .parent()
+        .filter(|_| is_inner)
+        .unwrap_or(path)
+        .to_owned()
+}
+
+fn finish(
+    imported: Imported,
+    members: Vec<Member>,
+    facts: Vec<(&'static str, String)>,
+) -> Result<Content> {
+    let _step = Step::begin("checking the data");
+    let state = ManuallyDrop::new(imported.data.finish(members)?);
+    Ok(Content {
+        state,
+        values: imported.values.into_source(),
+        facts,
+    })
+}
