@@ -1,6 +1,10 @@
 //! Pages of runs, opened by a browser where there is one.
 
-use std::{env, fs, process::Command};
+use std::{
+    env, fs,
+    io::{self, Write as _},
+    process::Command,
+};
 
 use quorate_sim::{
     history::History,
@@ -84,7 +88,8 @@ fn a_browser_draws_the_pages_without_an_error() {
     assert_eq!(oracles::judge(&long(100)), []);
     let exists = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
     let Some(browser) = BROWSERS.iter().find(exists) else {
-        println!("skipped: no Chromium");
+        // The test harness captures the printing macros, and `ci/test` must see this line.
+        let _ = io::stderr().write_all(b"\nskipped: the page of a report: no Chromium\n");
         return;
     };
     let shown = document(browser, "small", &small, "");

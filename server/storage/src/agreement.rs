@@ -14,7 +14,7 @@ use super::{
 };
 
 /// Drops the whole log unless it contains the checkpoint's last entry or starts right after it.
-/// Afterwards, new entries follow the last entry of the log and the checkpoint. OnDurable on return.
+/// Afterwards, new entries follow the last entry of the log and the checkpoint. Durable on return.
 ///
 /// # Errors
 /// [`StorageError::Gap`] if entries after the checkpoint are missing.

@@ -26,7 +26,7 @@ pub(super) async fn publish(
         .context("sync the directory of", &path)
 }
 
-/// Atomically replaces the content of a file. OnDurable on return.
+/// Atomically replaces the content of a file. Durable on return.
 pub(super) async fn replace(
     disk: &dyn Disk,
     name: &str,

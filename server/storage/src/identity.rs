@@ -148,7 +148,7 @@ impl Identity {
 
     /// Claims the directory for `owner` with this instance number. An existing identity is kept if
     /// it is that of `owner` or of a member that has joined its cluster; otherwise it is replaced.
-    /// Fails if the directory was refused. OnDurable on return.
+    /// Fails if the directory was refused. Durable on return.
     pub(super) async fn claim(
         disk: &dyn Disk,
         owner: &Owner,
@@ -196,7 +196,7 @@ impl Identity {
         }
     }
 
-    /// OnDurable on return.
+    /// Durable on return.
     pub(super) async fn write(&self, disk: &dyn Disk) -> Result<(), StorageError> {
         file::replace(disk, IDENTITY_FILE, self.encode()).await
     }

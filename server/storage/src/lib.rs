@@ -128,7 +128,7 @@ impl Directory {
     }
 
     /// Records the instance number of another founder's directory, unless one is recorded already.
-    /// Returns the recorded number. OnDurable on return.
+    /// Returns the recorded number. Durable on return.
     pub fn record_founder(
         &mut self,
         member_id: u64,
@@ -146,7 +146,7 @@ impl Directory {
     }
 
     /// Records that the member must never use this directory again, and why. Later attempts to
-    /// claim the directory fail. OnDurable on return.
+    /// claim the directory fail. Durable on return.
     pub fn refuse(&mut self, reason: String) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(async move {
             let mut identity = self.identity.clone();
@@ -156,7 +156,7 @@ impl Directory {
     }
 
     /// Records that the member was removed from its cluster. Later attempts to open or claim the
-    /// directory fail. OnDurable on return.
+    /// directory fail. Durable on return.
     pub fn retire(&mut self) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(async move {
             let mut identity = self.identity.clone();

@@ -48,7 +48,7 @@ pub(super) async fn is_intact(disk: &dyn Disk) -> Result<bool, StorageError> {
     Ok(content.is_none_or(|content| decode(&content).is_some()))
 }
 
-/// Saves the progress. OnDurable on return.
+/// Saves the progress. Durable on return.
 pub(super) async fn save(
     disk: &dyn Disk,
     acknowledged: &Acknowledgements,

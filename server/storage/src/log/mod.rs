@@ -283,7 +283,7 @@ impl Log {
         self.queue.append(entries, done).await
     }
 
-    /// Saves the vote. OnDurable on return.
+    /// Saves the vote. Durable on return.
     pub async fn save_vote(&self, vote: Bytes) -> io::Result<()> {
         self.durably(|done| Operation::Vote { vote, done }).await
     }
@@ -300,7 +300,7 @@ impl Log {
         self.queue.save_committed(committed);
     }
 
-    /// Removes the entries after `index`, or all entries for `None`. OnDurable before any later
+    /// Removes the entries after `index`, or all entries for `None`. Durable before any later
     /// operation. Fails if this includes purged entries.
     pub fn truncate_after(&self, index: Option<u64>) -> io::Result<()> {
         let from = index.map_or(0, |index| index + 1);

@@ -233,7 +233,7 @@ impl SegmentReader {
         self.file.peek(len).await
     }
 
-    /// Overwrites data at `offset`. OnDurable on return.
+    /// Overwrites data at `offset`. Durable on return.
     pub(super) async fn overwrite(
         self,
         ballast: Ballast<'_>,

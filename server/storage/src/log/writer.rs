@@ -109,7 +109,7 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Writes a batch. OnDurable on return. Starts a new segment if the batch does not fit into the
+    /// Writes a batch. Durable on return. Starts a new segment if the batch does not fit into the
     /// current one.
     pub(super) async fn write(&mut self, records: &[Record]) -> Result<BatchPlace, StorageError> {
         if !self.active.is_empty() && !self.active.has_room(batch_bytes(records)) {
