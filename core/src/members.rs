@@ -8,7 +8,7 @@ mod rules;
 
 use imbl::{OrdMap, OrdSet};
 
-pub use self::rules::Rules;
+pub use self::rules::{Rules, majority};
 
 /// A member of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]

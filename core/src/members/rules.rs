@@ -101,7 +101,8 @@ fn has_quorum(members: &Members, reachable: &[u64]) -> bool {
     there.count() >= majority(members.voters().count())
 }
 
-fn majority(voters: usize) -> usize {
+/// How many of so many voters are a majority.
+pub const fn majority(voters: usize) -> usize {
     voters / 2 + 1
 }
 

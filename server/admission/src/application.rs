@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_core::members::{Members, Role};
+use quorate_core::members::{Members, Role, majority};
 use quorate_runtime::clock;
 use quorate_storage::{InitialData, Origin, Provenance};
 
@@ -96,7 +96,7 @@ impl Admission {
         if founders_count == 1 {
             return Some(nonce);
         }
-        let is_majority = |ids: &[u64]| 2 * ids.len() > founders_count;
+        let is_majority = |ids: &[u64]| ids.len() >= majority(founders_count);
         self.agree(data, nonce, others, is_majority, round).await
     }
 

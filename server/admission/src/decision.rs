@@ -1,5 +1,7 @@
 //! Decides from the peers' answers whether a member with an empty data directory is admitted.
 
+use quorate_core::members::majority;
+
 use super::Answer;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +39,7 @@ pub(super) fn decide(
     if cluster.next().is_some() {
         // More than half of the peers of a cluster with a leader include at least one that knows an
         // earlier instance, if there is any.
-        return if answers.len() > peer_count / 2 {
+        return if answers.len() >= majority(peer_count) {
             Decision::Introduce
         } else {
             Decision::Wait(NO_LEADER)
@@ -45,14 +47,13 @@ pub(super) fn decide(
     }
     // Including this member.
     let members_count = peer_count + 1;
-    let majority = members_count / 2 + 1;
-    if answers.len() + 1 < majority {
+    if answers.len() + 1 < majority(members_count) {
         return Decision::Wait("a majority of the members must be reachable");
     }
     if !may_found {
         return Decision::Wait("no member of the existing cluster answers");
     }
-    if answers.iter().filter(knows).count() + 1 < majority {
+    if answers.iter().filter(knows).count() + 1 < majority(members_count) {
         return Decision::Introduce;
     }
     Decision::LetIn

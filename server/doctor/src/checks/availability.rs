@@ -1,5 +1,6 @@
 //! Whether the cluster answers, and would go on after a failure.
 
+use quorate_core::members::majority;
 use quorate_proto::insight::{Finding, Member, finding::Severity};
 
 use super::{Check, Cluster, list, name};
@@ -97,7 +98,7 @@ fn tolerance(cluster: &Cluster<'_>) -> Option<Finding> {
     let check = if all < 3 { SMALL } else { DEGRADED };
     let evidence = format!("{working} of {} working", counted(all as u64, "voter"));
     let summary = "The failure of one member would stop the cluster";
-    (working == all / 2 + 1).then(|| check.found(Severity::Warning, summary, evidence))
+    (working == majority(all)).then(|| check.found(Severity::Warning, summary, evidence))
 }
 
 fn elections(cluster: &Cluster<'_>) -> Option<Finding> {

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::members::Members;
+use quorate_core::members::{Members, majority};
 use quorate_snapshot::WalPosition;
 
 /// What matters about the log of a member in an election.
@@ -32,7 +32,7 @@ impl EtcdLog {
     pub fn is_quorum(&self, ids: &[u64]) -> bool {
         let is_majority = |members: &Members| {
             let present = members.voters().filter(|id| ids.contains(id));
-            2 * present.count() > members.voters().count()
+            present.count() >= majority(members.voters().count())
         };
         is_majority(&self.before) && is_majority(&self.after)
     }

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use quorate_core::{
     Import, StateMachine, View,
     codec::DecodeError,
+    members::majority,
     values::{NotLoaded, Reference},
 };
 use quorate_replication::raft::{self, Consensus};
@@ -137,7 +138,7 @@ pub async fn salvage(directories: Vec<(PathBuf, Arc<dyn Disk>)>) -> Result<Salva
     let mut losses = Losses {
         entries: last.map(|last| reached.entry_index() + 1..=last.entry_index()),
         needed_value,
-        may_lack_more: 2 * witnesses.count() <= voters.len(),
+        may_lack_more: witnesses.count() < majority(voters.len()),
         ..Losses::default()
     };
     let state = without_values(state, &lost, &mut losses)?;

@@ -7,6 +7,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
+use quorate_core::members::majority;
 use quorate_proto::insight::{ReportRequest, ReportResponse};
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock::{self, Instant};
@@ -84,7 +85,7 @@ impl Others {
         let others = voters.iter().copied().filter(|id| *id != own_id);
         let answers = join_all(others.map(ask)).await;
         let able = answers.iter().flatten().filter(|it| is_able(it));
-        2 * able.count() > voters.len()
+        able.count() >= majority(voters.len())
     }
 }
 

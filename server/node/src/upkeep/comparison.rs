@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use quorate_core::probe;
+use quorate_core::{members::majority, probe};
 use quorate_proto::peer;
 use quorate_replication::{
     peers::Peers,
@@ -137,7 +137,7 @@ fn judge(own: u32, hashes: &[u32], voters: usize) -> Verdict {
     for hash in hashes {
         *counts.entry(*hash).or_insert(0) += 1;
     }
-    match counts.iter().find(|(_, count)| 2 * **count > voters) {
+    match counts.iter().find(|(_, count)| **count >= majority(voters)) {
         Some((hash, _)) if *hash == own => Verdict::Right,
         Some((hash, _)) => Verdict::Wrong(*hash),
         None if counts.len() > 1 => Verdict::Undecided,

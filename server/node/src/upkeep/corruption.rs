@@ -10,6 +10,7 @@ use quorate_core::{
     Command, StateMachine,
     alarm::{Alarm, AlarmAction, AlarmKind},
     auth::Author,
+    members::majority,
     response::HashKv,
 };
 use quorate_proto::peer::HashKvRequest;
@@ -153,7 +154,7 @@ fn corrupt_members(hashes: &[(u64, u32)], member_count: usize) -> Vec<u64> {
         return Vec::new();
     }
     let mut all = hashes.iter();
-    let Some((_, right)) = all.find(|(_, hash)| 2 * count(*hash) > member_count) else {
+    let Some((_, right)) = all.find(|(_, hash)| count(*hash) >= majority(member_count)) else {
         return vec![ALL_MEMBERS];
     };
     let wrong = hashes.iter().filter(|(_, hash)| hash != right);

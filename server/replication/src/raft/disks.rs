@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::probe;
+use quorate_core::{members::majority, probe};
 use quorate_runtime::clock;
 
 use super::consensus::Consensus;
@@ -124,7 +124,7 @@ fn is_slow_sync(us: u64, majority_us: u64) -> bool {
 fn majority_time(mut times_us: Vec<u64>, voters: usize) -> u64 {
     times_us.retain(|us| *us != 0);
     times_us.sort_unstable();
-    times_us.get(voters / 2).copied().unwrap_or(0)
+    times_us.get(majority(voters) - 1).copied().unwrap_or(0)
 }
 
 /// How long syncs were slow, less the time in which they were not.

@@ -20,7 +20,7 @@ use openraft::{
     async_runtime::watch::WatchReceiver as _,
     raft::{TransferLeaderRequest, VoteRequest, VoteResponse},
 };
-use quorate_core::probe;
+use quorate_core::{members::majority, probe};
 use quorate_proto::peer;
 use quorate_runtime::clock;
 
@@ -173,7 +173,7 @@ fn pauses() -> impl Iterator<Item = Duration> {
 fn may_stand(own: Rank, answers: &[Answer], voters: usize, is_patient: bool) -> bool {
     let grants = 1 + answers.iter().filter(|answer| answer.is_granted).count();
     let mut rivals = answers.iter().filter(|it| it.is_granted || is_patient);
-    grants > voters / 2 && rivals.all(|rival| rival.rank < own)
+    grants >= majority(voters) && rivals.all(|rival| rival.rank < own)
 }
 
 /// Whether a candidate that has given up its leader gets the pre-vote of this member, whose state is in

@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::probe;
+use quorate_core::{members::majority, probe};
 use quorate_proto::peer::VersionRequest;
 use quorate_runtime::clock::{self, Instant};
 use tonic::Code;
@@ -71,11 +71,11 @@ struct Voters {
 
 impl Voters {
     fn is_silent(self) -> bool {
-        self.answering < self.all / 2
+        1 + self.answering < majority(self.all)
     }
 
     fn need_another_leader(self) -> bool {
-        self.reaching < self.all / 2 && self.answering > self.all / 2
+        1 + self.reaching < majority(self.all) && self.answering >= majority(self.all)
     }
 }
 

@@ -10,7 +10,7 @@
 //!   together are a majority, as in a cluster of three.
 
 use openraft::{ReadPolicy, async_runtime::watch::WatchReceiver as _, errors::RaftError};
-use quorate_core::probe;
+use quorate_core::{members::majority, probe};
 use quorate_runtime::{BoxFuture, clock};
 
 use super::{
@@ -120,7 +120,7 @@ impl Consensus {
 fn is_majority(members: &Membership, counts: impl Fn(u64) -> bool) -> bool {
     members.get_joint_config().iter().all(|voters| {
         let votes = voters.iter().filter(|id| counts(**id)).count();
-        votes > voters.len() / 2
+        votes >= majority(voters.len())
     })
 }
 

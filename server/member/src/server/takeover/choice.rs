@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use quorate_admission::{Admission, AdmissionError, with_jitter};
 use quorate_config::Config;
 use quorate_core::{
-    members::{MemberChange, Members},
+    members::{MemberChange, Members, majority},
     probe,
 };
 use quorate_node::Node;
@@ -315,7 +315,7 @@ impl FirstElection {
         let term = node.term();
         while voters.len() > 1 && node.term() == term && !node.is_stopping() {
             let can_vote = |it: &&Answer| it.takes_part && voters.contains(&it.owner.member_id);
-            if 2 * (1 + survey.answers().iter().filter(can_vote).count()) > voters.len() {
+            if 1 + survey.answers().iter().filter(can_vote).count() >= majority(voters.len()) {
                 return node.consensus().elect().await;
             }
             clock::sleep(CHECK_INTERVAL).await;
