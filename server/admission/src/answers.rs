@@ -15,14 +15,18 @@ use super::{Admission, Relation, origin};
 const NOTE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Admission {
-    /// Answers a member that has the same history, or none.
+    /// Answers a member that has the same history, or none. `node` is that of this member, if it had one
+    /// when the call began.
     pub async fn answer(
         &self,
+        node: Option<&Arc<Node>>,
         caller: Relation,
         mut request: peer::IntroduceRequest,
     ) -> Result<peer::IntroduceResponse, Status> {
-        let (node, provenance) = (self.node.get(), self.peers.provenance());
-        if node.is_none() && self.is_member && !matches!(provenance, Provenance::Undecided(_)) {
+        let provenance = self.peers.provenance();
+        let had_joined = self.is_member && !matches!(provenance, Provenance::Undecided(_));
+        // Without the node, the answer would be that of a founder.
+        if node.is_none() && (had_joined || self.takes_part.is_raised()) {
             return Err(Status::unavailable("this member is starting"));
         }
         if let Relation::Newcomer(data) = caller {
@@ -80,8 +84,8 @@ impl Admission {
     }
 
     /// Returns the instance that this member has recorded for another one.
-    pub async fn instance_of(&self, member_id: u64) -> Option<u64> {
-        let noted = self.node.get().and_then(|it| it.directory_id_of(member_id));
+    pub async fn instance_of(&self, node: Option<&Arc<Node>>, member_id: u64) -> Option<u64> {
+        let noted = node.and_then(|it| it.directory_id_of(member_id));
         noted.or(self.met(member_id).await)
     }
 

@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use quorate_config::ids;
+use quorate_node::Node;
 use quorate_storage::{InitialData, Origin, Provenance};
 
 use super::{Admission, AdmissionError};
@@ -14,10 +15,7 @@ impl Admission {
     /// Handles a message from the leader of another history with the same cluster ID. Only a member
     /// that has founded its cluster alone and empty, and is still alone, gives way. So neither a
     /// restored cluster nor one with several members is ever stopped by a stranger.
-    pub fn notice_other_leader(&self) {
-        let Some(node) = self.node.get() else {
-            return;
-        };
+    pub fn notice_other_leader(&self, node: &Node) {
         let began_empty = matches!(
             self.peers.provenance(),
             Provenance::Known(Origin {

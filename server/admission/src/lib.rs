@@ -27,11 +27,7 @@
 //! any member with data. They found another history. If that majority is a single founder, it stops
 //! when it learns of the real cluster: see [`displaced`].
 
-use std::{
-    io,
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_core::{command::MemberAttributes, members::Members, probe};
@@ -41,10 +37,9 @@ use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{
     Directory, InitialData, LogPosition, Origin, Progress, Provenance, StateFiles, StorageError,
-    ValueOptions, Values,
+    ValueOptions,
 };
 use tokio::sync::Mutex;
-use tonic::Status;
 
 mod agreement;
 mod answers;
@@ -83,8 +78,8 @@ pub struct Admission {
     introduction: peer::IntroduceRequest,
     peers: Arc<Peers>,
     contacts: Contacts,
-    values: OnceLock<Values>,
-    node: OnceLock<Arc<Node>>,
+    /// Raised when the member has a node, and takes part.
+    takes_part: Signal,
     /// Raised when this member has to give way to another cluster.
     displaced: Signal,
 }
@@ -109,8 +104,7 @@ impl Admission {
             },
             peers,
             contacts: Contacts::new(attributes.member_id),
-            values: OnceLock::new(),
-            node: OnceLock::new(),
+            takes_part: Signal::new(),
             displaced: Signal::new(),
         })
     }
@@ -132,20 +126,13 @@ impl Admission {
     ) {
         node.consensus()
             .recall(self.directory.lock().await.acknowledged());
-        // The node is set only once.
-        let _ = self.node.set(node.clone());
+        self.takes_part.raise();
         task::spawn(self.clone().give_way(on_fatal.clone()));
         task::spawn(self.clone().stop_diverged(node.clone(), on_fatal.clone()));
         task::spawn(self.clone().follow_upgrade(node.clone()));
         task::spawn(self.clone().keep_checking(unheard, node.clone(), on_fatal));
         task::spawn(self.clone().notice_removal(node.clone()));
         task::spawn(self.clone().save_regularly(node));
-    }
-
-    /// Returns the node if the member takes part.
-    pub fn node(&self) -> Result<&Arc<Node>, Status> {
-        let waiting = || Status::unavailable(NOT_JOINED);
-        self.node.get().ok_or_else(waiting)
     }
 
     /// What this member knows about the origin of its history.
@@ -155,12 +142,12 @@ impl Admission {
 
     /// Compares the provenance of a caller with that of this member. After an upgrade, only members of
     /// this cluster may lack its origin, and only if their release is able to store it.
-    pub fn relation(&self, claim: Claim) -> Relation {
+    pub fn relation(&self, node: Option<&Arc<Node>>, claim: Claim) -> Relation {
         let own = self.provenance();
         let caller = claim.provenance.unwrap_or(Provenance::Missing);
         let relation = origin::judge(own, caller);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
-        let is_excused = || claim.provenance.is_some() && self.may_know(claim.member_id);
+        let is_excused = || claim.provenance.is_some() && Self::may_know(node, claim.member_id);
         match (relation, own, caller) {
             (Relation::Same, Provenance::Known(_), Provenance::Missing) if !is_excused() => {
                 Relation::Stranger
@@ -170,8 +157,8 @@ impl Admission {
     }
 
     /// Whether this ID can be that of a present or former member. One that asks to be added has 0.
-    fn may_know(&self, member_id: Option<u64>) -> bool {
-        let (Some(id), Some(node)) = (member_id, self.node.get()) else {
+    fn may_know(node: Option<&Arc<Node>>, member_id: Option<u64>) -> bool {
+        let (Some(id), Some(node)) = (member_id, node) else {
             return member_id.is_some();
         };
         let is_listed = |members: &Members| members.get(id).is_some() || members.is_removed(id);
@@ -206,12 +193,6 @@ impl Admission {
     /// Opens only the checkpoints and values of the data directory.
     pub async fn state_files(&self, options: ValueOptions) -> Result<StateFiles, StorageError> {
         self.directory.lock().await.state_files(options).await
-    }
-
-    /// Returns the values as soon as the directory is open. Members that replay their logs may need
-    /// each other's values before any of them has started Raft.
-    pub fn values(&self) -> Option<&Values> {
-        self.values.get()
     }
 
     /// Returns the answers that arrive within `patience`.

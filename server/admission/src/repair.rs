@@ -103,7 +103,6 @@ impl Admission {
             }
             Err(error) => return Err(error.into()),
         };
-        self.values.get_or_init(|| storage.values.clone());
         Ok(storage)
     }
 
@@ -225,10 +224,10 @@ impl Admission {
 
     /// Answers a member whose log is damaged.
     pub async fn prepare_repair(
-        &self,
+        node: &Node,
         request: peer::RepairRequest,
     ) -> Result<peer::RepairResponse, Status> {
-        let (node, mut index) = (self.node()?, request.index);
+        let mut index = request.index;
         if index == 0 {
             let member = request.member;
             let member = member.ok_or_else(|| Status::invalid_argument("missing member"))?;

@@ -8,6 +8,7 @@ mod peer_service;
 pub mod registration;
 mod request_times;
 pub mod server;
+mod stage;
 #[cfg(test)]
 mod tests;
 mod traces;

@@ -24,6 +24,8 @@ use quorate_runtime::clock::{self, Instant};
 use quorate_storage::{InitialData, Provenance};
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::stage::Stage;
+
 /// Minimum time between two warnings about callers from a different cluster.
 const MISMATCH_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -41,6 +43,7 @@ const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earli
 /// Implements the protocol between members.
 pub(crate) struct PeerService {
     admission: Arc<Admission>,
+    stage: Stage,
     cluster_id: u64,
     /// The newest cluster version that this member supports.
     version: Version,
@@ -52,9 +55,11 @@ pub(crate) fn service(
     cluster_id: u64,
     version: Version,
     admission: Arc<Admission>,
+    stage: Stage,
 ) -> peer_server::PeerServer<PeerService> {
     let service = PeerService {
         admission,
+        stage,
         cluster_id,
         version,
         next_warning: Mutex::new(Instant::START),
@@ -73,7 +78,7 @@ impl PeerService {
             self.warn_of_mismatch(claim, CLUSTER_ID_MISMATCH);
             return Err(Status::failed_precondition(OTHER_CLUSTER));
         }
-        let relation = self.admission.relation(claim);
+        let relation = self.admission.relation(self.stage.any_node(), claim);
         let may_be_removed = matches!(
             relation,
             Relation::Same | Relation::Predecessor | Relation::Newcomer(InitialData::Empty)
@@ -85,7 +90,7 @@ impl PeerService {
                     .is_some_and(|id| state.members().is_removed(id))
             })
         };
-        if may_be_removed && self.admission.node().is_ok_and(is_removed) {
+        if may_be_removed && self.stage.any_node().is_some_and(is_removed) {
             return Err(Status::permission_denied(MEMBER_REMOVED));
         }
         match relation {
@@ -129,8 +134,10 @@ impl PeerService {
     /// Like [`Self::raft`], for calls that only a leader makes.
     fn follower<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
         self.raft(request).inspect_err(|status| {
-            if status.message() == OTHER_ORIGIN {
-                self.admission.notice_other_leader();
+            if status.message() == OTHER_ORIGIN
+                && let Some(node) = self.stage.any_node()
+            {
+                self.admission.notice_other_leader(node);
             }
         })
     }
@@ -138,13 +145,13 @@ impl PeerService {
     /// Returns the handler of Raft calls, after a check of the caller.
     fn raft<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
         self.check(request)?;
-        Ok(self.admission.node()?.consensus().service())
+        Ok(self.stage.node()?.consensus().service())
     }
 
     /// Returns the handler of other calls, after a check of the caller.
     fn node<T>(&self, request: &Request<T>) -> Result<&PeerCalls, Status> {
         self.check(request)?;
-        Ok(self.admission.node()?.peer_calls())
+        Ok(self.stage.node()?.peer_calls())
     }
 }
 
@@ -211,7 +218,7 @@ impl peer_server::Peer for PeerService {
         request: Request<peer::RepairRequest>,
     ) -> Result<Response<peer::RepairResponse>, Status> {
         self.check(&request)?;
-        let answer = self.admission.prepare_repair(request.into_inner()).await;
+        let answer = Admission::prepare_repair(self.stage.node()?, request.into_inner()).await;
         answer.map(Response::new)
     }
 
@@ -220,10 +227,7 @@ impl peer_server::Peer for PeerService {
         request: Request<peer::ValuesRequest>,
     ) -> Result<Response<peer::ValuesResponse>, Status> {
         self.check(&request)?;
-        let own = self
-            .admission
-            .values()
-            .ok_or_else(|| Status::unavailable(NOT_JOINED))?;
+        let own = self.stage.values()?;
         Ok(Response::new(values::answer(own, request.get_ref()).await))
     }
 
@@ -284,7 +288,7 @@ impl peer_server::Peer for PeerService {
         request: Request<ReportRequest>,
     ) -> Result<Response<ReportResponse>, Status> {
         self.check(&request)?;
-        let (node, revision) = (self.admission.node()?, request.into_inner().hash_revision);
+        let (node, revision) = (self.stage.node()?, request.into_inner().hash_revision);
         Ok(Response::new(node.report(revision).await))
     }
 
@@ -301,7 +305,7 @@ impl peer_server::Peer for PeerService {
         &self,
         _request: Request<peer::MembersRequest>,
     ) -> Result<Response<peer::MembersResponse>, Status> {
-        let members = self.admission.node()?.peer_calls().members().await?;
+        let members = self.stage.node()?.peer_calls().members().await?;
         let origin = self.admission.provenance().to_string();
         Ok(Response::new(peer::MembersResponse { origin, ..members }))
     }
@@ -320,7 +324,11 @@ impl peer_server::Peer for PeerService {
         request: Request<peer::IntroduceRequest>,
     ) -> Result<Response<peer::IntroduceResponse>, Status> {
         let caller = self.relation(&request)?;
-        let answer = self.admission.answer(caller, request.into_inner()).await;
+        let node = self.stage.any_node();
+        let answer = self
+            .admission
+            .answer(node, caller, request.into_inner())
+            .await;
         answer.map(Response::new)
     }
 

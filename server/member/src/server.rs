@@ -38,6 +38,7 @@ pub use restore::{RestoreError, RestoredMember};
 pub use salvage::{AnyValues, Losses, SalvageError, Salvaged, salvage};
 pub use takeover::TakeoverError;
 
+use crate::stage::Stage;
 use certificates::Certificates;
 use members::attributes;
 use options::node_options;
@@ -123,7 +124,7 @@ async fn start_member(
     let check_certificates = certificates.start_following();
 
     let tls = certificates.peers.clone();
-    let (opened, peer_port) = opening::open(config, disk, &tuning, &hooks, &mut gates, tls).await?;
+    let opened = opening::open(config, disk, &tuning, &hooks, &mut gates, tls).await?;
     let (admission, storage) = (opened.admission, opened.storage);
     let attributes = attributes(config, &opened.identity);
     let unheard = check_return(config, &admission, &storage).await?;
@@ -134,13 +135,16 @@ async fn start_member(
         instance: attributes.instance,
         peers: opened.peers,
         auth,
+        certificates: certificates.ports(),
     };
     let node = recovery::start_node(config, recovered, &tuning, &storage, &hooks).await;
     let (node, on_fatal) = (node.map_err(StartError::Restore)?, hooks.on_fatal);
-    serving::complete_reports(config, &node, &storage.log, &certificates);
     admission.record_forced(config.force_new_cluster).await?;
-    let part = admission.take_part(node.clone(), unheard, on_fatal.clone());
-    part.await;
+    admission
+        .take_part(node.clone(), unheard, on_fatal.clone())
+        .await;
+    let services = opened.peer_services.at(Stage::TakingPart(node.clone()));
+    let peer_port = gates.peers.serve(services);
     if let Some(election) = opened.election {
         task::spawn(election.hold(node.clone()));
     }

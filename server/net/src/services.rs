@@ -94,10 +94,15 @@ impl Services {
         }
     }
 
-    /// Lets `successor` answer all further requests, also those on open connections. Only the first call
-    /// has an effect.
+    /// Lets `successor` answer all further requests, also those on open connections.
     pub fn hand_over(&self, successor: Self) {
-        let _ = self.successor.set(Box::new(successor));
+        let replaced = self.current().successor.set(Box::new(successor));
+        debug_assert!(replaced.is_ok(), "one task hands over");
+    }
+
+    /// The last successor.
+    fn current(&self) -> &Self {
+        self.successor.get().map_or(self, |next| next.current())
     }
 
     /// gRPC calls are accepted only over HTTP/2 with gRPC's content type. A web page cannot send
@@ -111,7 +116,7 @@ impl Services {
         origin: Origin,
         refuses_grpc: bool,
     ) -> impl Future<Output = Response<ResponseBody>> + Send + use<> {
-        let current = self.successor.get().map_or(self, Box::as_ref);
+        let current = self.current();
         let mut request = request.map(RequestBody::received);
         let is_grpc = is_grpc(&request);
         if is_grpc && !refuses_grpc {

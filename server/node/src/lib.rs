@@ -38,7 +38,7 @@ use quorate_replication::{
 };
 use quorate_runtime::{Signal, task};
 use quorate_snapshot::ReadValue;
-use quorate_storage::{Provenance, Space, Values};
+use quorate_storage::{Provenance, Values};
 use tokio::sync::OwnedSemaphorePermit;
 
 use self::{
@@ -56,7 +56,7 @@ pub use self::{
     load::Load,
     metrics::NodeMetrics,
     reads::KnownUsers,
-    types::{NodeError, NodeOptions, RequestLimits, Status},
+    types::{NodeError, NodeOptions, RequestLimits, Status, Surroundings},
 };
 pub use self::{
     members::{
@@ -68,7 +68,6 @@ pub use self::{
     },
     peer_calls::PeerCalls,
     proposals::within_value_limit,
-    report::Surroundings,
     space::{lease_cost, put_cost},
 };
 use crate::memory::{Memory, Reservation};
@@ -105,6 +104,7 @@ pub struct Node {
     peers: Arc<Peers>,
     heavy_commands: HeavyCommands,
     memory: Memory,
+    surroundings: Surroundings,
     metrics: Arc<NodeMetrics>,
     stopping: Signal,
 }
@@ -118,7 +118,7 @@ impl Node {
         replica: Arc<Replica>,
         consensus: Consensus,
         peers: Arc<Peers>,
-        space: Space,
+        surroundings: Surroundings,
         first_request: u64,
         users: KnownUsers,
     ) -> Arc<Self> {
@@ -137,6 +137,7 @@ impl Node {
         let lease_upkeep = Arc::new(LeaseUpkeep::new(&setup, log.clone()));
         let leases = Arc::new(Leases::new(&setup, reads.clone(), lease_upkeep.clone()));
         let corruption_check = CorruptionCheck::start(&setup, proposer.clone(), reads.clone());
+        let space = surroundings.space.clone();
         let space = SpaceGuard::new(&setup, space, proposer.clone(), reads.clone());
         let checkpoints = Arc::new(Checkpoints::new(&setup));
         let compaction = Arc::new(Compaction::new(&setup));
@@ -166,6 +167,7 @@ impl Node {
             corruption_check,
             heavy_commands: HeavyCommands::new(&setup),
             memory: Memory::new(setup.options.memory_limit_bytes),
+            surroundings,
             options: setup.options,
             replica: setup.replica,
             consensus: setup.consensus,

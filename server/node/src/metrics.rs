@@ -2,14 +2,12 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Mutex, MutexGuard, OnceLock, atomic::AtomicU64},
+    sync::{Mutex, MutexGuard, atomic::AtomicU64},
     time::Duration,
 };
 
 use quorate_metrics::{Counter, Histogram, Operations};
 use quorate_proto::insight::SlowRequest;
-
-use super::Surroundings;
 
 /// Upper bound of the first bucket for the times of hashes, and number of buckets, as in etcd.
 const HASH_FIRST_BOUND: Duration = Duration::from_millis(10);
@@ -45,8 +43,6 @@ pub struct NodeMetrics {
     pub promotions: PromotionMetrics,
     /// The calls of clients, for the console.
     pub requests: RequestMetrics,
-    /// Set when the server has started.
-    pub(super) surroundings: OnceLock<Surroundings>,
 }
 
 /// How long calls took.

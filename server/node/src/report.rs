@@ -1,7 +1,6 @@
 //! Reports on this member, and collects the reports of the others, for the console and `quorate doctor`.
 
 use std::{
-    fmt,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
@@ -16,11 +15,7 @@ use quorate_proto::{
         ReportResponse,
     },
 };
-use quorate_runtime::{
-    clock::{self, Instant},
-    task,
-};
-use quorate_storage::Log;
+use quorate_runtime::{clock, task};
 use quorate_tls::Tls;
 use tonic::Code;
 
@@ -36,32 +31,7 @@ const DISK_TIMEOUT: Duration = Duration::from_millis(200);
 /// Number of damaged values that a report names.
 const DAMAGED_NAMED_MAX: usize = 5;
 
-/// What a report needs from the server around the node.
-pub struct Surroundings {
-    /// When the member has started.
-    pub started: Instant,
-    /// The log, which knows the state of its disk.
-    pub log: Log,
-    /// The TLS configuration of each port that has one.
-    pub certificates: Vec<(&'static str, Arc<Tls>)>,
-    /// Whether other hosts can call the peer port without a certificate.
-    pub is_peer_port_open: bool,
-}
-
-impl fmt::Debug for Surroundings {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter
-            .debug_struct("Surroundings")
-            .finish_non_exhaustive()
-    }
-}
-
 impl Node {
-    /// Completes the reports. Only the first call has an effect.
-    pub fn set_surroundings(&self, surroundings: Surroundings) {
-        let _ = self.metrics.surroundings.set(surroundings);
-    }
-
     /// Returns the state of this member. It has a hash if the revision is positive and can be read.
     pub async fn report(&self, hash_revision: i64) -> ReportResponse {
         let (status, view) = (self.status(), self.view());
@@ -125,14 +95,13 @@ impl Node {
             writes: requests.writes.counts(),
             ..Details::default()
         };
-        if let Some(around) = self.metrics.surroundings.get() {
-            let free = clock::timeout(DISK_TIMEOUT, around.log.free_bytes()).await;
-            details.disk_free_bytes = free.ok().and_then(Result::ok);
-            details.sync_s = around.log.pace().last_known().as_secs_f64();
-            details.uptime_s = around.started.elapsed().as_secs();
-            details.is_peer_port_open = around.is_peer_port_open;
-            details.certificates = around.certificates.iter().flat_map(certificates).collect();
-        }
+        let around = &self.surroundings;
+        let free = clock::timeout(DISK_TIMEOUT, around.log.free_bytes()).await;
+        details.disk_free_bytes = free.ok().and_then(Result::ok);
+        details.sync_s = around.log.pace().last_known().as_secs_f64();
+        details.uptime_s = around.started.elapsed().as_secs();
+        details.is_peer_port_open = around.is_peer_port_open;
+        details.certificates = around.certificates.iter().flat_map(certificates).collect();
         details
     }
 

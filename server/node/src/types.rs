@@ -1,10 +1,12 @@
 //! Options, errors and status of a node.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use quorate_config::Retention;
 use quorate_core::Error;
-use quorate_storage::Unreadable;
+use quorate_runtime::clock::Instant;
+use quorate_storage::{Log, Space, Unreadable};
+use quorate_tls::Tls;
 
 /// Why a request failed, or why its outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -113,6 +115,20 @@ pub struct NodeOptions {
     pub retention: Option<Retention>,
     /// How often idle watchers that requested progress notifications get one.
     pub progress_interval: Duration,
+}
+
+/// What a node needs from the member around it, mostly for its reports.
+pub struct Surroundings {
+    /// When the member has started.
+    pub started: Instant,
+    /// The log, which knows the state of its disk.
+    pub log: Log,
+    /// Whether the disk has room.
+    pub space: Space,
+    /// The TLS configuration of each port that has one.
+    pub certificates: Vec<(&'static str, Arc<Tls>)>,
+    /// Whether other hosts can call the peer port without a certificate.
+    pub is_peer_port_open: bool,
 }
 
 /// Status of the cluster as seen by one member.

@@ -7,26 +7,26 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http::{HeaderName, StatusCode, header};
-use quorate_admission::Admission;
 use quorate_core::members::{Member, Members};
 use quorate_node::Node;
 use serde_json::{Value, json};
 
 use super::{get_only, no_pages, version};
+use crate::stage::Stage;
 
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 
 /// The pages of the peer port.
-pub(crate) fn peer_pages(admission: Arc<Admission>) -> Router {
+pub(crate) fn peer_pages(stage: Stage) -> Router {
     no_pages()
         .route("/members", get_only(members))
         .route("/version", get_only(peer_version))
         .route("/downgrade/enabled", get_only(is_downgrading))
-        .with_state(admission)
+        .with_state(Arc::new(stage))
 }
 
-async fn members(admission: Arc<Admission>, _query: Option<String>) -> Response {
-    with_node(&admission, |node| {
+async fn members(stage: Arc<Stage>, _query: Option<String>) -> Response {
+    with_node(&stage, |node| {
         let head = [
             (header::CONTENT_TYPE, "application/json".to_owned()),
             (CLUSTER_ID, format!("{:x}", node.cluster_id())),
@@ -35,19 +35,19 @@ async fn members(admission: Arc<Admission>, _query: Option<String>) -> Response 
     })
 }
 
-async fn peer_version(admission: Arc<Admission>, _query: Option<String>) -> Response {
-    with_node(&admission, |node| version::respond(node).into_response())
+async fn peer_version(stage: Arc<Stage>, _query: Option<String>) -> Response {
+    with_node(&stage, |node| version::respond(node).into_response())
 }
 
-async fn is_downgrading(admission: Arc<Admission>, _query: Option<String>) -> Response {
-    with_node(&admission, |node| {
+async fn is_downgrading(stage: Arc<Stage>, _query: Option<String>) -> Response {
+    with_node(&stage, |node| {
         let is_enabled = node.with_state(|state| state.downgrade().is_some());
         is_enabled.to_string().into_response()
     })
 }
 
-fn with_node(admission: &Admission, answer: impl FnOnce(&Node) -> Response) -> Response {
-    match admission.node() {
+fn with_node(stage: &Stage, answer: impl FnOnce(&Node) -> Response) -> Response {
+    match stage.node() {
         Ok(node) => answer(node),
         Err(status) => {
             let reason = format!("{}\n", status.message());

@@ -14,9 +14,10 @@ use super::{
     Hooks, StartError, Tuning,
     members::{self, KnownCluster, attributes},
     recovery,
-    serving::{Gates, Port, peer_services},
-    takeover::{self, FirstElection, Standing},
+    serving::{Gates, PeerServices},
+    takeover::{self, FirstElection, Takeover},
 };
+use crate::stage::Stage;
 
 /// A member that has joined its cluster, but has not started Raft.
 pub(super) struct Opened {
@@ -31,10 +32,11 @@ pub(super) struct Opened {
     pub(super) cluster: KnownCluster,
     /// If the member has just taken over the data of etcd for its cluster.
     pub(super) election: Option<FirstElection>,
+    pub(super) peer_services: PeerServices,
 }
 
-/// Opens the data directory, and waits until the member has joined its cluster. Also returns the port for
-/// other members, which it needs for that.
+/// Opens the data directory, and waits until the member has joined its cluster. It serves the peer
+/// port meanwhile.
 pub(super) async fn open(
     config: &Config,
     disk: Arc<dyn Disk>,
@@ -42,10 +44,9 @@ pub(super) async fn open(
     hooks: &Hooks,
     gates: &mut Gates,
     tls: Option<Arc<Tls>>,
-) -> Result<(Opened, Port), StartError> {
+) -> Result<Opened, StartError> {
     let layout = Layout::open(disk).await?;
-    let standing = Arc::new(Standing::default());
-    let takeover = takeover::prepare(config, tuning, &layout, gates, &standing, &tls).await?;
+    let takeover = takeover::prepare(config, tuning, &layout, gates, &tls).await?;
     let (directory, mut initial) = match &takeover {
         Some(takeover) => (takeover.claim(layout.clone()).await?, None),
         None => members::claim(config, layout.clone(), tls.clone()).await?,
@@ -55,9 +56,15 @@ pub(super) async fn open(
     let peers = Peers::new(owner.cluster_id, owner.member_id, provenance, tls.clone());
     let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
     let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
-    standing.set_directory(&identity, admission.clone());
-    let services = peer_services(owner.cluster_id, tuning, &admission, standing);
-    let peer_port = gates.peers.serve(services);
+    let peer_services = PeerServices {
+        identity: identity.clone(),
+        etcd_log: takeover.as_ref().and_then(Takeover::log),
+        version: tuning.version,
+        admission: admission.clone(),
+    };
+    gates
+        .peers
+        .serve_meanwhile(peer_services.at(Stage::Identified));
     let mut founded = None;
     if let Some(takeover) = takeover {
         let (cluster, with_state) = takeover
@@ -77,6 +84,8 @@ pub(super) async fn open(
         is_forced: admission.is_forced(config.force_new_cluster).await,
     };
     let storage = admission.open(&opening).await?;
+    let open = Stage::Open(storage.values.clone());
+    gates.peers.serve_meanwhile(peer_services.at(open));
     let (state, election) = match founded {
         Some((state, election)) => {
             let missing = storage.values.claim(&state);
@@ -88,7 +97,7 @@ pub(super) async fn open(
     peers.check_removal(state.members());
     let cluster = members::recover(config, owner, provenance, &storage, &state, initial, tls);
     let cluster = cluster.await?.connect(config, &peers, &admission).await?;
-    let opened = Opened {
+    Ok(Opened {
         layout,
         identity,
         peers,
@@ -97,6 +106,6 @@ pub(super) async fn open(
         state,
         cluster,
         election,
-    };
-    Ok((opened, peer_port))
+        peer_services,
+    })
 }

@@ -5,13 +5,15 @@ use std::{io, sync::Arc};
 use quorate_auth::Auth;
 use quorate_config::Config;
 use quorate_core::{StateMachine, limits::WatchLimits};
-use quorate_node::{KnownUsers, Node, NodeOptions};
+use quorate_node::{KnownUsers, Node, NodeOptions, Surroundings};
 use quorate_replication::{
     peers::Peers,
     raft::{self, Consensus, ConsensusOptions, Tap},
     replica::Replica,
 };
+use quorate_runtime::clock;
 use quorate_storage::{LogPosition, Storage};
+use quorate_tls::Tls;
 
 use super::{
     Hooks, StartError, Tuning,
@@ -41,6 +43,8 @@ pub(super) struct Recovered {
     pub(super) instance: u64,
     pub(super) peers: Arc<Peers>,
     pub(super) auth: Auth,
+    /// The TLS configuration of each port that has one.
+    pub(super) certificates: Vec<(&'static str, Arc<Tls>)>,
 }
 
 pub(super) async fn start_node(
@@ -57,6 +61,7 @@ pub(super) async fn start_node(
         instance,
         peers,
         auth,
+        certificates,
     } = recovered;
     let request_bytes_max = config.max_request_bytes + quorate_api::MESSAGE_OVERHEAD_BYTES;
     let watch_limits = WatchLimits {
@@ -96,12 +101,26 @@ pub(super) async fn start_node(
         replica,
         consensus,
         peers,
-        storage.space.clone(),
+        surroundings(config, storage, certificates),
         random_id()?,
         users,
     );
     node.consensus().elect_if_sole_voter().await;
     Ok(node)
+}
+
+fn surroundings(
+    config: &Config,
+    storage: &Storage,
+    certificates: Vec<(&'static str, Arc<Tls>)>,
+) -> Surroundings {
+    Surroundings {
+        started: clock::now(),
+        log: storage.log.clone(),
+        space: storage.space.clone(),
+        certificates,
+        is_peer_port_open: config.peers.is_open_to_other_hosts(),
+    }
 }
 
 /// Finds out how much the state that a member starts with says about users and permissions.

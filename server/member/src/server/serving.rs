@@ -4,25 +4,21 @@ use std::{io, sync::Arc, time::Duration};
 
 use quorate_admission::Admission;
 use quorate_config::Config;
+use quorate_core::Version;
 use quorate_net::{
     ConnectionLimit, GrpcServices, Listener, PortSignals, Security, ServeOptions, Services, dns,
 };
-use quorate_node::{Node, Surroundings, slow_requests::SlowRequests};
+use quorate_node::{Node, slow_requests::SlowRequests};
 use quorate_runtime::{
     Signal, clock,
     task::{self, JoinHandle, Workers},
 };
-use quorate_storage::Log;
+use quorate_storage::Identity;
 
-use super::{
-    StartError,
-    certificates::{Bound, Certificates},
-    options::Tuning,
-    takeover::Standing,
-};
+use super::{StartError, certificates::Bound, options::Tuning, takeover::Standing};
 use crate::{
-    dns::NameServer, http, metrics::Metrics, peer_service, request_times::RequestTimes,
-    traces::Traces,
+    dns::NameServer, http, import::EtcdLog, metrics::Metrics, peer_service,
+    request_times::RequestTimes, stage::Stage, traces::Traces,
 };
 
 /// How long client calls may continue after their port is closed.
@@ -104,9 +100,9 @@ impl Gates {
 }
 
 impl Gate {
-    /// Serves `services` until [`Self::serve`] replaces them, which closes no connection.
+    /// Serves `services` until the next call, or [`Self::serve`], replaces them. That closes no connection.
     pub(super) fn serve_meanwhile(&mut self, services: Services) {
-        self.port = Some(self.open(services));
+        self.port = Some(self.serve(services));
     }
 
     /// Serves `services` for good.
@@ -174,21 +170,6 @@ fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOptions {
 /// Maximum number of connections to `--listen-metrics-urls`. They use the files that clients cannot.
 const MONITORING_CONNECTIONS_MAX: usize = 50;
 
-/// Gives the node the information about its disk and ports that it needs for its reports.
-pub(super) fn complete_reports(
-    config: &Config,
-    node: &Node,
-    log: &Log,
-    certificates: &Certificates,
-) {
-    node.set_surroundings(Surroundings {
-        started: clock::now(),
-        log: log.clone(),
-        certificates: certificates.ports(),
-        is_peer_port_open: config.peers.is_open_to_other_hosts(),
-    });
-}
-
 /// The gRPC services for clients.
 pub(super) fn client_calls(
     config: &Config,
@@ -219,15 +200,31 @@ pub(super) fn monitoring_services(metrics: Arc<Metrics>) -> Services {
     Services::new(Arc::default(), http::monitoring_pages(metrics))
 }
 
-pub(super) fn peer_services(
-    cluster_id: u64,
-    tuning: &Tuning,
-    admission: &Arc<Admission>,
-    standing: Arc<Standing>,
-) -> Services {
-    let service = peer_service::service(cluster_id, tuning.version, admission.clone());
-    let services = standing.services().with(service);
-    Services::new(Arc::new(services), http::peer_pages(admission.clone()))
+/// What the services of the peer port are made of, besides the stage.
+pub(super) struct PeerServices {
+    pub(super) identity: Identity,
+    /// The log of etcd that this member reports.
+    pub(super) etcd_log: Option<EtcdLog>,
+    /// The newest cluster version that this member supports.
+    pub(super) version: Version,
+    pub(super) admission: Arc<Admission>,
+}
+
+impl PeerServices {
+    pub(super) fn at(&self, stage: Stage) -> Services {
+        let standing = Standing::Identified {
+            log: self.etcd_log.clone(),
+            identity: Box::new(self.identity.clone()),
+            admission: self.admission.clone(),
+            stage: stage.clone(),
+        };
+        let (cluster_id, admission) = (self.identity.owner.cluster_id, self.admission.clone());
+        let service = peer_service::service(cluster_id, self.version, admission, stage.clone());
+        Services::new(
+            Arc::new(standing.services().with(service)),
+            http::peer_pages(stage),
+        )
+    }
 }
 
 /// Opens the ports of `--listen-dns`.

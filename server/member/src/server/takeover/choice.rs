@@ -246,6 +246,10 @@ impl Choice {
         logs.chain([(self.member_id, &self.log)]).collect()
     }
 
+    pub(super) fn log(&self) -> &EtcdLog {
+        &self.log
+    }
+
     pub(super) fn into_election(self) -> FirstElection {
         FirstElection(Some(self.survey))
     }

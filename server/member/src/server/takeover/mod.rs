@@ -70,7 +70,7 @@ use super::{
 };
 use crate::{
     http::{self, Activity},
-    import::{EtcdPaths, ImportedValues},
+    import::{EtcdLog, EtcdPaths, ImportedValues},
 };
 
 mod choice;
@@ -115,7 +115,6 @@ pub(super) async fn prepare(
     tuning: &Tuning,
     layout: &Arc<Layout>,
     gates: &mut Gates,
-    standing: &Arc<Standing>,
     tls: &Option<Arc<Tls>>,
 ) -> Result<Option<Takeover>, StartError> {
     let Some(found) = layout.etcd_files().await? else {
@@ -134,7 +133,7 @@ pub(super) async fn prepare(
         return Err(TakeoverError::turned_off(config).into());
     }
     let activity = Arc::new(Activity::default());
-    serve_meanwhile(gates, standing, &activity);
+    serve_meanwhile(gates, &activity);
     announce(&activity, "reading the data of etcd");
     let Some(source) = source::read(config, tuning, layout, found, paths).await? else {
         files::give_up_etcd_files(layout).await?;
@@ -154,7 +153,7 @@ pub(super) async fn prepare(
         term = FOUNDING_TERM;
         Way::Restore(source.hash().await?)
     } else {
-        standing.set_log(source.owner, log.clone());
+        serve_peers(gates, Standing::Read(source.owner, log.clone()), &activity);
         let choice = Choice::new(config, owner.member_id, log, survey, activity.clone());
         if found == EtcdFiles::InPlace {
             choice.wait_for_a_majority().await?;
@@ -173,15 +172,18 @@ pub(super) async fn prepare(
     }))
 }
 
-fn serve_meanwhile(gates: &mut Gates, standing: &Arc<Standing>, activity: &Arc<Activity>) {
+fn serve_meanwhile(gates: &mut Gates, activity: &Arc<Activity>) {
     let pages = || http::starting_pages(activity.clone());
     for gate in [&mut gates.clients, &mut gates.monitoring] {
         gate.serve_meanwhile(Services::new(Arc::default(), pages()));
     }
-    let services = Arc::new(standing.clone().services());
-    gates
-        .peers
-        .serve_meanwhile(Services::new(services, pages()));
+    serve_peers(gates, Standing::Reading, activity);
+}
+
+fn serve_peers(gates: &mut Gates, standing: Standing, activity: &Arc<Activity>) {
+    let pages = http::starting_pages(activity.clone());
+    let services = Services::new(Arc::new(standing.services()), pages);
+    gates.peers.serve_meanwhile(services);
 }
 
 /// Shows a step in the log and on `/readyz`.
@@ -201,6 +203,14 @@ fn founders(config: &Config, id: u64, members: &Members) -> Result<Members, Admi
 }
 
 impl Takeover {
+    /// The log that this member reports to the others.
+    pub(super) fn log(&self) -> Option<EtcdLog> {
+        match &self.way {
+            Way::Choice(choice) => Some(choice.log().clone()),
+            Way::Restore(_) => None,
+        }
+    }
+
     /// Creates the identity, or opens that of an earlier start.
     pub(super) async fn claim(&self, disk: Arc<dyn Disk>) -> Result<Directory, StartError> {
         let instance = random_id().map_err(StartError::System)?;

@@ -1,6 +1,6 @@
 //! What a member tells those that take over a cluster of etcd.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use quorate_admission::Admission;
 use quorate_core::members::Members;
@@ -15,13 +15,22 @@ use quorate_snapshot::{WalOwner, WalPosition};
 use quorate_storage::{Identity, InitialData, Origin, Provenance};
 use tonic::{Request, Response, Status};
 
-use crate::import::EtcdLog;
+use crate::{import::EtcdLog, stage::Stage};
 
 /// How far this member is. Every member answers, because others may be switched much later.
-#[derive(Default)]
-pub(in crate::server) struct Standing {
-    log: OnceLock<(WalOwner, EtcdLog)>,
-    directory: OnceLock<(Identity, Arc<Admission>)>,
+pub(in crate::server) enum Standing {
+    /// It reads the data of etcd.
+    Reading,
+    /// It has read the log, which etcd may still change.
+    Read(WalOwner, EtcdLog),
+    /// It has an identity. The answers are reports, so etcd must refuse the directory.
+    Identified {
+        /// That of etcd, if the members choose one of their logs.
+        log: Option<EtcdLog>,
+        identity: Box<Identity>,
+        admission: Arc<Admission>,
+        stage: Stage,
+    },
 }
 
 /// The answer of another member.
@@ -41,32 +50,30 @@ pub(super) struct Answer {
 
 impl Standing {
     /// The service of the peer port.
-    pub(in crate::server) fn services(self: Arc<Self>) -> GrpcServices {
-        GrpcServices::default().with(TakeoverServer::from_arc(self))
-    }
-
-    pub(super) fn set_log(&self, owner: WalOwner, log: EtcdLog) {
-        let _ = self.log.set((owner, log));
-    }
-
-    /// From now on, the answers are reports. So etcd must refuse the directory.
-    pub(in crate::server) fn set_directory(&self, identity: &Identity, admission: Arc<Admission>) {
-        let _ = self.directory.set((identity.clone(), admission));
+    pub(in crate::server) fn services(self) -> GrpcServices {
+        GrpcServices::default().with(TakeoverServer::new(self))
     }
 
     async fn answer(&self, caller_id: u64) -> Option<StandingResponse> {
-        let log = self.log.get().map(|(_, log)| log);
-        let mut response = StandingResponse {
-            origin: Provenance::Undecided(InitialData::Etcd).to_string(),
-            log: log.map(log_to_wire),
-            ..StandingResponse::default()
+        let (log, identity, admission, node) = match self {
+            Self::Reading => return None,
+            Self::Read(owner, log) => {
+                return Some(StandingResponse {
+                    cluster_id: owner.cluster_id,
+                    member_id: owner.member_id,
+                    origin: Provenance::Undecided(InitialData::Etcd).to_string(),
+                    log: Some(log_to_wire(log)),
+                    ..StandingResponse::default()
+                });
+            }
+            Self::Identified {
+                log,
+                identity,
+                admission,
+                stage,
+            } => (log.as_ref(), identity, admission, stage.any_node()),
         };
-        let Some((identity, admission)) = self.directory.get() else {
-            let (owner, _) = self.log.get()?;
-            (response.cluster_id, response.member_id) = (owner.cluster_id, owner.member_id);
-            return Some(response);
-        };
-        let (provenance, node) = (admission.provenance(), admission.node().ok());
+        let provenance = admission.provenance();
         let own_origin = Origin {
             data: InitialData::Etcd,
             nonce: identity.instance,
@@ -78,11 +85,11 @@ impl Standing {
             cluster_id: identity.owner.cluster_id,
             member_id: identity.owner.member_id,
             origin: provenance.to_string(),
-            known_instance: admission.instance_of(caller_id).await.unwrap_or(0),
+            known_instance: admission.instance_of(node, caller_id).await.unwrap_or(0),
             instance: identity.instance,
             members: members.map(to_wire),
             takes_part: node.is_some(),
-            ..response
+            log: log.map(log_to_wire),
         })
     }
 }
