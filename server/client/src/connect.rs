@@ -88,6 +88,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn debug_output_has_no_password() {
+        let client = Client::connect(["a:1"]).unwrap();
+        let client =
+            client.with(|it| it.credentials = crate::Credentials::password("root", "secret"));
+        let text = format!(
+            "{:?}",
+            client.mutex("lock", std::time::Duration::from_secs(5))
+        );
+        assert!(
+            text.contains("endpoints: 1") && !text.contains("secret"),
+            "{text}"
+        );
+    }
+
+    #[test]
     fn urls_are_written_as_for_etcdctl() {
         let urls = parse(["a:1, https://b:2/", "[::1]:3,"], "http").unwrap();
         assert_eq!(

@@ -36,10 +36,11 @@ use crate::{
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Election(Queue);
 
 /// An election that was won. Dropping it resigns in the background.
+#[derive(Debug)]
 #[must_use = "dropping it resigns"]
 pub struct Leadership(Place);
 

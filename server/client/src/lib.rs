@@ -20,6 +20,7 @@
 //!
 //! [`Session`], [`Mutex`], [`Election`] and [`Cache`] build on these calls, and survive failures of members.
 
+#[cfg(feature = "change-auth")]
 mod administration;
 mod auth;
 mod cache;
@@ -40,7 +41,7 @@ mod stream;
 pub mod txn;
 mod watch;
 
-use std::sync::Arc;
+use std::{fmt, sync::Arc};
 
 pub use auth::{Credentials, Login, Token};
 pub use cache::Cache;
@@ -67,6 +68,18 @@ pub use watch::{Watch, WatchError};
 pub struct Client {
     endpoints: Arc<Endpoints>,
     options: CallOptions,
+}
+
+/// Shows no credentials.
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client")
+            .field("endpoints", &self.endpoints.count())
+            .field("endpoint", &self.endpoint())
+            .field("timeout", &self.options.timeout)
+            .field("retries", &self.options.retries)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Client {

@@ -34,10 +34,11 @@ use crate::{
 /// # Ok(())
 /// # }
 /// ```
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Mutex(Queue);
 
 /// A lock that was acquired. Dropping it releases the lock in the background.
+#[derive(Debug)]
 #[must_use = "dropping it releases the lock"]
 pub struct MutexGuard(Place);
 

@@ -22,7 +22,7 @@ use crate::{
     txn,
 };
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct Queue {
     pub(crate) client: Client,
     pub(crate) prefix: Bytes,
@@ -30,6 +30,7 @@ pub(crate) struct Queue {
 }
 
 /// A key in a queue.
+#[derive(Debug)]
 pub(crate) struct Place {
     pub(crate) client: Client,
     pub(crate) session: Session,

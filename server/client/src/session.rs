@@ -1,6 +1,7 @@
 //! A lease that is kept alive in the background.
 
 use std::{
+    fmt,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -38,6 +39,15 @@ pub struct Session {
     client: Client,
     lease: i64,
     state: Arc<State>,
+}
+
+impl fmt::Debug for Session {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Session")
+            .field("lease", &self.lease)
+            .field("is_alive", &self.is_alive())
+            .finish_non_exhaustive()
+    }
 }
 
 struct State {

@@ -9,6 +9,10 @@ use std::{
 use quorate_runtime::clock::{self, Instant};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
+/// Number of connections that may wait to be accepted; these are still served when the port is
+/// stopped. Linux applies the lower `net.core.somaxconn`, if it is set.
+pub(super) const CONNECTIONS_WAITING_MAX: usize = 4096;
+
 /// Minimum time between two warnings that the limit is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 

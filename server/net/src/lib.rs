@@ -5,6 +5,9 @@
 //! stream and the dialing code. (`links.rs` lets the simulator delay, hold and reset streams.)
 //! HTTP/2 itself, with flow control, half-close and cancellation, is the same code in both.
 
+// Both sides of a connection share many modules.
+#![cfg_attr(not(feature = "server"), allow(dead_code))]
+
 mod authority;
 mod authority_fix;
 mod bodies;
@@ -12,6 +15,7 @@ mod calls;
 mod channel;
 mod connections;
 mod deadline;
+#[cfg(feature = "server")]
 pub mod dns;
 mod endpoint;
 mod frames;
@@ -31,7 +35,9 @@ mod pings;
 mod real;
 mod refusals;
 mod security;
+#[cfg(feature = "server")]
 mod serve;
+#[cfg(feature = "server")]
 mod services;
 #[cfg(madsim)]
 mod simulated;
@@ -56,7 +62,9 @@ pub use observer::{CallObserver, EndedCall};
 #[cfg(not(madsim))]
 use real as net;
 pub use security::{CommonName, Security};
+#[cfg(feature = "server")]
 pub use serve::{PortSignals, ServeOptions, serve};
+#[cfg(feature = "server")]
 pub use services::{GRPC_REFUSED, GrpcServices, Origin, Services};
 #[cfg(madsim)]
 use simulated as net;

@@ -16,7 +16,7 @@ use socket2::{Domain, Protocol, SockRef, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tower::Service;
 
-use super::{endpoint::Address, serve::CONNECTIONS_WAITING_MAX, socket::Socket};
+use super::{connections::CONNECTIONS_WAITING_MAX, endpoint::Address, socket::Socket};
 use crate::url::ListenAddr;
 
 /// TCP keep-alive: how long a connection is idle before the first probe, and the time between

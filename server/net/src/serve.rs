@@ -16,7 +16,7 @@ use tracing::{debug, field::display, warn};
 
 use super::{
     authority_fix::AuthorityFix,
-    connections::{ConnectionLimit, Open},
+    connections::{CONNECTIONS_WAITING_MAX, ConnectionLimit, Open},
     frames,
     hyper_rt::{Executor, Timer},
     net::{Accepted, Listener},
@@ -30,10 +30,6 @@ use super::{
 
 /// Pause after a failed accept. Usually the process is out of file descriptors for a moment.
 pub(super) const ACCEPT_RETRY_PAUSE: Duration = Duration::from_millis(100);
-
-/// Number of connections that may wait to be accepted; these are still served when the port is
-/// stopped. Linux applies the lower `net.core.somaxconn`, if it is set.
-pub(super) const CONNECTIONS_WAITING_MAX: usize = 4096;
 
 /// A new connection is not shut down before this time has passed.
 const HANDSHAKE_TIME: Duration = Duration::from_millis(50);

@@ -3,8 +3,11 @@
 
 mod codec;
 mod convert;
+#[cfg(feature = "core")]
 pub mod core_requests;
+#[cfg(feature = "core")]
 pub mod core_responses;
+#[cfg(feature = "core")]
 pub mod pair;
 
 pub use codec::MessageCodec;

@@ -127,6 +127,11 @@ impl<'a> Presented<'a> {
             Err(webpki::Error::UnknownIssuer | webpki::Error::InvalidSignatureForPublicKey) => {
                 return Err(CertificateError::UnknownIssuer.into());
             }
+            #[cfg(not(feature = "aws-lc"))]
+            Err(error) => {
+                let hint = "the feature `aws-lc` of quorate-client accepts more kinds of chains";
+                return Err(crate::refusal::refused(format!("{error}; {hint}")));
+            }
             _ => provider::find_chain(self.leaf, self.intermediates, root, self.now)?,
         };
         if chain.last() != Some(&root) {

@@ -3,12 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use rustls::pki_types::CertificateDer;
+use sha2::{Digest as _, Sha256};
 use time::{Duration, OffsetDateTime};
 
-use crate::{
-    provider::digest::{SHA256, digest},
-    rules::parse,
-};
+use crate::rules::parse;
 
 /// A certificate that was read from a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,8 +22,8 @@ pub struct Certificate {
 impl Certificate {
     /// Returns `None` if the certificate cannot be parsed.
     pub(crate) fn describe(cert: &CertificateDer<'_>, file: &Path) -> Option<Self> {
-        let fingerprint = digest(&SHA256, cert);
-        let bytes = fingerprint.as_ref().iter();
+        let fingerprint = Sha256::digest(cert);
+        let bytes = fingerprint.iter();
         let bytes: Vec<String> = bytes.map(|byte| format!("{byte:02X}")).collect();
         Some(Self {
             file: file.to_owned(),

@@ -35,7 +35,17 @@ pub enum TlsError {
     NoValidity,
     /// An automatic certificate cannot be created.
     #[error("cannot create a certificate: {0}")]
+    #[cfg(feature = "aws-lc")]
     Generate(#[from] rcgen::Error),
+    /// The program was built without a cryptography library.
+    #[error(
+        "TLS needs a cryptography library: call install_default() of a CryptoProvider of \
+         rustls first, or turn on the feature `aws-lc` of quorate-client"
+    )]
+    NoProvider,
+    /// An automatic certificate is needed, but the program was built without AWS-LC.
+    #[error("an automatic certificate needs the feature `aws-lc` of quorate-client")]
+    NoGenerator,
     /// A file of an automatic certificate cannot be written.
     #[error("cannot write {path}: {error}")]
     Write {

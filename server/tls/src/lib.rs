@@ -1,7 +1,11 @@
 //! TLS configuration and certificates. This crate does no network I/O and needs no async runtime.
 
+// The functions that write files are only for new certificates.
+#![cfg_attr(not(feature = "aws-lc"), allow(dead_code))]
+
 mod authorities;
 mod automatic;
+#[cfg(feature = "cert")]
 pub mod cert;
 mod certificate;
 mod chain;

@@ -96,7 +96,7 @@ impl TlsOptions {
     pub(crate) fn read(&self) -> Result<Current, TlsError> {
         // Get the metadata first, so that the next check detects changes that happen while reading.
         let files = self.versions();
-        let provider = Arc::new(self.protocol.provider());
+        let provider = Arc::new(self.protocol.provider().ok_or(TlsError::NoProvider)?);
         let read = |pair: Option<(PathBuf, PathBuf)>| {
             let read = pair.map(|(cert, key)| files::read_pair(&cert, &key, &provider));
             read.transpose()

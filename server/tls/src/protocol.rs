@@ -192,8 +192,8 @@ impl Protocol {
     }
 
     /// Returns the cryptography provider, limited to the enabled cipher suites.
-    pub(crate) fn provider(&self) -> CryptoProvider {
-        let mut provider = provider::default_provider();
+    pub(crate) fn provider(&self) -> Option<CryptoProvider> {
+        let mut provider = provider::default_provider()?;
         if let Some(chosen) = &self.suites {
             provider.cipher_suites.retain(|suite| match suite {
                 SupportedCipherSuite::Tls13(_) => true,
@@ -202,7 +202,7 @@ impl Protocol {
                     .any(|(name, known)| *known == suite.suite() && chosen.contains(name)),
             });
         }
-        provider
+        Some(provider)
     }
 }
 
@@ -242,7 +242,7 @@ mod tests {
     }
 
     fn offered(protocol: &Protocol) -> Vec<CipherSuite> {
-        let suites = protocol.provider().cipher_suites;
+        let suites = protocol.provider().unwrap().cipher_suites;
         suites.iter().map(SupportedCipherSuite::suite).collect()
     }
 

@@ -1,31 +1,29 @@
 //! The cryptography library.
 
-#[cfg(not(madsim))]
-pub(crate) use aws_lc_rs::digest;
-#[cfg(madsim)]
-pub(crate) use ring::digest;
-#[cfg(not(madsim))]
-pub(crate) use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::crypto::CryptoProvider;
 
-/// Deprecated because it has no post-quantum algorithms, which the simulator does not need.
-#[cfg(madsim)]
-#[allow(deprecated)]
-pub(crate) fn default_provider() -> rustls::crypto::CryptoProvider {
-    rustls::crypto::ring::default_provider()
-}
-
-#[cfg(not(madsim))]
+#[cfg(all(feature = "aws-lc", not(madsim)))]
 mod aws_lc;
-#[cfg(not(madsim))]
+#[cfg(all(feature = "aws-lc", not(madsim)))]
 pub(crate) use aws_lc::find_chain;
 
-/// The simulator does not use TLS.
-#[cfg(madsim)]
+/// Returns AWS-LC, or else the provider that the program has installed.
+pub(crate) fn default_provider() -> Option<CryptoProvider> {
+    #[cfg(feature = "aws-lc")]
+    return Some(quorate_crypto::default_provider());
+    #[cfg(not(feature = "aws-lc"))]
+    CryptoProvider::get_default().map(|it| CryptoProvider::clone(it))
+}
+
+/// Without AWS-LC, only the chains that webpki can check are valid.
+#[cfg(not(all(feature = "aws-lc", not(madsim))))]
 pub(crate) fn find_chain<'a, Cert>(
     _leaf: &'a Cert,
     _intermediates: &'a [Cert],
     _root: &'a Cert,
     _now: rustls::pki_types::UnixTime,
 ) -> Result<Vec<&'a Cert>, rustls::Error> {
-    Err(rustls::CertificateError::UnknownIssuer.into())
+    Err(crate::refusal::refused(
+        "a chain with policy constraints needs the feature `aws-lc` of quorate-client",
+    ))
 }

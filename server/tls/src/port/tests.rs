@@ -92,7 +92,7 @@ impl TempDirectory {
     ) -> Arc<ClientConfig> {
         let mut roots = RootCertStore::empty();
         roots.add(self.authority.der().clone()).expect("a CA");
-        let provider = Arc::new(Protocol::default().provider());
+        let provider = Arc::new(Protocol::default().provider().unwrap());
         let builder = ClientConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[version])
             .expect("a version")

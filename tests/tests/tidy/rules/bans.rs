@@ -54,6 +54,7 @@ const MADSIM: Bans = &[("madsim", "only the seams may differ in the simulator")]
 const SEAMS: &[&str] = &[
     "server/runtime/src/",
     "server/auth/src/provider.rs",
+    "server/crypto/src/",
     "server/net/src/",
     "server/replication/src/raft/runtime.rs",
     "server/tls/src/provider.rs",
