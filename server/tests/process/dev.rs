@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command, time::Duration};
 
 use quorate_client::Client;
 
-use crate::harness::{Process, QUORATE, eventually, run};
+use crate::harness::{Process, QUORATE, Signal, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -43,7 +43,7 @@ fn a_seed_repeats_its_faults_and_the_data_is_removed() {
             eventually("a put", LIMIT, async || client.put("key", "").await.ok()).await;
             after(&log, "is back").await;
             eventually("the key", LIMIT, async || client.get("key").await.ok()?).await;
-            dev.signal("INT");
+            dev.signal(Signal::INT);
             assert!(dev.end(LIMIT).await.success());
             fs::remove_dir(temporary).expect("it is empty");
             after(&log, " s  ")

@@ -6,7 +6,7 @@ use quorate_core::Command;
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
 use crate::harness::{
-    Cluster, ERROR, FAST_ALONE, InProcess, Writers, assert_kept, eventually, run,
+    Cluster, ERROR, FAST_ALONE, InProcess, Signal, Writers, assert_kept, eventually, run,
 };
 
 const KILLS: usize = 6;
@@ -77,18 +77,18 @@ fn stopped_member_exits_with_0_and_keeps_all_data() {
         let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
         let client = cluster.members[0].client().clone();
         let mut watch = client.watch("k", 0).await.expect("the member answers");
-        for signal in ["TERM", "INT"] {
-            let revision = client.put("k", signal).await.expect("the member answers");
+        for (name, signal) in [("TERM", Signal::TERM), ("INT", Signal::INT)] {
+            let revision = client.put("k", name).await.expect("the member answers");
             let member = &mut cluster.members[0];
             assert_eq!(
                 member.stop_with_signal(signal).await.code(),
                 Some(0),
-                "after SIG{signal}"
+                "after SIG{name}"
             );
             member.start();
             member.serves().await;
             let kvs = client.local("k").await.expect("read after the restart");
-            assert_eq!(kvs[0].value.as_ref(), signal.as_bytes());
+            assert_eq!(kvs[0].value.as_ref(), name.as_bytes());
             assert_eq!(kvs[0].mod_revision, revision);
         }
         // The server must end open watches.

@@ -8,7 +8,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::harness::{Port, Process, QUORATE, eventually, run};
+use crate::harness::{Port, Process, QUORATE, Signal, eventually, run};
 
 /// Time limit for each step.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -79,7 +79,7 @@ fn connections_go_to_all_members_that_accept_them() {
             visit(&proxy, &[&first, &second]).await,
         ];
         assert!(visits.contains(&0) && visits.contains(&1));
-        process.signal("TERM");
+        process.signal(Signal::TERM);
         assert!(process.end(LIMIT).await.success());
     });
 }

@@ -6,7 +6,7 @@ use quorate_client::prefix_range;
 use quorate_proto::etcdserverpb::{PutRequest, WatchCreateRequest};
 
 use crate::harness::{
-    Client, Cluster, FAST, Watch, Writers, assert_kept, eventually, lease_id, put, run,
+    Client, Cluster, FAST, Signal, Watch, Writers, assert_kept, eventually, lease_id, put, run,
 };
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -180,7 +180,7 @@ fn suspended_leader_returns_no_stale_reads() {
             let others = [(old + 1) % 3, (old + 2) % 3];
             let client = cluster.members[others[0]].client();
             client.put("k", &format!("old {round}")).await.expect("put");
-            cluster.members[old].signal("STOP");
+            cluster.members[old].signal(Signal::STOP);
             let new = eventually("another leader", LIMIT, async || {
                 let status = cluster.members[others[0]].status().await?;
                 let id = status.header?.member_id;
@@ -195,7 +195,7 @@ fn suspended_leader_returns_no_stale_reads() {
                 client.put("k", &value).await.ok()
             })
             .await;
-            cluster.members[old].signal("CONT");
+            cluster.members[old].signal(Signal::CONT);
             let read = eventually("the old leader serves reads again", LIMIT, async || {
                 cluster.members[old].client().get("k").await.ok()
             })

@@ -7,7 +7,7 @@ use prost::Message as _;
 use quorate_proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest};
 use tokio::time::{Instant, sleep_until};
 
-use crate::harness::{Cluster, FAST_ALONE, lease_id, put, run};
+use crate::harness::{Cluster, FAST_ALONE, Signal, lease_id, put, run};
 
 const LEASES: usize = 400;
 const VALUE_BYTES: usize = 12_000;
@@ -30,9 +30,9 @@ fn many_large_values_expire_in_several_revisions() {
         };
         join_all((0..LEASES).map(register)).await;
         // All leases are due when the member continues.
-        member.signal("STOP");
+        member.signal(Signal::STOP);
         sleep_until(Instant::now() + Duration::from_secs((TTL_S + 1).into())).await;
-        member.signal("CONT");
+        member.signal(Signal::CONT);
 
         let create = WatchCreateRequest {
             key: "k/".into(),

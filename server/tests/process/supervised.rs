@@ -2,7 +2,7 @@
 
 use std::{os::unix::net::UnixDatagram, time::Duration};
 
-use crate::harness::{Cluster, Process, QUORATE, eventually, run};
+use crate::harness::{Cluster, Process, QUORATE, Signal, eventually, run};
 
 /// Time limit for the start of a member.
 const START_LIMIT: Duration = Duration::from_secs(30);
@@ -63,7 +63,7 @@ fn process_waits_for_a_data_directory_in_use() {
             member.client().status().await.ok()
         })
         .await;
-        second.signal("TERM");
+        second.signal(Signal::TERM);
         assert!(second.end(START_LIMIT).await.success());
     });
 }

@@ -1,7 +1,7 @@
 //! Clusters whose members are processes that can be stopped, killed and restarted.
 
 use std::{
-    env, fs,
+    env,
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::{Command, ExitStatus},
@@ -9,10 +9,11 @@ use std::{
 };
 
 use quorate_client::CallOptions;
+use quorate_launch::{Place, initial_cluster};
 use quorate_net::ChannelOptions;
 use quorate_proto::etcdserverpb::StatusResponse;
 
-use super::{Client, Port, Process, QUORATE, eventually};
+use super::{Client, Port, Process, QUORATE, Signal, eventually};
 
 /// Time limit for an election. Usually it takes a few election timeouts, on a busy machine longer.
 const ELECTION_LIMIT: Duration = Duration::from_secs(30);
@@ -38,9 +39,10 @@ const VALUE_LIMITS: &str = "QUORATE_TEST_VALUE_LIMITS";
 
 /// A member, running or not. Its ports stay reserved until it is dropped.
 pub(crate) struct Member {
-    spec: MemberSpec,
-    client_port: Port,
-    peer_port: Port,
+    place: Place,
+    program: PathBuf,
+    initial_cluster: String,
+    flags: Vec<String>,
     client: Client,
     process: Option<Process>,
     working_directory: Option<PathBuf>,
@@ -49,12 +51,23 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) fn new(spec: MemberSpec, client_port: Port, peer_port: Port) -> Self {
-        let client = Client::new(client_port.number());
-        Self {
-            spec,
+        let place = Place {
+            name: spec.name,
+            directory: spec.directory,
             client_port,
             peer_port,
-            client,
+            has_tls: false,
+        };
+        Self::at(place, spec.program, spec.initial_cluster, spec.flags)
+    }
+
+    fn at(place: Place, program: PathBuf, initial_cluster: String, flags: Vec<String>) -> Self {
+        Self {
+            client: Client::new(place.client_port.number()),
+            place,
+            program,
+            initial_cluster,
+            flags,
             process: None,
             working_directory: None,
             value_limits: env::var(VALUE_LIMITS).ok(),
@@ -68,7 +81,7 @@ impl Member {
 
     /// Sets the program for the next starts.
     pub(crate) fn set_program(&mut self, program: &Path) {
-        self.spec.program = program.to_owned();
+        self.program = program.to_owned();
     }
 
     /// Sets the working directory for the next starts.
@@ -82,7 +95,7 @@ impl Member {
     }
 
     pub(crate) fn name(&self) -> &str {
-        &self.spec.name
+        &self.place.name
     }
 
     pub(crate) fn client(&self) -> &Client {
@@ -91,23 +104,23 @@ impl Member {
 
     /// A client for the HTTP endpoints of the peer port.
     pub(crate) fn peer_client(&self) -> Client {
-        Client::new(self.peer_port.number())
+        Client::new(self.place.peer_port.number())
     }
 
     pub(crate) fn client_url(&self) -> String {
-        self.client_port.url()
+        self.place.client_port.url()
     }
 
     pub(crate) fn peer_url(&self) -> String {
-        self.peer_port.url()
+        self.place.peer_port.url()
     }
 
     pub(crate) fn client_port(&self) -> u16 {
-        self.client_port.number()
+        self.place.client_port.number()
     }
 
     pub(crate) fn peer_port(&self) -> u16 {
-        self.peer_port.number()
+        self.place.peer_port.number()
     }
 
     /// Resident memory of the process.
@@ -117,7 +130,7 @@ impl Member {
     }
 
     pub(crate) fn data_dir(&self) -> PathBuf {
-        self.spec.directory.join(&self.spec.name)
+        self.place.data_dir()
     }
 
     /// The directory with its files.
@@ -127,28 +140,16 @@ impl Member {
 
     /// The log output since the first start.
     pub(crate) fn log(&self) -> String {
-        fs::read_to_string(self.log_path()).unwrap_or_default()
-    }
-
-    fn log_path(&self) -> PathBuf {
-        self.spec.directory.join(format!("{}.log", self.spec.name))
+        self.place.log()
     }
 
     /// The command that starts the member.
     pub(crate) fn command(&self) -> Command {
-        let (client, peer) = (self.client_port.url(), self.peer_port.url());
-        let mut command = Command::new(&self.spec.program);
-        command
-            .env_clear()
-            .arg(format!("--name={}", self.spec.name));
+        let mut command = self
+            .place
+            .command(Command::new(&self.program), &self.initial_cluster);
         command.envs(self.value_limits.iter().map(|it| (VALUE_LIMITS, it)));
-        command.arg(format!("--data-dir={}", self.data_dir().display()));
-        command.arg(format!("--listen-client-urls={client}"));
-        command.arg(format!("--advertise-client-urls={client}"));
-        command.arg(format!("--listen-peer-urls={peer}"));
-        command.arg(format!("--initial-advertise-peer-urls={peer}"));
-        command.arg(format!("--initial-cluster={}", self.spec.initial_cluster));
-        command.args(&self.spec.flags);
+        command.args(&self.flags);
         if let Some(directory) = &self.working_directory {
             command.current_dir(directory);
         }
@@ -158,7 +159,7 @@ impl Member {
     /// Adds flags for the next starts. They override earlier flags.
     pub(crate) fn add_flags(&mut self, flags: &[&str]) {
         let flags = flags.iter().map(|&flag| flag.to_owned());
-        self.spec.flags.extend(flags);
+        self.flags.extend(flags);
     }
 
     /// Starts the process. Does not wait until the member is ready.
@@ -166,9 +167,9 @@ impl Member {
         assert!(
             self.process.is_none(),
             "{} is already running",
-            self.spec.name
+            self.place.name
         );
-        self.process = Some(Process::spawn(&mut self.command(), &self.log_path()));
+        self.process = Some(Process::spawn(&mut self.command(), &self.place.log_path()));
     }
 
     /// Kills the process with SIGKILL and waits for its end.
@@ -180,7 +181,7 @@ impl Member {
     /// one.
     pub(crate) fn kill_and_start_at_once(&mut self) {
         let old = self.process.take().expect("the process is running");
-        old.begin_to_kill();
+        old.signal(Signal::KILL);
         self.start();
     }
 
@@ -193,11 +194,11 @@ impl Member {
 
     /// Stops the process with SIGTERM.
     pub(crate) async fn stop(&mut self) -> ExitStatus {
-        self.stop_with_signal("TERM").await
+        self.stop_with_signal(Signal::TERM).await
     }
 
     /// Sends a signal, such as `TERM`, and waits for the end of the process.
-    pub(crate) async fn stop_with_signal(&mut self, signal: &str) -> ExitStatus {
+    pub(crate) async fn stop_with_signal(&mut self, signal: Signal) -> ExitStatus {
         let process = self.process.take().expect("the process is running");
         process.signal(signal);
         process.end(STOP_LIMIT).await
@@ -212,7 +213,7 @@ impl Member {
     /// Starts the process. Returns whether it serves clients; otherwise it has ended.
     pub(crate) async fn starts_serving(&mut self, limit: Duration) -> bool {
         self.start();
-        let what = format!("{} is ready or ends", self.spec.name);
+        let what = format!("{} is ready or ends", self.place.name);
         let is_ready = eventually(&what, limit, async || {
             let ended = self.process.as_ref().and_then(Process::ended).is_some();
             let status = self.client.status().await.ok();
@@ -248,7 +249,7 @@ impl Member {
 
     /// Waits until the log contains this text.
     pub(crate) async fn wait_for_log(&self, text: &str) {
-        let what = format!("{} logs {text:?}", self.spec.name);
+        let what = format!("{} logs {text:?}", self.place.name);
         eventually(&what, CATCH_UP_LIMIT, async || {
             self.log().contains(text).then_some(())
         })
@@ -256,11 +257,11 @@ impl Member {
     }
 
     /// Sends a signal that does not end the process, such as `HUP`.
-    pub(crate) fn signal(&self, name: &str) {
+    pub(crate) fn signal(&self, signal: Signal) {
         self.process
             .as_ref()
             .expect("the process is running")
-            .signal(name);
+            .signal(signal);
     }
 
     fn is_running(&self) -> bool {
@@ -270,14 +271,14 @@ impl Member {
     /// The status of the member if it answers. Panics if the process has exited.
     pub(crate) async fn status(&self) -> Option<StatusResponse> {
         if let Some(ended) = self.process.as_ref().and_then(Process::ended) {
-            panic!("{} has ended: {ended}", self.spec.name);
+            panic!("{} has ended: {ended}", self.place.name);
         }
         self.client.status().await.ok()
     }
 
     /// Waits until the member answers and has a leader.
     pub(crate) async fn serves(&self) -> StatusResponse {
-        let what = format!("{} is ready", self.spec.name);
+        let what = format!("{} is ready", self.place.name);
         eventually(&what, ELECTION_LIMIT, async || {
             self.status().await.filter(|status| status.leader != 0)
         })
@@ -292,7 +293,7 @@ impl Member {
 
     /// Waits until the member has applied the entry at `index`.
     pub(crate) async fn wait_until_applied(&self, index: u64) -> StatusResponse {
-        let what = format!("{} applies entry {index}", self.spec.name);
+        let what = format!("{} applies entry {index}", self.place.name);
         eventually(&what, CATCH_UP_LIMIT, async || {
             self.status()
                 .await
@@ -369,22 +370,13 @@ impl Cluster {
         ports: Vec<(Port, Port)>,
         flags: &[&str],
     ) -> Self {
-        let name = |index: usize| format!("m{}", index + 1);
-        let named = ports.iter().enumerate();
-        let named = named.map(|(index, (_, peer))| format!("{}={}", name(index), peer.url()));
-        let initial_cluster = named.collect::<Vec<_>>().join(",");
-        let member = |(index, (client, peer))| {
-            let spec = MemberSpec {
-                program: program.to_owned(),
-                name: name(index),
-                directory: directory.to_owned(),
-                initial_cluster: initial_cluster.clone(),
-                flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
-            };
-            Member::new(spec, client, peer)
-        };
+        let place = |(number, (client, peer))| Place::new(directory, number, client, peer);
+        let places: Vec<Place> = (1..).zip(ports).map(place).collect();
+        let founders = initial_cluster(&places);
+        let flags: Vec<String> = flags.iter().map(|&flag| flag.to_owned()).collect();
+        let member = |place| Member::at(place, program.to_owned(), founders.clone(), flags.clone());
         Self {
-            members: ports.into_iter().enumerate().map(member).collect(),
+            members: places.into_iter().map(member).collect(),
         }
     }
 
@@ -466,7 +458,7 @@ impl Cluster {
 
     /// Kills all members. Returns their ports, which stay reserved.
     pub(crate) fn into_ports(self) -> Vec<(Port, Port)> {
-        let ports = |member: Member| (member.client_port, member.peer_port);
+        let ports = |member: Member| (member.place.client_port, member.place.peer_port);
         self.members.into_iter().map(ports).collect()
     }
 }

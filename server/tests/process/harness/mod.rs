@@ -15,7 +15,6 @@ mod etcdctl;
 pub(crate) mod http2;
 mod in_process;
 mod peers;
-mod ports;
 mod process;
 mod proxy;
 mod scenario;
@@ -26,9 +25,9 @@ pub(crate) use cluster::{Cluster, Member, MemberSpec};
 pub(crate) use etcdctl::{Etcdctl, assert_same};
 pub(crate) use in_process::InProcess;
 pub(crate) use peers::{Peers, peers, programs};
-pub(crate) use ports::Port;
 pub(crate) use process::Process;
 pub(crate) use proxy::Proxy;
+pub(crate) use quorate_launch::{Port, Signal};
 pub(crate) use scenario::{eventually, in_directory, run, runtime};
 pub(crate) use writers::{Acknowledged, Writers, assert_kept};
 

@@ -1,39 +1,28 @@
-//! Processes that are killed at the end of a test.
+//! Processes whose errors fail the test.
 
 use std::{
-    cell::RefCell,
-    fs::{self, File},
+    fs,
     path::Path,
-    process::{Child, Command, ExitStatus, Stdio},
+    process::{Command, ExitStatus},
     time::Duration,
 };
 
-use super::eventually;
+use super::{Signal, eventually};
 
 /// A running process. Dropping it kills it.
-pub(crate) struct Process {
-    child: RefCell<Child>,
-}
+pub(crate) struct Process(quorate_launch::Process);
 
 impl Process {
     /// Starts `command` without input. Appends its output to `log`.
     pub(crate) fn spawn(command: &mut Command, log: &Path) -> Self {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(log)
-            .expect("open the log file");
-        let stderr = log.try_clone().expect("duplicate the handle");
-        Self::start(command.stdin(Stdio::null()).stdout(log).stderr(stderr))
+        let started = quorate_launch::Process::start_with_log(command, log);
+        Self(started.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}")))
     }
 
     /// Starts `command` with its own input and output.
     pub(crate) fn start(command: &mut Command) -> Self {
-        let child = command.spawn();
-        let child = child.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
-        Self {
-            child: child.into(),
-        }
+        let started = quorate_launch::Process::start(command);
+        Self(started.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}")))
     }
 
     /// Sends SIGKILL and waits for the end of the process.
@@ -41,25 +30,18 @@ impl Process {
         drop(self);
     }
 
-    /// Sends SIGKILL without waiting.
-    pub(crate) fn begin_to_kill(&self) {
-        self.child.borrow_mut().kill().expect("kill the process");
-    }
-
-    /// Sends a signal, such as `TERM`.
-    pub(crate) fn signal(&self, name: &str) {
-        let id = self.child.borrow().id();
-        // `kill` is built into the shell, but not installed as a program everywhere.
-        let status = Command::new("sh")
-            .arg("-c")
-            .arg(format!("kill -{name} {id}"))
-            .status();
-        assert!(status.expect("run a shell").success(), "kill -{name} {id}");
+    pub(crate) fn signal(&self, signal: Signal) {
+        assert_eq!(
+            self.ended(),
+            None,
+            "{signal:?} for a process that has ended"
+        );
+        self.0.signal(signal).expect("send a signal");
     }
 
     /// Resident memory (`VmRSS`) in bytes. Works on Linux only.
     pub(crate) fn resident_bytes(&self) -> u64 {
-        let path = format!("/proc/{}/status", self.child.borrow().id());
+        let path = format!("/proc/{}/status", self.0.id());
         let status = fs::read_to_string(path).expect("read the status of the process");
         let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
         let kib = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
@@ -68,23 +50,11 @@ impl Process {
 
     /// The exit status if the process has ended.
     pub(crate) fn ended(&self) -> Option<ExitStatus> {
-        self.child
-            .borrow_mut()
-            .try_wait()
-            .expect("query the process")
+        self.0.ended()
     }
 
     /// Waits for the end of the process.
     pub(crate) async fn end(&self, limit: Duration) -> ExitStatus {
         eventually("the process ends", limit, async || self.ended()).await
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let child = self.child.get_mut();
-        // Fails if the process has already ended.
-        let _ = child.kill();
-        let _ = child.wait();
     }
 }

@@ -5,7 +5,7 @@ use std::fs;
 use quorate_proto::etcdserverpb::LeaseLeasesRequest;
 
 use super::*;
-use crate::harness::{FAST, Port, programs, run};
+use crate::harness::{FAST, Port, Signal, programs, run};
 
 fn services(cluster: &Cluster) -> String {
     let output = tool(cluster, "services").output().expect("it runs");
@@ -121,7 +121,7 @@ fn each_kind_of_check_passes_and_fails() {
         for (id, (_, health)) in cases.iter().enumerate() {
             lists(&cluster, &format!("s {id} {open} 1 {health}")).await;
         }
-        agent.signal("INT");
+        agent.signal(Signal::INT);
         assert!(agent.end(LIMIT).await.success());
         assert!(services(&cluster).starts_with("No instance"));
     });
@@ -139,10 +139,10 @@ fn a_program_gets_signals_and_is_deregistered_before_it_stops() {
             &["web", "--address=a:1", "--", "sh", "-c", script, QUORATE],
         );
         logs(&directory, "runs").await;
-        agent.signal("HUP");
+        agent.signal(Signal::HUP);
         logs(&directory, "reloads").await;
         lists(&cluster, "passing").await;
-        agent.signal("TERM");
+        agent.signal(Signal::TERM);
         assert_eq!(agent.end(LIMIT).await.code(), Some(7));
         logs(&directory, "No instance").await;
     });
@@ -162,7 +162,7 @@ fn two_processes_with_one_id_take_turns() {
         let first = start("--address=a:1");
         lists(&cluster, "same a:1").await;
         // The first process loses its lease, and must not take the key back with a new one.
-        first.signal("STOP");
+        first.signal(Signal::STOP);
         let client = cluster.members[0].client();
         let leases = client
             .call(LeaseLeasesRequest {})
@@ -172,12 +172,12 @@ fn two_processes_with_one_id_take_turns() {
         client.revoke(leases[0].id).await.expect("revoked");
         let second = start("--address=b:1");
         lists(&cluster, "same b:1").await;
-        first.signal("CONT");
+        first.signal(Signal::CONT);
         logs(&directory, "was replaced").await;
         assert!(services(&cluster).contains("same b:1"));
         // Without a program, this signal has no effect.
-        first.signal("HUP");
-        second.signal("TERM");
+        first.signal(Signal::HUP);
+        second.signal(Signal::TERM);
         lists(&cluster, "same a:1").await;
     });
 }

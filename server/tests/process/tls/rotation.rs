@@ -12,8 +12,8 @@ use quorate_tls::{Tls, TlsOptions};
 
 use super::certs::{Certs, Client as Holder};
 use crate::harness::{
-    Client, Cluster, Member, MemberSpec, Port, QUORATE, Writers, assert_kept, copy_directory,
-    eventually, run,
+    Client, Cluster, Member, MemberSpec, Port, QUORATE, Signal, Writers, assert_kept,
+    copy_directory, eventually, run,
 };
 
 /// Time limit for a reload. Members check for changed files every second.
@@ -206,7 +206,7 @@ fn invalid_certificate_files_are_logged_and_not_used() {
         new.put("a", "b").await.expect("the old pair is in use");
         mounted.switch_to(&versions[1]);
         all_have_reloaded(&cluster, 1).await;
-        member.signal("HUP");
+        member.signal(Signal::HUP);
         member
             .wait_for_log("certificate files have not changed")
             .await;

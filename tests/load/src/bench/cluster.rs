@@ -2,23 +2,18 @@
 //! of the loopback interface.
 
 use std::{
-    fs::{self, File},
-    io,
-    net::{Ipv4Addr, SocketAddr},
+    fs, io,
+    net::SocketAddr,
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
-    process::{Command, Stdio},
+    process::Command,
     time::{Duration, Instant},
 };
 
-use rustix::process::Signal;
-use tokio::net::TcpSocket;
+use quorate_launch::{Place, Port, Process, Signal, initial_cluster};
 
-use super::{
-    process::{Scratch, Server},
-    results::Side,
-};
-use crate::{LoadError, Target, call, channel::TLS_PREFIX, poll::poll, usage};
+use super::{process::Scratch, results::Side};
+use crate::{LoadError, Target, call, poll::poll, usage};
 
 /// Maximum time for the start of a cluster, for an election and for the end of a process.
 pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(600);
@@ -78,15 +73,9 @@ pub(super) struct Cluster {
 }
 
 struct Member {
-    name: String,
-    data_dir: PathBuf,
-    /// Sockets that reserve the ports for clients, peers and DNS. They are bound but do not listen.
-    /// A server that sets SO_REUSEADDR can still listen there.
-    _ports: [TcpSocket; 3],
-    dns_addr: SocketAddr,
-    client_url: String,
-    peer_url: String,
-    server: Option<Server>,
+    place: Place,
+    dns_port: Port,
+    server: Option<Process>,
 }
 
 impl Cluster {
@@ -109,7 +98,7 @@ impl Cluster {
         let servers = self.members.iter().filter_map(|m| m.server.as_ref());
         Target {
             endpoints: self.members.iter().map(Member::endpoint).collect(),
-            pids: servers.map(|server| server.pid).collect(),
+            pids: servers.map(Process::id).collect(),
         }
     }
 
@@ -119,12 +108,12 @@ impl Cluster {
     }
 
     pub(super) fn dns_addrs(&self) -> Vec<SocketAddr> {
-        self.members.iter().map(|it| it.dns_addr).collect()
+        self.members.iter().map(|it| it.dns_port.addr()).collect()
     }
 
     /// Returns the data directory of the first member.
     pub(super) fn data_dir(&self) -> PathBuf {
-        self.members[0].data_dir.clone()
+        self.members[0].place.data_dir()
     }
 
     /// Returns the resident memory of all members in bytes.
@@ -160,8 +149,8 @@ impl Cluster {
     fn stop(&self, signal: Signal) -> Result<(), LoadError> {
         for member in &self.members {
             if let Some(server) = &member.server {
-                server.signal(signal)?;
-                let what = format!("the end of {}", member.name);
+                member.signal(signal)?;
+                let what = format!("the end of {}", member.place.name);
                 poll(&what, WAIT_LIMIT, || Ok(server.ended()))?;
             }
         }
@@ -173,7 +162,8 @@ impl Cluster {
     pub(super) fn restore(&mut self, snapshot: &Path) -> Result<Duration, LoadError> {
         self.stop(Signal::TERM)?;
         let member = &self.members[0];
-        fs::remove_dir_all(&member.data_dir).map_err(LoadError::system("remove the data"))?;
+        fs::remove_dir_all(member.place.data_dir())
+            .map_err(LoadError::system("remove the data"))?;
         let (program, arguments) = match self.program.is_etcd() {
             true => (
                 self.program.path.with_file_name("etcdutl"),
@@ -181,13 +171,11 @@ impl Cluster {
             ),
             false => (self.program.path.clone(), ["restore", "--bump-revision=0"]),
         };
-        let [name, data_dir, .., peer_urls] = member.flags();
-        let cluster = format!("--initial-cluster={}={}", member.name, member.peer_url);
+        let flags = member
+            .place
+            .identity_flags(&initial_cluster([&member.place]));
         let mut command = Command::new(program);
-        command
-            .args(arguments)
-            .arg(snapshot)
-            .args([name, data_dir, peer_urls, cluster]);
+        command.args(arguments).arg(snapshot).args(flags);
         let start = Instant::now();
         let restored = command.output().map_err(LoadError::system("restore"))?;
         if !restored.status.success() {
@@ -206,7 +194,10 @@ impl Cluster {
         let others = self.members.iter().enumerate();
         let mut others = others.filter(|(index, _)| *index != member);
         let other = others.next().map_or(member, |(index, _)| index);
-        call::member_id(&self.members[other].endpoint(), &self.members[member].name)
+        call::member_id(
+            &self.members[other].endpoint(),
+            &self.members[member].place.name,
+        )
     }
 
     /// Adds a member, starts it, and waits until it serves requests.
@@ -214,7 +205,7 @@ impl Cluster {
         let member = Member::new(&self.program, &self.scratch.0, self.next);
         let member = member.map_err(LoadError::system("find a free port"))?;
         self.next += 1;
-        call::add_member(&self.endpoint(), &member.peer_url)?;
+        call::add_member(&self.endpoint(), &member.place.peer_url())?;
         self.members.push(member);
         self.launch(&["--initial-cluster-state=existing"])
     }
@@ -225,7 +216,7 @@ impl Cluster {
         let removed = self.members.remove(member);
         call::remove_member(&self.endpoint(), id)?;
         if let Some(server) = &removed.server {
-            let what = format!("the end of {}", removed.name);
+            let what = format!("the end of {}", removed.place.name);
             poll(&what, WAIT_LIMIT, || Ok(server.ended()))?;
         }
         Ok(())
@@ -233,8 +224,7 @@ impl Cluster {
 
     /// Sends a signal to a member's process.
     pub(super) fn signal(&self, member: usize, signal: Signal) -> Result<(), LoadError> {
-        let server = self.members[member].server.as_ref();
-        server.map_or(Ok(()), |server| server.signal(signal))
+        self.members[member].signal(signal)
     }
 
     /// Continues or restarts a member that was suspended or killed, and waits until all members
@@ -247,34 +237,27 @@ impl Cluster {
     /// Starts the members that are not running, and waits until all members answer a linearizable
     /// read.
     fn launch(&mut self, flags: &[&str]) -> Result<(), LoadError> {
-        let members = self.members.iter();
-        let peers = members.map(|member| format!("{}={}", member.name, member.peer_url));
-        let initial_cluster = peers.collect::<Vec<_>>().join(",");
+        let founders = initial_cluster(self.members.iter().map(|it| &it.place));
         for member in &mut self.members {
             if let Some(server) = &member.server
                 && server.ended().is_none()
             {
                 continue;
             }
-            let log = File::options().create(true).append(true).open(member.log());
-            let mut command = self.program.command();
+            let mut command = member.place.command(self.program.command(), &founders);
             command
-                .env_clear()
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(log.map_err(LoadError::system("create a log"))?)
-                .args(member.flags())
-                .arg(format!("--initial-cluster={initial_cluster}"))
                 .args(FLAGS)
                 .args(&self.program.tls_flags)
                 .args(flags);
             if self.program.has_dns {
-                command.arg(format!("--listen-dns={}", member.dns_addr));
+                command.arg(format!("--listen-dns={}", member.dns_port.addr()));
             }
-            member.server = Some(Server::start(&mut command)?);
+            let started = Process::start_with_log(&mut command, &member.place.log_path());
+            let what = format!("start {}", self.program.path.display());
+            member.server = Some(started.map_err(LoadError::system(what))?);
         }
         for member in &self.members {
-            let what = format!("the start of {} ({})", member.name, self.program.name);
+            let what = format!("the start of {} ({})", member.place.name, self.program.name);
             poll(&what, WAIT_LIMIT, || {
                 self.check_running(member)?;
                 Ok(call::read_first(&member.endpoint()).ok())
@@ -284,11 +267,11 @@ impl Cluster {
     }
 
     fn check_running(&self, member: &Member) -> Result<(), LoadError> {
-        let Some(status) = member.server.as_ref().and_then(Server::ended) else {
+        let Some(status) = member.server.as_ref().and_then(Process::ended) else {
             return Ok(());
         };
-        let name = format!("{} ({})", member.name, self.program.name);
-        let log = fs::read(member.log()).unwrap_or_default();
+        let name = format!("{} ({})", member.place.name, self.program.name);
+        let log = member.place.log().into_bytes();
         let tail = &log[log.len().saturating_sub(LOG_TAIL_BYTES)..];
         Err(LoadError::ended(&name, status, tail))
     }
@@ -296,49 +279,26 @@ impl Cluster {
 
 impl Member {
     fn new(program: &Program, dir: &Path, number: usize) -> io::Result<Self> {
-        let scheme = match program.tls_flags.is_empty() {
-            true => "http://",
-            false => TLS_PREFIX,
-        };
-        let ports = [reserve_port()?, reserve_port()?, reserve_port()?];
-        let [client, peer, dns] = ports.each_ref().map(TcpSocket::local_addr);
-        let name = format!("m{number}");
+        let mut place = Place::new(dir, number, Port::reserve()?, Port::reserve()?);
+        place.has_tls = !program.tls_flags.is_empty();
         Ok(Self {
-            data_dir: dir.join(&name),
-            name,
-            _ports: ports,
-            dns_addr: dns?,
-            client_url: format!("{scheme}{}", client?),
-            peer_url: format!("{scheme}{}", peer?),
+            place,
+            dns_port: Port::reserve()?,
             server: None,
         })
     }
 
     fn endpoint(&self) -> String {
-        self.client_url.trim_start_matches("http://").to_owned()
+        self.place
+            .client_url()
+            .trim_start_matches("http://")
+            .to_owned()
     }
 
-    fn log(&self) -> PathBuf {
-        self.data_dir.with_extension("log")
+    fn signal(&self, signal: Signal) -> Result<(), LoadError> {
+        let sent = self.server.as_ref().map_or(Ok(()), |it| it.signal(signal));
+        sent.map_err(LoadError::system("signal a server"))
     }
-
-    fn flags(&self) -> [String; 6] {
-        [
-            format!("--name={}", self.name),
-            format!("--data-dir={}", self.data_dir.display()),
-            format!("--listen-client-urls={}", self.client_url),
-            format!("--advertise-client-urls={}", self.client_url),
-            format!("--listen-peer-urls={}", self.peer_url),
-            format!("--initial-advertise-peer-urls={}", self.peer_url),
-        ]
-    }
-}
-
-pub(super) fn reserve_port() -> io::Result<TcpSocket> {
-    let socket = TcpSocket::new_v4()?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(SocketAddr::from((Ipv4Addr::LOCALHOST, 0)))?;
-    Ok(socket)
 }
 
 /// Returns the disk space allocated to the files below a directory. It can differ from their

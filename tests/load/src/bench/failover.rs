@@ -17,7 +17,7 @@ use tokio::{
 
 use super::{
     cluster::{Cluster, WAIT_LIMIT},
-    process::Server,
+    process::launch,
     results::{ELECTIONS, NEXT_WRITE, P50, P99, Section},
     trial::Trial,
 };
@@ -119,7 +119,7 @@ fn slow_syncs(trial: &mut Trial<'_>, cluster: &Cluster) -> Result<(), LoadError>
         ))
         .arg(format!("--attach={}", cluster.target().pids[member]))
         .stderr(Stdio::null());
-    let strace = Server::start(&mut strace)?;
+    let strace = launch(&mut strace)?;
     let load = Load {
         rate: Some(SLOW_RATE),
         warmup: SLOW_WARMUP_S,

@@ -10,7 +10,7 @@ use super::{queries::Resolver, servers::NameServer};
 use crate::{
     LoadError,
     bench::{
-        process::Server,
+        process::launch,
         results::{Metric, Section},
         trial::Trial,
     },
@@ -73,7 +73,7 @@ pub(in crate::bench) fn delays(trial: &mut Trial<'_>) -> Result<(), LoadError> {
             format!("--address={addr}"),
             format!("--endpoints={}", endpoints.join(",")),
         ]);
-        let agent = Server::start(command.env_clear().stderr(Stdio::null()))?;
+        let agent = launch(command.env_clear().stderr(Stdio::null()))?;
         ms_until(Instant::now(), service, 1).map(|_| (listener, agent))
     };
     let (listener, _agent) = register("fails")?;

@@ -9,14 +9,15 @@ use std::{
     time::Duration,
 };
 
+use quorate_launch::{Port, Process};
 use serde_json::{Value, json};
 
 use super::{INSTANCES_EACH, SERVICES, queries::Resolver};
 use crate::{
     LoadError, Target,
     bench::{
-        cluster::{Cluster, Program, reserve_port},
-        process::{Scratch, Server},
+        cluster::{Cluster, Program},
+        process::{Scratch, launch},
         trial::Trial,
     },
     call,
@@ -33,7 +34,7 @@ pub(super) struct NameServer {
     pub(super) addrs: Vec<SocketAddr>,
     /// The endpoints of the store, and all processes.
     pub(super) target: Target,
-    _process: Option<(Server, Scratch)>,
+    _process: Option<(Process, Scratch)>,
     _cluster: Option<Cluster>,
 }
 
@@ -124,7 +125,7 @@ impl NameServer {
 
     fn ready(
         addrs: Vec<SocketAddr>,
-        process: Option<(Server, Scratch)>,
+        process: Option<(Process, Scratch)>,
         cluster: Option<Cluster>,
     ) -> Result<Self, LoadError> {
         for addr in &addrs {
@@ -137,7 +138,7 @@ impl NameServer {
         let mut target = cluster.as_ref().map_or(none, Cluster::target);
         target
             .pids
-            .extend(process.as_ref().map(|(server, _)| server.pid));
+            .extend(process.as_ref().map(|(server, _)| server.id()));
         Ok(Self {
             addrs,
             target,
@@ -154,7 +155,7 @@ fn start(
     program: Option<&Path>,
     arguments: &[&str],
     config: &str,
-) -> Result<(Server, Scratch), LoadError> {
+) -> Result<(Process, Scratch), LoadError> {
     let program = program.ok_or_else(|| LoadError(format!("skipped: give --{name} PATH")))?;
     let scratch = Scratch::create(trial.directory.with_extension(name))?;
     let file = scratch.0.join("config");
@@ -166,15 +167,13 @@ fn start(
         .env_clear()
         .stdin(Stdio::null())
         .stdout(Stdio::null());
-    Ok((Server::start(&mut command)?, scratch))
+    Ok((launch(&mut command)?, scratch))
 }
 
 fn free_addrs<const N: usize>() -> Result<[SocketAddr; N], LoadError> {
-    let sockets: io::Result<Vec<_>> = (0..N).map(|_| reserve_port()).collect();
-    let addrs: io::Result<Vec<_>> =
-        sockets.and_then(|all| all.iter().map(|it| it.local_addr()).collect());
-    let addrs = addrs.map_err(LoadError::system("find a free port"))?;
-    Ok(std::array::from_fn(|at| addrs[at]))
+    let ports: io::Result<Vec<_>> = (0..N).map(|_| Port::reserve()).collect();
+    let ports = ports.map_err(LoadError::system("find a free port"))?;
+    Ok(std::array::from_fn(|at| ports[at].addr()))
 }
 
 fn register(consul: SocketAddr, instance: &Value) -> io::Result<()> {
