@@ -7,6 +7,7 @@
 use std::iter;
 
 use futures_util::future::join_all;
+use quorate_ids::MemberId;
 use quorate_proto::peer::{self, AgreeRequest, AgreeResponse};
 use quorate_runtime::clock;
 use quorate_storage::{Ballot, InitialData, Pledge, Provenance};
@@ -21,28 +22,28 @@ impl Admission {
         &self,
         data: InitialData,
         nonce: u64,
-        others: &[u64],
-        is_quorum: impl Fn(&[u64]) -> bool,
+        others: &[MemberId],
+        is_quorum: impl Fn(&[MemberId]) -> bool,
         round: &mut u64,
     ) -> Option<u64> {
-        let own_id = self.introduction.member_id;
+        let own_id = self.member_id;
         let promised = self.directory.lock().await.identity().pledge.promised;
         let ballot = Ballot {
             round: promised.round.max(*round).saturating_add(1),
-            instance: self.introduction.instance,
+            instance: self.directory_id.get(),
         };
         let mut ask = async |nonce| {
             // The own promise comes first, so that this ballot is not used again after a crash.
             let own = self.pledge(data, ballot, nonce).await.ok()?;
-            let ask = async |id: u64| Some((id, self.ask_founder(id, ballot, nonce).await?));
+            let ask = async |id: MemberId| Some((id, self.ask_founder(id, ballot, nonce).await?));
             let answers = join_all(others.iter().copied().map(ask)).await;
             let answers = answers.into_iter().flatten();
-            let mut pledges: Vec<(u64, Pledge)> =
+            let mut pledges: Vec<(MemberId, Pledge)> =
                 iter::once((own_id, own)).chain(answers).collect();
             let rounds = pledges.iter().map(|(_, pledge)| pledge.promised.round);
             *round = rounds.fold(*round, u64::max);
             pledges.retain(|(_, pledge)| pledge.promised == ballot);
-            let (ids, pledges): (Vec<u64>, Vec<Pledge>) = pledges.into_iter().unzip();
+            let (ids, pledges): (Vec<MemberId>, Vec<Pledge>) = pledges.into_iter().unzip();
             is_quorum(&ids).then_some(pledges)
         };
         let promises = ask(None).await?;
@@ -51,7 +52,12 @@ impl Admission {
         ask(Some(nonce)).await.map(|_| nonce)
     }
 
-    async fn ask_founder(&self, id: u64, ballot: Ballot, nonce: Option<u64>) -> Option<Pledge> {
+    async fn ask_founder(
+        &self,
+        id: MemberId,
+        ballot: Ballot,
+        nonce: Option<u64>,
+    ) -> Option<Pledge> {
         let request = AgreeRequest {
             ballot: Some(to_wire(ballot)),
             nonce: nonce.unwrap_or(0),

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_core::command::MemberAttributes;
+use quorate_ids::{DirectoryId, MemberId};
 use quorate_node::Node;
 use quorate_proto::peer;
 use quorate_runtime::clock;
@@ -32,22 +33,23 @@ impl Admission {
         if let Relation::Newcomer(data) = caller {
             request.note &= origin::may_join(data, provenance);
         }
+        let member_id = MemberId(request.member_id);
         if caller == Relation::Same {
-            self.contacts.established(request.member_id);
+            self.contacts.established(member_id);
         }
         let history = node.filter(|node| node.consensus().has_history());
-        let member_id = request.member_id;
         let acknowledged = node.map_or(Progress::default(), |node| {
             node.consensus().acknowledged_by(member_id)
         });
+        let known = match history {
+            Some(node) => self.known_to_cluster(node, request).await?,
+            None => self.known_to_founder(&request).await?,
+        };
         Ok(peer::IntroduceResponse {
             origin: provenance.to_string(),
             is_founding: history.is_none(),
-            known_instance: match history {
-                Some(node) => self.known_to_cluster(node, request).await?,
-                None => self.known_to_founder(&request).await?,
-            },
-            term: acknowledged.term,
+            known_instance: DirectoryId::or_zero(known),
+            term: acknowledged.term.get(),
             last_log_id: acknowledged.last.map(|last| peer::LogId {
                 term: last.term,
                 index: last.index,
@@ -59,45 +61,58 @@ impl Admission {
         &self,
         node: &Arc<Node>,
         request: peer::IntroduceRequest,
-    ) -> Result<u64, Status> {
-        if let Some(noted) = node.directory_id_of(request.member_id) {
-            return Ok(noted);
+    ) -> Result<Option<DirectoryId>, Status> {
+        let member_id = MemberId(request.member_id);
+        if let Some(noted) = node.directory_id_of(member_id) {
+            return Ok(Some(noted));
         }
         // The instance may be in the identity file only: a founder with another directory may have
         // stopped before there was a leader.
-        let met = self.met(request.member_id).await;
-        match met.filter(|met| *met != request.instance) {
-            Some(another) => Ok(another),
+        let met = self.met(member_id).await;
+        match met.filter(|met| *met != DirectoryId(request.instance)) {
+            Some(another) => Ok(Some(another)),
             None if request.note => note(node, request).await,
-            None => Ok(0),
+            None => Ok(None),
         }
     }
 
-    async fn known_to_founder(&self, request: &peer::IntroduceRequest) -> Result<u64, Status> {
-        let (member_id, instance) = (request.member_id, request.instance);
+    async fn known_to_founder(
+        &self,
+        request: &peer::IntroduceRequest,
+    ) -> Result<Option<DirectoryId>, Status> {
+        let (member_id, instance) = (MemberId(request.member_id), DirectoryId(request.instance));
         if !request.note {
-            return Ok(self.met(member_id).await.unwrap_or(0));
+            return Ok(self.met(member_id).await);
         }
         let mut directory = self.directory.lock().await;
         let noted = directory.record_founder(member_id, instance).await;
-        noted.map_err(|error| Status::unavailable(error.to_string()))
+        noted
+            .map(Some)
+            .map_err(|error| Status::unavailable(error.to_string()))
     }
 
     /// Returns the instance that this member has recorded for another one.
-    pub async fn instance_of(&self, node: Option<&Arc<Node>>, member_id: u64) -> Option<u64> {
+    pub async fn instance_of(
+        &self,
+        node: Option<&Arc<Node>>,
+        member_id: MemberId,
+    ) -> Option<DirectoryId> {
         let noted = node.and_then(|it| it.directory_id_of(member_id));
         noted.or(self.met(member_id).await)
     }
 
-    async fn met(&self, member_id: u64) -> Option<u64> {
+    async fn met(&self, member_id: MemberId) -> Option<DirectoryId> {
         let directory = self.directory.lock().await;
         directory.identity().founders.get(&member_id).copied()
     }
 }
 
 /// Records the instance in the replicated state, unless there is another one. Returns the recorded
-/// instance, or 0 if it cannot be determined now.
-async fn note(node: &Arc<Node>, request: peer::IntroduceRequest) -> Result<u64, Status> {
+/// instance, or `None` if it cannot be determined now.
+async fn note(
+    node: &Arc<Node>,
+    request: peer::IntroduceRequest,
+) -> Result<Option<DirectoryId>, Status> {
     let member_id = request.member_id;
     if node.members().get(member_id).is_none() {
         return Err(Status::not_found("not a member of this cluster"));
@@ -107,7 +122,7 @@ async fn note(node: &Arc<Node>, request: peer::IntroduceRequest) -> Result<u64, 
     if let Ok(Err(error)) = noted {
         tracing::debug!(member_id, %error, "cannot record the instance of a member");
     }
-    Ok(node.directory_id_of(member_id).unwrap_or(0))
+    Ok(node.directory_id_of(MemberId(member_id)))
 }
 
 pub(super) fn attributes(request: peer::IntroduceRequest) -> MemberAttributes {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quorate_core::members::{Members, Role, majority};
+use quorate_ids::{DirectoryId, MemberId};
 use quorate_runtime::clock;
 use quorate_storage::{InitialData, Origin, Provenance};
 
@@ -28,10 +29,10 @@ const NO_AGREEMENT: &str = "the founders have not agreed on the origin of the cl
 
 /// What stays the same in all rounds.
 struct Application {
-    instance: u64,
+    instance: DirectoryId,
     /// The other voters, if this member is a voter. Otherwise it has never voted, and the replicated
     /// state alone knows its instance, so that one answer of the cluster is enough.
-    voters: Vec<u64>,
+    voters: Vec<MemberId>,
     may_found: bool,
 }
 
@@ -67,12 +68,15 @@ impl Admission {
         members: &Members,
         may_found: bool,
     ) -> Result<Provenance, AdmissionError> {
-        let own_id = self.introduction.member_id;
-        let votes = members.get(own_id).is_some_and(|it| it.role == Role::Voter);
+        let own_id = self.member_id;
+        let votes = members
+            .get(own_id.get())
+            .is_some_and(|it| it.role == Role::Voter);
         let application = Application {
-            instance: self.introduction.instance,
+            instance: self.directory_id,
             voters: members
                 .voters()
+                .map(MemberId)
                 .filter(|id| votes && *id != own_id)
                 .collect(),
             may_found,
@@ -88,7 +92,7 @@ impl Admission {
     async fn draw_nonce(
         &self,
         data: InitialData,
-        others: &[u64],
+        others: &[MemberId],
         founders_count: usize,
         round: &mut u64,
     ) -> Option<u64> {
@@ -96,7 +100,7 @@ impl Admission {
         if founders_count == 1 {
             return Some(nonce);
         }
-        let is_majority = |ids: &[u64]| ids.len() >= majority(founders_count);
+        let is_majority = |ids: &[MemberId]| ids.len() >= majority(founders_count);
         self.agree(data, nonce, others, is_majority, round).await
     }
 
@@ -112,7 +116,7 @@ impl Admission {
             let reason = match decision {
                 Decision::Refused { peer_id } => {
                     return Err(AdmissionError::Replaced {
-                        member_id: request.member_id,
+                        member_id: self.member_id,
                         peer_id,
                     });
                 }
@@ -121,8 +125,8 @@ impl Admission {
                         return Ok(provenance);
                     };
                     // Only founders that would refuse another directory of this member take part.
-                    let knowing = answers.iter().filter(|it| it.known_instance != 0);
-                    let knowing: Vec<u64> = knowing.map(|answer| answer.peer_id).collect();
+                    let knowing = answers.iter().filter(|it| it.known_instance.is_some());
+                    let knowing: Vec<MemberId> = knowing.map(|answer| answer.peer_id).collect();
                     attempts += 1;
                     let started = clock::now();
                     let founders_count = application.voters.len() + 1;

@@ -3,6 +3,8 @@
 
 use std::{collections::BTreeMap, sync::Mutex};
 
+use quorate_ids::MemberId;
+
 /// Message of the error for callers of another cluster.
 pub const OTHER_CLUSTER: &str = "cluster ID mismatch";
 
@@ -14,14 +16,14 @@ const PEERS_MAX: usize = 1024;
 
 /// The peers of one member. Only changes are logged.
 pub struct Contacts {
-    member_id: u64,
+    member_id: MemberId,
     /// Whether each peer accepted this member at the last contact.
-    accepted: Mutex<BTreeMap<u64, bool>>,
+    accepted: Mutex<BTreeMap<MemberId, bool>>,
 }
 
 impl Contacts {
     /// `member_id` is this member's own.
-    pub fn new(member_id: u64) -> Self {
+    pub fn new(member_id: MemberId) -> Self {
         let accepted = Mutex::default();
         Self {
             member_id,
@@ -30,7 +32,7 @@ impl Contacts {
     }
 
     /// A member of the same cluster has answered or called.
-    pub fn established(&self, peer_id: u64) {
+    pub fn established(&self, peer_id: MemberId) {
         if self.is_news(peer_id, true) {
             tracing::info!(
                 "local-member-id" = format!("{:x}", self.member_id),
@@ -41,7 +43,7 @@ impl Contacts {
     }
 
     /// A call has failed for this `reason`. etcd has no origins, so scripts know only one mismatch.
-    pub fn failed(&self, peer_id: u64, reason: &str) {
+    pub fn failed(&self, peer_id: MemberId, reason: &str) {
         if [OTHER_CLUSTER, OTHER_ORIGIN].contains(&reason) && self.is_news(peer_id, false) {
             tracing::warn!(
                 "remote-peer-id" = format!("{peer_id:x}"),
@@ -52,7 +54,7 @@ impl Contacts {
         }
     }
 
-    fn is_news(&self, peer_id: u64, is_accepted: bool) -> bool {
+    fn is_news(&self, peer_id: MemberId, is_accepted: bool) -> bool {
         let mut accepted = self.accepted.lock().expect("no holder of this lock panics");
         if accepted.len() >= PEERS_MAX {
             accepted.clear();

@@ -1,6 +1,7 @@
 //! Decides from the peers' answers whether a member with an empty data directory is admitted.
 
 use quorate_core::members::majority;
+use quorate_ids::{DirectoryId, MemberId};
 
 use super::Answer;
 
@@ -9,7 +10,7 @@ pub(super) enum Decision {
     /// The cluster, or a majority of its founders, has recorded this member's instance.
     LetIn,
     /// This peer has recorded another instance.
-    Refused { peer_id: u64 },
+    Refused { peer_id: MemberId },
     /// No peer has recorded another instance: ask the peers to record this one.
     Introduce,
     /// Ask again later, for this reason.
@@ -22,7 +23,7 @@ pub(super) const NO_LEADER: &str = "the cluster has no leader that can admit it"
 /// Decides for a member with this instance. `peer_count` is the number of peers of which more than
 /// half have to answer.
 pub(super) fn decide(
-    instance: u64,
+    instance: DirectoryId,
     peer_count: usize,
     may_found: bool,
     answers: &[Answer],
@@ -31,7 +32,7 @@ pub(super) fn decide(
     if let Some(Answer { peer_id, .. }) = answers.iter().find(knows_another) {
         return Decision::Refused { peer_id: *peer_id };
     }
-    let knows = |answer: &&Answer| answer.known_instance == instance;
+    let knows = |answer: &&Answer| answer.known_instance == Some(instance);
     let mut cluster = answers.iter().filter(|answer| !answer.is_founding);
     if cluster.clone().any(|answer| knows(&answer)) {
         return Decision::LetIn;
@@ -65,11 +66,11 @@ mod tests {
 
     use super::*;
 
-    const OWN: u64 = 7;
+    const OWN: DirectoryId = DirectoryId(7);
 
-    fn answer(peer_id: u64, is_founding: bool, known_instance: u64) -> Answer {
+    fn answer(peer_id: u64, is_founding: bool, known_instance: Option<DirectoryId>) -> Answer {
         Answer {
-            peer_id,
+            peer_id: MemberId(peer_id),
             provenance: Provenance::Missing,
             is_founding,
             known_instance,
@@ -83,8 +84,8 @@ mod tests {
 
     #[test]
     fn a_majority_of_new_members_founds_the_cluster() {
-        let new = |peer_id| answer(peer_id, true, 0);
-        let noted = |peer_id| answer(peer_id, true, OWN);
+        let new = |peer_id| answer(peer_id, true, None);
+        let noted = |peer_id| answer(peer_id, true, Some(OWN));
         for (peer_count, peers) in [(0, 0), (1, 1), (2, 1), (3, 2), (4, 2)] {
             let before: Vec<_> = (0..peers).map(new).collect();
             let after: Vec<_> = (0..peers).map(noted).collect();
@@ -105,9 +106,9 @@ mod tests {
 
     #[test]
     fn the_answer_of_an_existing_cluster_is_decisive() {
-        let founder = answer(1, true, OWN);
-        let unsure = answer(2, false, 0);
-        let sure = answer(2, false, OWN);
+        let founder = answer(1, true, Some(OWN));
+        let unsure = answer(2, false, None);
+        let sure = answer(2, false, Some(OWN));
         for may_found in [true, false] {
             let decision = decide(OWN, 2, may_found, &[founder, unsure]);
             assert_eq!(decision, Decision::Introduce);
@@ -121,8 +122,13 @@ mod tests {
     #[test]
     fn one_peer_with_another_instance_refuses_the_member() {
         for is_founding in [true, false] {
-            let answers = [answer(1, false, OWN), answer(2, is_founding, 8)];
-            let refused = Decision::Refused { peer_id: 2 };
+            let answers = [
+                answer(1, false, Some(OWN)),
+                answer(2, is_founding, Some(DirectoryId(8))),
+            ];
+            let refused = Decision::Refused {
+                peer_id: MemberId(2),
+            };
             assert_eq!(decide(OWN, 2, true, &answers), refused);
         }
     }

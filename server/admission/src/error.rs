@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_ids::MemberId;
 use quorate_replication::peers::MEMBER_REMOVED;
 use quorate_storage::Progress;
 
@@ -21,7 +22,7 @@ pub enum AdmissionError {
     )]
     OthersAreRunning {
         /// A running member.
-        peer_id: u64,
+        peer_id: MemberId,
     },
     /// The member has no data with which it could continue alone.
     #[error(
@@ -70,9 +71,9 @@ pub enum AdmissionError {
     )]
     Replaced {
         /// The member that does not start.
-        member_id: u64,
+        member_id: MemberId,
         /// The peer with the recorded instance.
-        peer_id: u64,
+        peer_id: MemberId,
     },
     /// The data directory is older than what the member has acknowledged.
     #[error(
@@ -85,9 +86,9 @@ pub enum AdmissionError {
     )]
     OutOfDate {
         /// The member that does not start.
-        member_id: u64,
+        member_id: MemberId,
         /// The peer that has received the acknowledgement.
-        peer_id: u64,
+        peer_id: MemberId,
         /// The progress in the directory.
         found: Progress,
         /// The progress that the member has acknowledged.
@@ -110,6 +111,7 @@ impl fmt::Display for Shown<'_> {
 
 #[cfg(test)]
 mod tests {
+    use quorate_ids::Term;
     use quorate_storage::LogPosition;
 
     use super::*;
@@ -117,12 +119,12 @@ mod tests {
     #[test]
     fn the_message_contains_terms_and_indexes() {
         let at = |term, index| Progress {
-            term,
+            term: Term(term),
             last: Some(LogPosition { term, index }),
         };
         let refused = AdmissionError::OutOfDate {
-            member_id: 0x8211,
-            peer_id: 0x8212,
+            member_id: MemberId(0x8211),
+            peer_id: MemberId(0x8212),
             found: at(2, 99),
             acknowledged: at(2, 199),
         };

@@ -31,6 +31,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_core::{command::MemberAttributes, members::Members, probe};
+use quorate_ids::{DirectoryId, MemberId, Term};
 use quorate_node::Node;
 use quorate_proto::peer;
 use quorate_replication::peers::{Claim, Peers};
@@ -72,6 +73,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Admits this member to the cluster, and answers the introductions of others.
 pub struct Admission {
+    member_id: MemberId,
+    directory_id: DirectoryId,
     directory: Mutex<Directory>,
     /// Whether the member was already admitted, so that its directory is not empty.
     is_member: bool,
@@ -93,6 +96,8 @@ impl Admission {
         peers: Arc<Peers>,
     ) -> Arc<Self> {
         Arc::new(Self {
+            member_id: MemberId(attributes.member_id),
+            directory_id: DirectoryId(attributes.instance),
             is_member: directory.identity().is_member,
             directory: Mutex::new(directory),
             introduction: peer::IntroduceRequest {
@@ -103,16 +108,16 @@ impl Admission {
                 note: false,
             },
             peers,
-            contacts: Contacts::new(attributes.member_id),
+            contacts: Contacts::new(MemberId(attributes.member_id)),
             takes_part: Signal::new(),
             displaced: Signal::new(),
         })
     }
 
     /// Returns the ids of all other members.
-    fn others(&self) -> Vec<u64> {
+    fn others(&self) -> Vec<MemberId> {
         let mut ids = self.peers.ids();
-        ids.retain(|id| *id != self.introduction.member_id);
+        ids.retain(|id| *id != self.member_id);
         ids
     }
 
@@ -147,7 +152,7 @@ impl Admission {
         let caller = claim.provenance.unwrap_or(Provenance::Missing);
         let relation = origin::judge(own, caller);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
-        let is_excused = || claim.provenance.is_some() && Self::may_know(node, claim.member_id);
+        let is_excused = || claim.provenance.is_some() && Self::may_know(node, claim);
         match (relation, own, caller) {
             (Relation::Same, Provenance::Known(_), Provenance::Missing) if !is_excused() => {
                 Relation::Stranger
@@ -156,13 +161,13 @@ impl Admission {
         }
     }
 
-    /// Whether this ID can be that of a present or former member. One that asks to be added has 0.
-    fn may_know(node: Option<&Arc<Node>>, member_id: Option<u64>) -> bool {
-        let (Some(id), Some(node)) = (member_id, node) else {
-            return member_id.is_some();
+    /// Whether the caller can be a present or former member, or asks to be added.
+    fn may_know(node: Option<&Arc<Node>>, claim: Claim) -> bool {
+        let Some(id) = claim.member_id.map(MemberId::get) else {
+            return claim.is_applicant;
         };
         let is_listed = |members: &Members| members.get(id).is_some() || members.is_removed(id);
-        id == 0 || node.with_state(|state| is_listed(state.members()))
+        node.is_none_or(|node| node.with_state(|state| is_listed(state.members())))
     }
 
     /// Stores the provenance of this member, and uses it from then on.
@@ -198,7 +203,7 @@ impl Admission {
     /// Returns the answers that arrive within `patience`.
     async fn introduce(
         &self,
-        others: &[u64],
+        others: &[MemberId],
         request: &peer::IntroduceRequest,
         patience: Duration,
     ) -> Vec<Answer> {
@@ -240,23 +245,23 @@ impl Admission {
 /// The answer of a peer to an introduction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Answer {
-    peer_id: u64,
+    peer_id: MemberId,
     /// The origin of the peer's history.
     provenance: Provenance,
     /// Whether the peer has not received anything from a leader, so that its answer is not that of
     /// a cluster.
     is_founding: bool,
-    /// The recorded instance of the asking member; 0 if there is none, or if it cannot be
+    /// The recorded instance of the asking member, unless there is none, or it cannot be
     /// determined.
-    known_instance: u64,
+    known_instance: Option<DirectoryId>,
     /// The progress that the asking member has acknowledged to the peer.
     acknowledged: Progress,
 }
 
 impl Answer {
     /// Whether the peer has recorded another directory of the asking member.
-    fn knows_another_than(&self, instance: u64) -> bool {
-        ![0, instance].contains(&self.known_instance)
+    fn knows_another_than(&self, instance: DirectoryId) -> bool {
+        self.known_instance.is_some_and(|known| known != instance)
     }
 }
 
@@ -266,7 +271,7 @@ fn acknowledged(answer: &peer::IntroduceResponse) -> Progress {
         term: last.term,
         index: last.index,
     });
-    let term = answer.term;
+    let term = Term(answer.term);
     Progress { term, last }
 }
 
@@ -277,7 +282,7 @@ fn random_nonce() -> io::Result<u64> {
 
 async fn introduce(
     admission: &Admission,
-    peer_id: u64,
+    peer_id: MemberId,
     request: &peer::IntroduceRequest,
     patience: Duration,
 ) -> Option<Answer> {
@@ -294,14 +299,14 @@ async fn introduce(
                 peer_id,
                 provenance: answer.origin.parse().ok()?,
                 is_founding: answer.is_founding,
-                known_instance: answer.known_instance,
+                known_instance: DirectoryId::unless_zero(answer.known_instance),
                 acknowledged: acknowledged(&answer),
             })
         }
         Err(status) => {
             peers.failed(&status);
             contacts.failed(peer_id, status.message());
-            tracing::debug!(peer_id, %status, "cannot introduce this member to a peer");
+            tracing::debug!(peer_id = peer_id.get(), %status, "cannot introduce this member to a peer");
             None
         }
     }

@@ -41,6 +41,7 @@
 //!   directory, unless that one had introduced itself to it. If such founders and empty ones are a
 //!   majority and reach no other member, they continue the origin with an empty log.
 
+use quorate_ids::DirectoryId;
 use quorate_storage::{InitialData, Origin, Provenance};
 
 use super::Answer;
@@ -112,7 +113,7 @@ pub(super) fn may_join(data: InitialData, peer: Provenance) -> bool {
 /// The reason why the member has to wait.
 pub(super) fn select(
     own: Provenance,
-    instance: u64,
+    instance: DirectoryId,
     answers: &[Answer],
 ) -> Result<(Provenance, Vec<Answer>), &'static str> {
     let Provenance::Undecided(data) = own else {
@@ -146,9 +147,11 @@ pub(super) fn select(
 mod tests {
     use quorate_storage::Progress;
 
+    use quorate_ids::MemberId;
+
     use super::*;
 
-    const OWN: u64 = 7;
+    const OWN: DirectoryId = DirectoryId(7);
 
     fn provenance(text: &str) -> Provenance {
         text.parse().unwrap()
@@ -186,15 +189,15 @@ mod tests {
     /// of the peers that count.
     fn selected(own: &str, peers: &[&str]) -> Result<(String, Vec<u64>), &'static str> {
         let answer = |(peer_id, text): (u64, &&str)| Answer {
-            peer_id,
+            peer_id: MemberId(peer_id),
             provenance: provenance(text.trim_end_matches('!')),
             is_founding: false,
-            known_instance: if text.ends_with('!') { OWN + 1 } else { 0 },
+            known_instance: text.ends_with('!').then_some(DirectoryId(8)),
             acknowledged: Progress::default(),
         };
         let answers: Vec<Answer> = (1..).zip(peers).map(answer).collect();
         let (found, counted) = select(provenance(own), OWN, &answers)?;
-        let counted = counted.iter().map(|answer| answer.peer_id);
+        let counted = counted.iter().map(|answer| answer.peer_id.get());
         Ok((found.to_string().replace('0', ""), counted.collect()))
     }
 

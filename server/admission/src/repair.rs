@@ -18,6 +18,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_core::{StateMachine, Version, probe};
+use quorate_ids::{Index, MemberId};
 use quorate_node::Node;
 use quorate_proto::peer;
 use quorate_replication::{
@@ -199,7 +200,7 @@ impl Admission {
             match prepared.unwrap_or_else(silent) {
                 Ok(answer) => {
                     index = answer.get_ref().index;
-                    match fetcher.fetch(helper, index).await {
+                    match fetcher.fetch(helper, Index(index)).await {
                         Ok(()) => return Ok(()),
                         Err(status) if status.code() == Code::FailedPrecondition => {}
                         Err(status) => {
@@ -227,8 +228,8 @@ impl Admission {
         node: &Node,
         request: peer::RepairRequest,
     ) -> Result<peer::RepairResponse, Status> {
-        let mut index = request.index;
-        if index == 0 {
+        let mut index = Index(request.index);
+        if index == Index(0) {
             let member = request.member;
             let member = member.ok_or_else(|| Status::invalid_argument("missing member"))?;
             let committed = node.propose_attributes(attributes(member)).await;
@@ -239,7 +240,7 @@ impl Admission {
             return Err(Status::unavailable("a member has not caught up"));
         }
         node.start_checkpoint_for(index).await;
-        Ok(peer::RepairResponse { index })
+        Ok(peer::RepairResponse { index: index.get() })
     }
 
     /// Stores what a repair needs, as soon as no member can return to a release that would not update it.
@@ -272,8 +273,12 @@ impl Admission {
 }
 
 /// Returns a URL of each other member, if the cluster version allows repairs.
-fn peer_urls(state: &StateMachine, own_id: u64) -> Option<BTreeMap<u64, String>> {
-    let others = state.members().iter().filter(|member| member.id != own_id);
-    let urls = others.filter_map(|member| Some((member.id, member.peer_urls.first()?.clone())));
+fn peer_urls(state: &StateMachine, own_id: MemberId) -> Option<BTreeMap<MemberId, String>> {
+    let others = state
+        .members()
+        .iter()
+        .filter(|member| member.id != own_id.get());
+    let urls =
+        others.filter_map(|member| Some((MemberId(member.id), member.peer_urls.first()?.clone())));
     (state.cluster_version() >= Some(Version::LOG_REPAIR)).then(|| urls.collect())
 }

@@ -22,6 +22,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_ids::MemberId;
 use quorate_node::Node;
 use quorate_runtime::clock;
 use quorate_storage::Progress;
@@ -43,7 +44,7 @@ const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The peers that have not answered yet.
-pub struct PendingPeers(Vec<u64>);
+pub struct PendingPeers(Vec<MemberId>);
 
 impl Admission {
     /// Asks all peers whether this member, with `progress` on its disk, is complete. Waits no
@@ -138,8 +139,8 @@ impl Admission {
     }
 
     fn judge(&self, answer: &Answer, found: Progress) -> Result<(), AdmissionError> {
-        let (member_id, peer_id) = (self.introduction.member_id, answer.peer_id);
-        if answer.knows_another_than(self.introduction.instance) {
+        let (member_id, peer_id) = (self.member_id, answer.peer_id);
+        if answer.knows_another_than(self.directory_id) {
             return Err(AdmissionError::Replaced { member_id, peer_id });
         }
         if found < answer.acknowledged {

@@ -2,6 +2,7 @@
 
 use quorate_config::ids;
 use quorate_core::members::{Member, MemberChange, Members, Rules};
+use quorate_ids::MemberId;
 use quorate_net::url::Url;
 use quorate_proto::etcdserverpb::{
     self as pb, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
@@ -48,7 +49,7 @@ impl Cluster for ClusterService {
         let peer_urls = check_urls(&request.get_ref().peer_ur_ls)?;
         permission::admin(&self.context, &caller).await?;
         let MemberAddRequest { is_learner, .. } = request.into_inner();
-        let id = self.new_member_id(&peer_urls);
+        let id = self.new_member_id(&peer_urls).get();
         let change = MemberChange::Add {
             id,
             peer_urls: peer_urls.iter().map(ToString::to_string).collect(),
@@ -126,7 +127,7 @@ impl ClusterService {
 
     /// Returns the ID of a new member. etcd uses the time instead of the log index. Since an ID is
     /// never used again, a member that was removed could not be added again within a second.
-    fn new_member_id(&self, peer_urls: &[Url]) -> u64 {
+    fn new_member_id(&self, peer_urls: &[Url]) -> MemberId {
         let index = self.context.node.with_state(|state| state.applied_index());
         ids::member_id(peer_urls, &index.to_string())
     }

@@ -11,6 +11,7 @@ use quorate_core::{
     response::RangeResponse,
     values::{self, Load, ReadError},
 };
+use quorate_ids::Index;
 use quorate_node::{Node, NodeError};
 use quorate_proto::etcdserverpb::ResponseHeader;
 use quorate_runtime::Signal;
@@ -32,10 +33,10 @@ impl Context {
     /// Returns the header of a response with this revision (docs/etcd/api.md §1.1).
     pub(super) fn header(&self, revision: i64) -> ResponseHeader {
         ResponseHeader {
-            cluster_id: self.node.cluster_id(),
-            member_id: self.node.member_id(),
+            cluster_id: self.node.cluster_id().get(),
+            member_id: self.node.member_id().get(),
             revision,
-            raft_term: self.node.term(),
+            raft_term: self.node.term().get(),
         }
     }
 
@@ -97,7 +98,7 @@ impl Context {
         // answered has been applied after a read barrier.
         tokio::select! {
             biased;
-            () = self.node.applied(token.index) => {}
+            () = self.node.applied(Index(token.index)) => {}
             passed = self.node.read_barrier() => passed.ok()?,
         }
         let user = tokens.user(token);

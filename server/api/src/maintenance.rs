@@ -1,6 +1,7 @@
 //! The Maintenance service.
 
 use quorate_config::version::ETCD_VERSION;
+use quorate_ids::MemberId;
 use quorate_node::NodeError;
 use quorate_proto::etcdserverpb::{
     AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, DowngradeRequest,
@@ -49,10 +50,10 @@ impl Maintenance for MaintenanceService {
             header: Some(self.0.header_now()),
             version: ETCD_VERSION.to_owned(),
             db_size: signed(shown_size(status.db_size_bytes)),
-            leader: status.leader.unwrap_or(0),
-            raft_index: status.committed_index,
-            raft_term: status.term,
-            raft_applied_index: status.applied_index,
+            leader: MemberId::or_zero(status.leader),
+            raft_index: status.committed_index.get(),
+            raft_term: status.term.get(),
+            raft_applied_index: status.applied_index.get(),
             errors,
             // Free space in files is reclaimed by itself, and does not count.
             db_size_in_use: signed(shown_size(status.db_size_bytes)),
@@ -85,7 +86,7 @@ impl Maintenance for MaintenanceService {
         stages::begin("transferring leadership");
         self.0
             .node
-            .transfer_leader(target)
+            .transfer_leader(MemberId(target))
             .await
             .map_err(ApiError::from)?;
         Ok(Response::new(MoveLeaderResponse { header: None }))

@@ -2,6 +2,7 @@
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
+use quorate_ids::MemberId;
 use quorate_node::{Node, NodeError};
 use quorate_runtime::clock;
 use tonic::{Request, metadata::MetadataMap};
@@ -34,7 +35,7 @@ pub(super) fn check_at_learner<T>(
 
 fn check_values(
     metadata: &MetadataMap,
-    leader: impl FnOnce() -> Option<u64>,
+    leader: impl FnOnce() -> Option<MemberId>,
 ) -> Result<(), ApiError> {
     let version = metadata.get("client-api-version");
     if version.is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
@@ -108,7 +109,7 @@ mod tests {
             check_values(&required, || None),
             Err(NodeError::NoLeader.into())
         );
-        assert_eq!(check_values(&required, || Some(1)), Ok(()));
+        assert_eq!(check_values(&required, || Some(MemberId(1))), Ok(()));
         assert_eq!(check_values(&metadata("hasleader", b"1"), || None), Ok(()));
         assert_eq!(check_values(&MetadataMap::new(), || None), Ok(()));
     }

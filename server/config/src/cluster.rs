@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_ids::{ClusterId, MemberId};
 use quorate_net::url::{Url, UrlError};
 
 use super::Discovery;
@@ -37,9 +38,9 @@ pub struct InitialCluster {
     /// Whether the cluster is formed or joined.
     pub state: ClusterState,
     /// ID of the cluster if it is formed by these members.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// ID of this member, which is one of `members`.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// All members, sorted by ID.
     pub members: Vec<InitialMember>,
 }
@@ -48,7 +49,7 @@ pub struct InitialCluster {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialMember {
     /// Derived from the peer URLs and the cluster token.
-    pub id: u64,
+    pub id: MemberId,
     /// Name of the member.
     pub name: String,
     /// URLs for connections from other members; sorted, never empty.

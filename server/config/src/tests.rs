@@ -1,3 +1,5 @@
+use quorate_ids::{ClusterId, MemberId};
+
 use super::*;
 
 fn config(flags: &str) -> Config {
@@ -47,8 +49,11 @@ fn default_is_a_single_member_on_localhost() {
     assert_eq!(config.election_timeout, Duration::from_secs(1));
     assert_eq!(config.quota_bytes, Some(2 << 30));
     assert_eq!(config.snapshot_count, None);
-    assert_eq!(cluster(&config).cluster_id, 0xcdf8_1819_4e3a_8c32);
-    assert_eq!(cluster(&config).member_id, 0x8e9e_05c5_2164_694d);
+    assert_eq!(
+        cluster(&config).cluster_id,
+        ClusterId(0xcdf8_1819_4e3a_8c32)
+    );
+    assert_eq!(cluster(&config).member_id, MemberId(0x8e9e_05c5_2164_694d));
     assert_eq!(cluster(&config).members.len(), 1);
 }
 
@@ -61,7 +66,7 @@ fn name_determines_data_directory_and_only_member() {
         texts(&cluster(&config).own().peer_urls),
         ["http://127.0.0.1:33380"]
     );
-    assert_eq!(cluster(&config).member_id, 0x5c76_a90a_e78b_cee7);
+    assert_eq!(cluster(&config).member_id, MemberId(0x5c76_a90a_e78b_cee7));
 }
 
 #[test]
@@ -79,9 +84,9 @@ fn all_members_derive_the_same_ids() {
         0x91bc_3c39_8fb3_c146,
         0xfd42_2379_fda5_0e48,
     ];
-    assert_eq!(clusters.clone().map(|cluster| cluster.member_id), ids);
+    assert_eq!(clusters.clone().map(|cluster| cluster.member_id.get()), ids);
     for cluster in &clusters {
-        assert_eq!(cluster.cluster_id, 0xef37_ad9d_c622_a7c4);
+        assert_eq!(cluster.cluster_id, ClusterId(0xef37_ad9d_c622_a7c4));
         assert_eq!(cluster.members, clusters[0].members);
     }
 }
@@ -93,7 +98,7 @@ fn member_can_have_several_peer_urls() {
          --initial-cluster a=http://127.0.0.1:33381,a=http://127.0.0.1:33380 \
          --initial-cluster-token tok-2",
     );
-    assert_eq!(cluster(&config).member_id, 0x2196_adc8_e3db_5a19);
+    assert_eq!(cluster(&config).member_id, MemberId(0x2196_adc8_e3db_5a19));
     assert_eq!(
         texts(&cluster(&config).own().peer_urls),
         ["http://127.0.0.1:33380", "http://127.0.0.1:33381"]

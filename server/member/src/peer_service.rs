@@ -10,6 +10,7 @@ use std::{
 use futures_util::Stream;
 use quorate_admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN, Relation};
 use quorate_core::{Version, kv::LeaseId};
+use quorate_ids::ClusterId;
 use quorate_node::{Node, PeerCalls};
 use quorate_proto::{
     insight::{ReportRequest, ReportResponse},
@@ -44,7 +45,7 @@ const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earli
 pub(crate) struct PeerService {
     admission: Arc<Admission>,
     stage: Stage,
-    cluster_id: u64,
+    cluster_id: ClusterId,
     /// The newest cluster version that this member supports.
     version: Version,
     next_warning: Mutex<Instant>,
@@ -52,7 +53,7 @@ pub(crate) struct PeerService {
 
 /// Creates the service. Until the member takes part in the cluster, it only answers introductions.
 pub(crate) fn service(
-    cluster_id: u64,
+    cluster_id: ClusterId,
     version: Version,
     admission: Arc<Admission>,
     stage: Stage,
@@ -87,7 +88,7 @@ impl PeerService {
             node.with_state(|state| {
                 claim
                     .member_id
-                    .is_some_and(|id| state.members().is_removed(id))
+                    .is_some_and(|id| state.members().is_removed(id.get()))
             })
         };
         if may_be_removed && self.stage.any_node().is_some_and(is_removed) {
@@ -120,11 +121,11 @@ impl PeerService {
             return;
         }
         *next = clock::now() + MISMATCH_WARNING_INTERVAL;
-        let text = |id: u64| format!("{id:x}");
+
         tracing::warn!(
-            local_cluster_id = text(self.cluster_id),
-            remote_cluster_id = claim.cluster_id.map(text),
-            remote_member_id = claim.member_id.map(text),
+            local_cluster_id = format!("{:x}", self.cluster_id),
+            remote_cluster_id = claim.cluster_id.map(|id| format!("{id:x}")),
+            remote_member_id = claim.member_id.map(|id| format!("{id:x}")),
             local_origin = %self.admission.provenance(),
             remote_origin = %claim.provenance.unwrap_or(Provenance::Missing),
             "{message}"
@@ -244,7 +245,9 @@ impl peer_server::Peer for PeerService {
         request: Request<peer::ReadIndexRequest>,
     ) -> Result<Response<peer::ReadIndexResponse>, Status> {
         let index = self.node(&request)?.read_index(request.get_ref()).await?;
-        Ok(Response::new(peer::ReadIndexResponse { index }))
+        Ok(Response::new(peer::ReadIndexResponse {
+            index: index.get(),
+        }))
     }
 
     async fn lease_keep_alive(

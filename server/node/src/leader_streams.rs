@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures_util::{Stream, stream};
+use quorate_ids::MemberId;
 use quorate_replication::peers::{PeerClient, Peers};
 use quorate_runtime::task;
 use tokio::sync::mpsc::{self, error::TrySendError};
@@ -39,7 +40,7 @@ pub(super) trait Call: Send + Sync + 'static {
 /// The open streams of one method, by leader.
 pub(super) struct LeaderStreams<C: Call> {
     peers: Arc<Peers>,
-    streams: Mutex<BTreeMap<u64, Arc<LeaderStream<C>>>>,
+    streams: Mutex<BTreeMap<MemberId, Arc<LeaderStream<C>>>>,
 }
 
 /// The sending side of one stream.
@@ -57,7 +58,7 @@ impl<C: Call> LeaderStreams<C> {
     }
 
     /// Returns the stream to `leader`. If there is none, or it has broken, opens one for `call`.
-    pub(super) fn to(&self, leader: u64, call: impl FnOnce() -> C) -> Arc<LeaderStream<C>> {
+    pub(super) fn to(&self, leader: MemberId, call: impl FnOnce() -> C) -> Arc<LeaderStream<C>> {
         debug_assert_ne!(leader, self.peers.member_id(), "a leader forwards nothing");
         let mut streams = lock(&self.streams);
         if let Some(stream) = streams.get(&leader).filter(|it| !it.queue.is_closed()) {
@@ -93,7 +94,7 @@ impl<C: Call> LeaderStream<C> {
 /// Runs one stream until it breaks.
 async fn run<C: Call>(
     call: Arc<C>,
-    leader: u64,
+    leader: MemberId,
     peer: Option<PeerClient>,
     receiver: mpsc::Receiver<C::Request>,
 ) {
@@ -109,7 +110,9 @@ async fn run<C: Call>(
                     call.receive(response);
                 }
             }
-            Err(status) => tracing::debug!(leader, %status, "cannot forward {}", C::NAME),
+            Err(status) => {
+                tracing::debug!(leader = leader.get(), %status, "cannot forward {}", C::NAME)
+            }
         }
     }
     let mut queue = lock(&queue);

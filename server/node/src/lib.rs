@@ -31,6 +31,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_auth::Auth;
 use quorate_core::{Command, Response, StateMachine, View, auth::Author, kv::LeaseId};
+use quorate_ids::{ClusterId, Index, MemberId, Term};
 use quorate_replication::{
     peers::Peers,
     raft::Consensus,
@@ -187,12 +188,12 @@ impl Node {
     }
 
     /// The cluster's id.
-    pub fn cluster_id(&self) -> u64 {
+    pub fn cluster_id(&self) -> ClusterId {
         self.options.cluster_id
     }
 
     /// This member's id.
-    pub fn member_id(&self) -> u64 {
+    pub fn member_id(&self) -> MemberId {
         self.options.member_id
     }
 
@@ -253,12 +254,12 @@ impl Node {
     }
 
     /// The current term.
-    pub fn term(&self) -> u64 {
+    pub fn term(&self) -> Term {
         self.consensus.leadership().term
     }
 
     /// Returns the current leader, if there is one.
-    pub fn leader(&self) -> Option<u64> {
+    pub fn leader(&self) -> Option<MemberId> {
         self.consensus.leadership().leader
     }
 
@@ -345,7 +346,7 @@ impl Node {
     }
 
     /// Waits until this member has applied `index`, or the server stops.
-    pub async fn applied(&self, index: u64) {
+    pub async fn applied(&self, index: Index) {
         self.replica.applied_index.reached(index).await;
     }
 
@@ -434,7 +435,7 @@ impl Node {
 
     /// Starts a checkpoint that contains `index`, unless there is one. Has no effect while another one is
     /// being written, or before the entry is applied.
-    pub async fn start_checkpoint_for(&self, index: u64) {
+    pub async fn start_checkpoint_for(&self, index: Index) {
         self.checkpoints.start_for(index).await;
     }
 
@@ -442,7 +443,7 @@ impl Node {
     pub fn status(&self) -> Status {
         let leadership = self.consensus.leadership();
         let (applied_index, db_size_bytes) =
-            self.with_state(|state| (state.applied_index(), state.size_bytes()));
+            self.with_state(|state| (Index(state.applied_index()), state.size_bytes()));
         Status {
             leader: leadership.leader,
             term: leadership.term,

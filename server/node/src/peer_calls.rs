@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt as _};
 use quorate_core::{codec::decode_command, kv::LeaseId};
+use quorate_ids::{ClusterId, Index, MemberId, Term};
 use quorate_proto::peer::{self, KeepAliveRequest, KeepAliveResponse};
 use quorate_replication::{
     raft::{Consensus, NotAccepted},
@@ -30,7 +31,7 @@ pub struct PeerCalls {
     pub(super) corruption_check: Arc<CorruptionCheck>,
     pub(super) comparison: Arc<Comparison>,
     pub(super) reconfiguration: Arc<Reconfiguration>,
-    pub(super) cluster_id: u64,
+    pub(super) cluster_id: ClusterId,
 }
 
 impl PeerCalls {
@@ -63,20 +64,20 @@ impl PeerCalls {
                         let _ = refusals.send(Ok(peer::ProposalRefused { request_id }));
                     }
                 };
-                log.append(request_id, term, command, refuse).await;
+                log.append(request_id, Term(term), command, refuse).await;
             }
         });
         futures_util::stream::poll_fn(move |cx| refused.poll_recv(cx))
     }
 
     /// Returns the index that a follower must have applied before a linearizable read.
-    pub async fn read_index(&self, request: &peer::ReadIndexRequest) -> Result<u64, Status> {
+    pub async fn read_index(&self, request: &peer::ReadIndexRequest) -> Result<Index, Status> {
         if self.consensus.leadership().leader != Some(self.consensus.member_id()) {
             return Err(Status::failed_precondition("not leader"));
         }
         let confirmed = self
             .consensus
-            .read_index_with(request.member_id, request.term);
+            .read_index_with(MemberId(request.member_id), Term(request.term));
         if let Some(index) = confirmed.await {
             return Ok(index);
         }
@@ -121,7 +122,7 @@ impl PeerCalls {
     pub async fn members(&self) -> Result<peer::MembersResponse, Status> {
         let members = self.reconfiguration.members(&self.reads).await;
         let members = members.map_err(|error| Status::unavailable(error.to_string()))?;
-        Ok(changes::to_wire(self.cluster_id, &members))
+        Ok(changes::to_wire(Some(self.cluster_id), &members))
     }
 
     /// Returns the hash of the keys at a revision, to be compared with that of another member.

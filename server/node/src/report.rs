@@ -8,6 +8,7 @@ use std::{
 use quorate_config::version::{ETCD_VERSION, QUORATE_VERSION};
 use quorate_core::{View, alarm::AlarmKind};
 use quorate_doctor::{Answer, NoReport};
+use quorate_ids::MemberId;
 use quorate_proto::{
     etcdserverpb::ResponseHeader,
     insight::{
@@ -41,14 +42,14 @@ impl Node {
         });
         ReportResponse {
             header: Some(ResponseHeader {
-                cluster_id: self.cluster_id(),
-                member_id: self.member_id(),
+                cluster_id: self.cluster_id().get(),
+                member_id: self.member_id().get(),
                 revision: view.revision(),
-                raft_term: status.term,
+                raft_term: status.term.get(),
             }),
-            leader: status.leader.unwrap_or(0),
-            committed_index: status.committed_index,
-            applied_index: status.applied_index,
+            leader: MemberId::or_zero(status.leader),
+            committed_index: status.committed_index.get(),
+            applied_index: status.applied_index.get(),
             size_bytes: status.db_size_bytes,
             quota_bytes: status.quota_bytes.unwrap_or(0),
             alarms: alarms.collect::<Vec<_>>(),
@@ -126,11 +127,11 @@ impl Node {
             is_learner: !member.is_voter(),
             ..Member::default()
         });
-        let ask = |id, hash_revision| self.report_of(id, hash_revision);
+        let ask = |id, hash_revision| self.report_of(MemberId(id), hash_revision);
         quorate_doctor::examine(members.collect(), compares_hashes, ask).await
     }
 
-    async fn report_of(&self, id: u64, hash_revision: i64) -> Answer {
+    async fn report_of(&self, id: MemberId, hash_revision: i64) -> Answer {
         if id == self.member_id() {
             return Ok(self.report(hash_revision).await);
         }

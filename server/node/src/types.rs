@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_config::Retention;
 use quorate_core::Error;
+use quorate_ids::{ClusterId, Index, MemberId, Term};
 use quorate_runtime::clock::Instant;
 use quorate_storage::{Log, Space, Unreadable};
 use quorate_tls::Tls;
@@ -86,9 +87,9 @@ pub struct NodeOptions {
     /// How often the leader compares the keys of all members. `None` disables this.
     pub corruption_check_interval: Option<Duration>,
     /// Cluster id.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// Id of this member.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// Limits of client requests.
     pub limits: RequestLimits,
     /// A checkpoint is started when the log has grown since the last one by this many bytes, or by
@@ -104,7 +105,7 @@ pub struct NodeOptions {
     pub state_memory_bytes_max: u64,
     /// The cluster version is not raised to [`Version::VALUE_FILES`](quorate_core::Version::VALUE_FILES)
     /// before this log index.
-    pub value_files_from_index: u64,
+    pub value_files_from_index: Index,
     /// The newest cluster version that this member supports.
     pub version: quorate_core::Version,
     /// Maximum number of keys that one step of physical compaction examines.
@@ -135,13 +136,13 @@ pub struct Surroundings {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Status {
     /// The leader, if known.
-    pub leader: Option<u64>,
+    pub leader: Option<MemberId>,
     /// The current term.
-    pub term: u64,
+    pub term: Term,
     /// Highest index known to be committed.
-    pub committed_index: u64,
+    pub committed_index: Index,
     /// Highest index that this member has applied.
-    pub applied_index: u64,
+    pub applied_index: Index,
     /// Size of the state, bytes.
     pub db_size_bytes: u64,
     /// The quota, bytes.

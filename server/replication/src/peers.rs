@@ -12,6 +12,7 @@ use std::{
 
 use http::uri::Authority;
 use quorate_core::members::Members;
+use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::peer::{peer_client, takeover_client::TakeoverClient};
 use quorate_runtime::Signal;
@@ -39,12 +40,18 @@ pub type Routes = BTreeMap<String, SocketAddr>;
 
 /// Clients for all other members.
 pub struct Peers {
+    member_id: MemberId,
+    dialer: Dialer,
+    clients: Mutex<BTreeMap<MemberId, PeerClient>>,
+    metrics: PeersMetrics,
+    removed: Signal,
+}
+
+/// Creates clients for peers.
+pub struct Dialer {
     caller: Caller,
     tls: Option<Arc<Tls>>,
     routes: Routes,
-    clients: Mutex<BTreeMap<u64, PeerClient>>,
-    metrics: PeersMetrics,
-    removed: Signal,
 }
 
 /// A connection to one peer. It is established when it is first used, and again after it was lost.
@@ -62,71 +69,28 @@ pub type PeerRpc = peer_client::PeerClient<InterceptedService<Channel, Caller>>;
 /// A client for the service with which members take over a cluster of etcd.
 pub type TakeoverRpc = TakeoverClient<InterceptedService<Channel, Caller>>;
 
-impl Peers {
-    /// Creates an empty set of clients for a member of this cluster. `tls` is needed for members
-    /// with `https://` URLs.
-    pub fn new(
-        cluster_id: u64,
-        member_id: u64,
+impl Dialer {
+    /// For a member that is not added yet. At first, it does not know its cluster either.
+    pub fn of_applicant(
+        cluster_id: Option<ClusterId>,
         provenance: Provenance,
         tls: Option<Arc<Tls>>,
     ) -> Self {
+        Self::new(Caller::new(cluster_id, None, provenance), tls)
+    }
+
+    fn new(caller: Caller, tls: Option<Arc<Tls>>) -> Self {
+        let routes = Routes::new();
         Self {
-            caller: Caller::new(cluster_id, member_id, provenance),
+            caller,
             tls,
-            routes: Routes::new(),
-            clients: Mutex::default(),
-            metrics: PeersMetrics::default(),
-            removed: Signal::new(),
-        }
-    }
-
-    /// Reaches the members with these URLs at other addresses, without TLS.
-    #[must_use]
-    pub fn with_routes(self, routes: Routes) -> Self {
-        Self { routes, ..self }
-    }
-
-    /// ID of this member.
-    pub fn member_id(&self) -> u64 {
-        self.caller.member_id()
-    }
-
-    /// What this member knows about the origin of its history.
-    pub fn provenance(&self) -> Provenance {
-        self.caller.provenance()
-    }
-
-    /// Sends another provenance with all further calls. It must be stored already.
-    pub fn set_provenance(&self, provenance: Provenance) {
-        self.caller.set_provenance(provenance);
-    }
-
-    /// Updates the clients after a change of the members. Calls in progress continue with the
-    /// previous URLs.
-    pub fn follow(&self, members: &Members) {
-        let mut clients = self.clients();
-        clients.retain(|id, _| members.get(*id).is_some());
-        for member in members.iter() {
-            let known = clients.get(&member.id);
-            if known.is_none_or(|known| *known.peer_urls != member.peer_urls) {
-                clients.insert(member.id, self.dial(&member.name, &member.peer_urls));
-            }
+            routes,
         }
     }
 
     /// Returns a client for a peer with these URLs.
     pub fn dial(&self, name: &str, peer_urls: &[String]) -> PeerClient {
         self.dial_with(name, peer_urls, channel_options())
-    }
-
-    /// Returns a client for the takeover of etcd. It tries to connect at least once in each `interval`.
-    pub fn dial_for_takeover(&self, peer_urls: &[String], interval: Duration) -> TakeoverRpc {
-        let options = ChannelOptions {
-            backoff_max: interval,
-            ..channel_options()
-        };
-        TakeoverRpc::new(self.dial_with("", peer_urls, options).service())
     }
 
     fn dial_with(&self, name: &str, peer_urls: &[String], options: ChannelOptions) -> PeerClient {
@@ -141,10 +105,82 @@ impl Peers {
             caller: self.caller.clone(),
         }
     }
+}
+
+impl Peers {
+    /// Creates an empty set of clients for a member of this cluster. `tls` is needed for members
+    /// with `https://` URLs.
+    pub fn new(
+        cluster_id: ClusterId,
+        member_id: MemberId,
+        provenance: Provenance,
+        tls: Option<Arc<Tls>>,
+    ) -> Self {
+        Self {
+            member_id,
+            dialer: Dialer::new(
+                Caller::new(Some(cluster_id), Some(member_id), provenance),
+                tls,
+            ),
+            clients: Mutex::default(),
+            metrics: PeersMetrics::default(),
+            removed: Signal::new(),
+        }
+    }
+
+    /// Reaches the members with these URLs at other addresses, without TLS.
+    #[must_use]
+    pub fn with_routes(mut self, routes: Routes) -> Self {
+        self.dialer.routes = routes;
+        self
+    }
+
+    /// ID of this member.
+    pub fn member_id(&self) -> MemberId {
+        self.member_id
+    }
+
+    /// What this member knows about the origin of its history.
+    pub fn provenance(&self) -> Provenance {
+        self.dialer.caller.provenance()
+    }
+
+    /// Sends another provenance with all further calls. It must be stored already.
+    pub fn set_provenance(&self, provenance: Provenance) {
+        self.dialer.caller.set_provenance(provenance);
+    }
+
+    /// Updates the clients after a change of the members. Calls in progress continue with the
+    /// previous URLs.
+    pub fn follow(&self, members: &Members) {
+        let mut clients = self.clients();
+        clients.retain(|id, _| members.get(id.get()).is_some());
+        for member in members.iter() {
+            let id = MemberId(member.id);
+            let known = clients.get(&id);
+            if known.is_none_or(|known| *known.peer_urls != member.peer_urls) {
+                clients.insert(id, self.dial(&member.name, &member.peer_urls));
+            }
+        }
+    }
+
+    /// Returns a client for a peer with these URLs.
+    pub fn dial(&self, name: &str, peer_urls: &[String]) -> PeerClient {
+        self.dialer.dial(name, peer_urls)
+    }
+
+    /// Returns a client for the takeover of etcd. It tries to connect at least once in each `interval`.
+    pub fn dial_for_takeover(&self, peer_urls: &[String], interval: Duration) -> TakeoverRpc {
+        let options = ChannelOptions {
+            backoff_max: interval,
+            ..channel_options()
+        };
+        TakeoverRpc::new(self.dialer.dial_with("", peer_urls, options).service())
+    }
 
     /// Notices whether this member was removed. The `members` must be committed.
     pub fn check_removal(&self, members: &Members) {
-        if members.is_removed(self.member_id()) {
+        if members.is_removed(self.member_id().get()) {
             self.removed.raise();
         }
     }
@@ -167,7 +203,7 @@ impl Peers {
     }
 
     /// Returns the ids of all known members.
-    pub fn ids(&self) -> Vec<u64> {
+    pub fn ids(&self) -> Vec<MemberId> {
         self.clients().keys().copied().collect()
     }
 
@@ -179,11 +215,11 @@ impl Peers {
     }
 
     /// Returns the client for a member if it is known.
-    pub fn get(&self, id: u64) -> Option<PeerClient> {
+    pub fn get(&self, id: MemberId) -> Option<PeerClient> {
         self.clients().get(&id).cloned()
     }
 
-    fn clients(&self) -> MutexGuard<'_, BTreeMap<u64, PeerClient>> {
+    fn clients(&self) -> MutexGuard<'_, BTreeMap<MemberId, PeerClient>> {
         self.clients
             .lock()
             .expect("no panic while this lock is held")

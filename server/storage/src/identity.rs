@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
+use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_runtime::disk::Disk;
 
 use super::{
@@ -54,9 +55,9 @@ const IDENTITY_BYTES_MAX: usize = 64 * 1024;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// ID of the member.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// ID of the cluster.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// Name of the member when the directory was created. Informative only; the name may change.
     pub name: String,
 }
@@ -68,13 +69,13 @@ pub struct Identity {
     pub owner: Owner,
     /// Random number of this directory, never 0. It differs from that of an earlier directory of
     /// the same member, which may have held votes that this one lacks.
-    pub instance: u64,
+    pub instance: DirectoryId,
     /// Whether the member has joined its cluster. Until then, it has not voted or stored any
     /// entries.
     pub is_member: bool,
     /// Instance numbers of the directories of members that founded the cluster together with this
     /// one. The replicated state may not contain them yet.
-    pub founders: BTreeMap<u64, u64>,
+    pub founders: BTreeMap<MemberId, DirectoryId>,
     /// Why another member refused this directory. If set, the member must never use it again.
     pub refused: Option<String>,
     /// Whether the member was removed from its cluster.
@@ -93,7 +94,7 @@ pub struct Identity {
     pub diverged: Option<String>,
     /// One peer URL for each other member, so that a repair can reach them. Empty until the member
     /// keeps a second copy of its Raft vote.
-    pub peers: BTreeMap<u64, String>,
+    pub peers: BTreeMap<MemberId, String>,
     /// The state of a repair that is not complete.
     pub repair: Option<Repair>,
 }
@@ -109,7 +110,7 @@ pub enum Repair {
 
 impl Identity {
     /// Sets the peers, except those that do not fit in the file.
-    pub(super) fn with_peers(self, peers: BTreeMap<u64, String>) -> Self {
+    pub(super) fn with_peers(self, peers: BTreeMap<MemberId, String>) -> Self {
         let fits = |url: &str| url.len() <= PEER_URL_BYTES_MAX && !url.contains(char::is_control);
         let peers = peers.into_iter().filter(|(_, url)| fits(url));
         let peers = peers.take(PEERS_MAX).collect();
@@ -152,18 +153,18 @@ impl Identity {
     pub(super) async fn claim(
         disk: &dyn Disk,
         owner: &Owner,
-        instance: u64,
+        instance: DirectoryId,
     ) -> Result<Self, StorageError> {
         let found = Self::load(disk).await?;
         if let Some(found) = found.filter(|found| found.is_member || found.is_of(owner)) {
             return found.check_not_refused(disk);
         }
-        let claimed = Self::new(owner.clone(), instance.max(1));
+        let claimed = Self::new(owner.clone(), instance.max(DirectoryId(1)));
         claimed.write(disk).await?;
         Ok(claimed)
     }
 
-    fn new(owner: Owner, instance: u64) -> Self {
+    fn new(owner: Owner, instance: DirectoryId) -> Self {
         Self {
             owner,
             instance,
@@ -261,11 +262,11 @@ impl<'a> Lines<'a> {
             is_member,
             ..Identity::new(
                 Owner {
-                    member_id,
-                    cluster_id,
+                    member_id: MemberId(member_id),
+                    cluster_id: ClusterId(cluster_id),
                     name,
                 },
-                instance,
+                DirectoryId(instance),
             )
         };
         for line in self.0 {
@@ -279,7 +280,7 @@ impl<'a> Lines<'a> {
                 ("peer", peer) => {
                     let (id, url) = peer.split_once(' ')?;
                     let id = u64::from_str_radix(id, 16).ok()?;
-                    identity.peers.insert(id, url.to_owned());
+                    identity.peers.insert(MemberId(id), url.to_owned());
                 }
                 ("diverged", cause) => identity.diverged = Some(cause.to_owned()),
                 ("refused", reason) => identity.refused = Some(reason.to_owned()),
@@ -288,7 +289,9 @@ impl<'a> Lines<'a> {
                 ("founder", founder) => {
                     let (id, instance) = founder.split_once(' ')?;
                     let number = |digits| u64::from_str_radix(digits, 16).ok();
-                    identity.founders.insert(number(id)?, number(instance)?);
+                    identity
+                        .founders
+                        .insert(MemberId(number(id)?), DirectoryId(number(instance)?));
                 }
                 _ => return None,
             }

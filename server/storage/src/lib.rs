@@ -9,6 +9,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use quorate_ids::{DirectoryId, MemberId};
 use quorate_runtime::{
     BoxFuture,
     disk::{Disk, Offloaded},
@@ -98,7 +99,9 @@ impl Directory {
     }
 
     /// Returns the instance number of a directory that was claimed.
-    pub fn instance(disk: Arc<dyn Disk>) -> BoxFuture<'static, Result<Option<u64>, StorageError>> {
+    pub fn instance(
+        disk: Arc<dyn Disk>,
+    ) -> BoxFuture<'static, Result<Option<DirectoryId>, StorageError>> {
         Box::pin(async move {
             let identity = Self::identity_of(disk).await?;
             Ok(identity.map(|identity| identity.instance))
@@ -110,7 +113,7 @@ impl Directory {
     pub fn claim(
         disk: Arc<dyn Disk>,
         owner: &Owner,
-        instance: u64,
+        instance: DirectoryId,
     ) -> BoxFuture<'_, Result<Self, StorageError>> {
         Box::pin(async move {
             let offloaded = offloaded(&disk)?;
@@ -131,9 +134,9 @@ impl Directory {
     /// Returns the recorded number. Durable on return.
     pub fn record_founder(
         &mut self,
-        member_id: u64,
-        instance: u64,
-    ) -> BoxFuture<'_, Result<u64, StorageError>> {
+        member_id: MemberId,
+        instance: DirectoryId,
+    ) -> BoxFuture<'_, Result<DirectoryId, StorageError>> {
         Box::pin(async move {
             if let Some(&known) = self.identity.founders.get(&member_id) {
                 return Ok(known);

@@ -5,6 +5,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
+use quorate_ids::{MemberId, Term};
 use quorate_runtime::disk::Disk;
 
 use super::{LogPosition, error::StorageError, file};
@@ -21,14 +22,14 @@ const FILE_BYTES_MAX: usize = 64 * 1024;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Progress {
     /// Term of the member's vote; 0 if it has not voted.
-    pub term: u64,
+    pub term: Term,
     /// Position of the last entry. For the progress of another member: the last entry that it
     /// acknowledged to the leader of `term`.
     pub last: Option<LogPosition>,
 }
 
 /// Acknowledged progress by member ID.
-pub type Acknowledgements = BTreeMap<u64, Progress>;
+pub type Acknowledgements = BTreeMap<MemberId, Progress>;
 
 /// Loads the saved progress. Returns an empty map if the file is damaged or has another version.
 pub(super) async fn load(disk: &dyn Disk) -> Result<Acknowledgements, StorageError> {
@@ -79,7 +80,7 @@ fn decode(content: &[u8]) -> Option<Acknowledgements> {
     lines.map(decode_line).collect()
 }
 
-fn decode_line(line: &str) -> Option<(u64, Progress)> {
+fn decode_line(line: &str) -> Option<(MemberId, Progress)> {
     let mut words = line.strip_prefix("member ")?.split(' ');
     let member_id = u64::from_str_radix(words.next()?, 16).ok()?;
     let numbers: Vec<u64> = words.map(str::parse).collect::<Result<_, _>>().ok()?;
@@ -88,7 +89,8 @@ fn decode_line(line: &str) -> Option<(u64, Progress)> {
         [vote_term, term, index] => (vote_term, Some(LogPosition { term, index })),
         _ => return None,
     };
-    Some((member_id, Progress { term, last }))
+    let term = Term(term);
+    Some((MemberId(member_id), Progress { term, last }))
 }
 
 #[cfg(test)]
@@ -100,11 +102,17 @@ mod tests {
     fn acknowledged() -> Acknowledgements {
         let last = Some(LogPosition { term: 2, index: 70 });
         Acknowledgements::from([
-            (0x8211, Progress { term: 3, last }),
             (
-                0x8212,
+                MemberId(0x8211),
                 Progress {
-                    term: 4,
+                    term: Term(3),
+                    last,
+                },
+            ),
+            (
+                MemberId(0x8212),
+                Progress {
+                    term: Term(4),
                     last: None,
                 },
             ),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::probe;
+use quorate_ids::MemberId;
 use quorate_runtime::{BoxFuture, disk::Disk};
 
 use super::{
@@ -22,7 +23,7 @@ impl Directory {
     /// Durable on return.
     pub fn record_peers(
         &mut self,
-        peers: BTreeMap<u64, String>,
+        peers: BTreeMap<MemberId, String>,
     ) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(self.identity.clone().with_peers(peers)))
     }

@@ -2,6 +2,7 @@
 
 use std::{future::Future, sync::Arc};
 
+use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_runtime::disk::memory::MemoryDisk;
 use rand_chacha::{
     ChaCha8Rng,
@@ -31,11 +32,11 @@ pub(crate) fn run<T>(test: impl Future<Output = T>) -> T {
 /// Opens the storage of a member on this disk, as at a first start or a restart.
 pub(crate) async fn open(disk: &MemoryDisk) -> Storage {
     let owner = Owner {
-        member_id: 1,
-        cluster_id: 2,
+        member_id: MemberId(1),
+        cluster_id: ClusterId(2),
         name: "infra1".to_owned(),
     };
-    let directory = Directory::claim(Arc::new(disk.clone()), &owner, 7).await;
+    let directory = Directory::claim(Arc::new(disk.clone()), &owner, DirectoryId(7)).await;
     let mut directory = directory.expect("the directory can be claimed");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
     let opened = directory.open(LogOptions::new(5), ValueOptions::default(), on_fatal);

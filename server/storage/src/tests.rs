@@ -3,6 +3,7 @@
 use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf};
 
 use bytes::Bytes;
+use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_runtime::disk::{DirectoryError, RealDisk};
 use tokio::sync::oneshot;
 
@@ -21,7 +22,7 @@ impl TempDirectory {
 
     async fn open(&self) -> Storage {
         let disk = Arc::new(RealDisk::open(&self.0).expect("the directory can be opened"));
-        let mut directory = Directory::claim(disk, &owner(), 7)
+        let mut directory = Directory::claim(disk, &owner(), DirectoryId(7))
             .await
             .expect("the directory can be claimed");
         directory
@@ -39,8 +40,8 @@ impl Drop for TempDirectory {
 
 fn owner() -> Owner {
     Owner {
-        member_id: 1,
-        cluster_id: 2,
+        member_id: MemberId(1),
+        cluster_id: ClusterId(2),
         name: "infra1".to_owned(),
     }
 }
@@ -166,10 +167,12 @@ fn refuses_a_member_directory_without_a_log() {
             fs::remove_file(file.path()).unwrap();
         }
         let disk = Arc::new(RealDisk::open(&directory.0).unwrap());
-        let mut claimed = Directory::claim(disk, &owner(), 8).await.unwrap();
+        let mut claimed = Directory::claim(disk, &owner(), DirectoryId(8))
+            .await
+            .unwrap();
         assert_eq!(
             (claimed.identity().instance, claimed.identity().is_member),
-            (7, true)
+            (DirectoryId(7), true)
         );
         let opened = claimed
             .open(options(), ValueOptions::default(), on_fatal())
@@ -187,7 +190,7 @@ fn files_are_not_created_beside_those_of_etcd() {
         let disk = Arc::new(RealDisk::open(&directory.0).unwrap());
         let layout = Layout::open(disk).await.unwrap();
         assert_eq!(layout.etcd_files().await.unwrap(), Some(EtcdFiles::InPlace));
-        let claimed = Directory::claim(layout, &owner(), 7).await;
+        let claimed = Directory::claim(layout, &owner(), DirectoryId(7)).await;
         let error = claimed.err().expect("etcd's directory").to_string();
         assert!(error.contains("member/snap"), "{error}");
     });

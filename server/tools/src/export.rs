@@ -17,6 +17,7 @@ use std::{
 
 use quorate_config::cli::ExportCommand;
 use quorate_core::StateMachine;
+use quorate_ids::{ClusterId, MemberId};
 use quorate_member::{
     import::{EtcdLog, winner},
     server::{AnyValues, StartError, is_same_history, stored_state},
@@ -37,7 +38,7 @@ const SALVAGE: &str =
 /// A stopped member.
 struct Stopped {
     directory: PathBuf,
-    cluster_id: u64,
+    cluster_id: ClusterId,
     /// `None` if it has only the log of etcd.
     provenance: Option<Provenance>,
     /// In Quorate, a change of the members counts as soon as it is in the log.
@@ -137,7 +138,7 @@ fn check_output(command: &ExportCommand) -> Result {
 }
 
 /// Returns the ID of the member in a directory, and its state after all entries.
-async fn read(directory: &Path, values: &AnyValues) -> Result<(u64, Stopped, State)> {
+async fn read(directory: &Path, values: &AnyValues) -> Result<(MemberId, Stopped, State)> {
     let no_data =
         || at(directory)("not a data directory of Quorate or etcd; give the one that has member/");
     // Opening it would create it.
@@ -161,7 +162,9 @@ async fn read(directory: &Path, values: &AnyValues) -> Result<(u64, Stopped, Sta
     }
     match stored_state(directory.to_owned(), disk.clone(), &values.0).await {
         Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
-            let (term, index) = found.last.map_or((0, 0), |it| (it.term, it.entry_index()));
+            let (term, index) = found
+                .last
+                .map_or((0, 0), |it| (it.term, it.entry_index().get()));
             let log = EtcdLog {
                 last: WalPosition { term, index },
                 before: state.members().clone(),
@@ -189,8 +192,8 @@ async fn read(directory: &Path, values: &AnyValues) -> Result<(u64, Stopped, Sta
                 state.map_err(at(directory))?,
                 found.data.values.into_source(),
             );
-            let member = stopped(found.owner.cluster_id, None, found.log);
-            Ok((found.owner.member_id, member, state))
+            let member = stopped(ClusterId(found.owner.cluster_id), None, found.log);
+            Ok((MemberId(found.owner.member_id), member, state))
         }
         Err(StartError::Storage(error)) if error.is_damage() => Err(format!(
             "{}; leave this directory out, or give --salvage",
@@ -202,7 +205,7 @@ async fn read(directory: &Path, values: &AnyValues) -> Result<(u64, Stopped, Sta
     }
 }
 
-fn check_fits(id: u64, member: &Stopped, others: &BTreeMap<u64, Stopped>) -> Result {
+fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stopped>) -> Result {
     for (other_id, other) in others {
         if let Some(diverged) = [member, other].iter().find(|it| it.has_diverged) {
             let problem = "this member has other data than its cluster; export it by itself, with \
@@ -232,14 +235,14 @@ fn check_fits(id: u64, member: &Stopped, others: &BTreeMap<u64, Stopped>) -> Res
 }
 
 /// Returns the member with the most advanced log.
-fn choose(members: &BTreeMap<u64, Stopped>, allows_minority: bool) -> Result<u64> {
-    let rank = |(_, it): &(&u64, &Stopped)| (it.provenance.is_some(), it.log.last);
+fn choose(members: &BTreeMap<MemberId, Stopped>, allows_minority: bool) -> Result<MemberId> {
+    let rank = |(_, it): &(&MemberId, &Stopped)| (it.provenance.is_some(), it.log.last);
     let (&id, newest) = members
         .iter()
         .max_by_key(rank)
         .ok_or("no directory was given")?;
     let intact = members.iter().filter(|(_, it)| !it.has_lost_end);
-    let ids: Vec<u64> = intact.map(|(id, _)| *id).collect();
+    let ids: Vec<MemberId> = intact.map(|(id, _)| *id).collect();
     let chosen = match newest.provenance {
         Some(_) => newest.log.is_quorum(&ids).then_some(id),
         None => winner(&members.iter().map(|(id, it)| (*id, &it.log)).collect()),
@@ -251,7 +254,7 @@ fn choose(members: &BTreeMap<u64, Stopped>, allows_minority: bool) -> Result<u64
         .log
         .after
         .iter()
-        .filter(|it| it.is_voter() && !ids.contains(&it.id));
+        .filter(|it| it.is_voter() && !ids.contains(&MemberId(it.id)));
     let absent: Vec<String> = absent.map(|it| format!("{:?}", it.name)).collect();
     let problem = match members.values().find(|it| it.has_lost_end) {
         Some(damaged) => format!(

@@ -13,6 +13,7 @@ use madsim::{
     task::NodeId,
     time::{sleep, timeout},
 };
+use quorate_ids::Term;
 use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
 use quorate_node::Node;
 use quorate_replication::raft::Traffic;
@@ -162,7 +163,7 @@ impl Member {
     /// The term of which this member believes to be the leader.
     pub fn leading_term(&self) -> Option<u64> {
         // `Node::leader` is not used here: it reads the clock, and the caller's clock is not the member's.
-        self.server()?.consensus().leading_term()
+        self.server()?.consensus().leading_term().map(Term::get)
     }
 
     /// Simulates a power failure: kills the process, and the disk keeps only synced data. Returns
@@ -396,7 +397,7 @@ impl Life {
         let stop = Signal::new();
         {
             let mut state = self.state();
-            state.member_id = Some(node.member_id());
+            state.member_id = Some(node.member_id().get());
             state.server = Some(node.clone());
             state.stop = stop.clone();
             (state.has_stopped, state.remedy) = (false, None);
@@ -413,7 +414,7 @@ impl Life {
             if let Some(term) = term.filter(|_| term != last) {
                 recorder.push(What::Leader {
                     member: self.number,
-                    term,
+                    term: term.get(),
                 });
             }
             last = term;

@@ -7,6 +7,7 @@ use std::{
 
 use quorate_config::Config;
 use quorate_core::{Version, limits::WatchLimits};
+use quorate_ids::Index;
 use quorate_member::server::Tuning;
 use quorate_net::ConnectionLimit;
 use quorate_storage::{LogOptions, ValueOptions};
@@ -222,7 +223,7 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
             scrub_interval: Duration::from_millis(knobs.scrub_interval_ms),
             ..ValueOptions::default()
         },
-        value_files_from_index: knobs.value_files_from_index,
+        value_files_from_index: Index(knobs.value_files_from_index),
         version: Version::LATEST,
         state_memory_bytes_max: Some(knobs.state_memory_bytes.unwrap_or(u64::MAX)),
         watch: WatchLimits {

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use madsim::time::{TimeHandle, sleep};
+use quorate_ids::MemberId;
 use quorate_runtime::disk::memory::Files;
 use quorate_storage::Progress;
 
@@ -126,7 +127,7 @@ impl Injector {
             let known = other
                 .server()
                 .and_then(|other| other.directory_id_of(server.member_id()));
-            known.is_some_and(|instance| instance != 0)
+            known.is_some()
         })
     }
 
@@ -138,7 +139,9 @@ impl Injector {
         let mut others = self.cluster.members().filter(|(other, _)| *other != number);
         others.any(|(_, other)| {
             let server = other.server();
-            server.is_some_and(|other| other.consensus().acknowledged_by(member_id) > copied)
+            server.is_some_and(|other| {
+                other.consensus().acknowledged_by(MemberId(member_id)) > copied
+            })
         })
     }
 }

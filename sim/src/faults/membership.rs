@@ -197,14 +197,15 @@ impl Injector {
             let members = self.written_members().await;
             let running = self.cluster.members().filter_map(|(number, member)| {
                 let id = member.server()?.member_id();
-                Some((number, members.as_ref()?.get(id)?.role, id))
+                Some((number, members.as_ref()?.get(id.get())?.role, id))
             });
             let running: Vec<_> = running.collect();
             let waiting = running.iter().find(|(_, role, _)| *role != Role::Voter);
             let is_late = TimeHandle::current().elapsed() >= deadline;
             match waiting {
                 Some((_, Role::Learner, id)) if !is_late => {
-                    self.change_members(MemberChange::Promote { id: *id }).await;
+                    self.change_members(MemberChange::Promote { id: id.get() })
+                        .await;
                 }
                 None if members.is_some() => {
                     return running.into_iter().map(|(number, ..)| number).collect();

@@ -61,13 +61,13 @@ impl Injector {
         let raised = {
             let mut operator = operator.lock().await;
             operator.go_to(number);
-            operator.alarm(true, alarm, member_id).await
+            operator.alarm(true, alarm, member_id.get()).await
         };
         sleep(time).await;
-        self.disarm(alarm, member_id, operator).await;
+        self.disarm(alarm, member_id.get(), operator).await;
         if matches!(raised, Err(Outcome::Unknown(_))) {
             sleep(LATE_ALARM + 2 * self.election).await;
-            self.disarm(alarm, member_id, operator).await;
+            self.disarm(alarm, member_id.get(), operator).await;
         }
         self.recorder
             .fault(Incident::AlarmDisarmed { alarm, member });

@@ -4,6 +4,7 @@ use std::{env, sync::Arc};
 
 use axum::response::IntoResponse;
 use http::header;
+use quorate_ids::MemberId;
 use quorate_node::Node;
 use quorate_runtime::process::Usage;
 use rustix::process::{Resource, getrlimit};
@@ -33,11 +34,11 @@ fn describe(node: &Node) -> Value {
         "memstats": {"Alloc": resident_bytes, "Sys": resident_bytes},
         "raft.status": {
             "id": format!("{:x}", node.member_id()),
-            "term": status.term,
-            "lead": format!("{:x}", status.leader.unwrap_or(0)),
+            "term": status.term.get(),
+            "lead": format!("{:x}", MemberId::or_zero(status.leader)),
             "raftState": state,
-            "commit": status.committed_index,
-            "applied": status.applied_index,
+            "commit": status.committed_index.get(),
+            "applied": status.applied_index.get(),
         },
     })
 }

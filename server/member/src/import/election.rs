@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 
 use quorate_core::members::{Members, majority};
+use quorate_ids::MemberId;
 use quorate_snapshot::WalPosition;
 
 /// What matters about the log of a member in an election.
@@ -29,9 +30,9 @@ pub struct EtcdLog {
 
 impl EtcdLog {
     /// Whether these members are a majority of the voters, before and after the last change.
-    pub fn is_quorum(&self, ids: &[u64]) -> bool {
+    pub fn is_quorum(&self, ids: &[MemberId]) -> bool {
         let is_majority = |members: &Members| {
-            let present = members.voters().filter(|id| ids.contains(id));
+            let present = members.voters().filter(|id| ids.contains(&MemberId(*id)));
             present.count() >= majority(members.voters().count())
         };
         is_majority(&self.before) && is_majority(&self.after)
@@ -40,11 +41,11 @@ impl EtcdLog {
 
 /// Returns the member with the most advanced log that wins an election among these. Of equal logs, that
 /// of the lowest ID wins.
-pub fn winner(logs: &BTreeMap<u64, &EtcdLog>) -> Option<u64> {
-    let wins = |(id, log): &(&u64, &&EtcdLog)| {
+pub fn winner(logs: &BTreeMap<MemberId, &EtcdLog>) -> Option<MemberId> {
+    let wins = |(id, log): &(&MemberId, &&EtcdLog)| {
         let supporters = logs.iter().filter(|(_, other)| other.last <= log.last);
-        let supporters: Vec<u64> = supporters.map(|(id, _)| *id).collect();
-        log.after.voters().any(|voter| voter == **id) && log.is_quorum(&supporters)
+        let supporters: Vec<MemberId> = supporters.map(|(id, _)| *id).collect();
+        log.after.voters().any(|voter| voter == id.get()) && log.is_quorum(&supporters)
     };
     let best = logs
         .iter()
@@ -95,7 +96,7 @@ mod tests {
             )
         });
         let logs: Vec<_> = logs.collect();
-        winner(&logs.iter().map(|(id, log)| (*id, log)).collect())
+        winner(&logs.iter().map(|(id, log)| (MemberId(*id), log)).collect()).map(MemberId::get)
     }
 
     #[test]

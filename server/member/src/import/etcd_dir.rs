@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use quorate_ids::Term;
 use quorate_replication::raft::FOUNDING_TERM;
 use quorate_runtime::disk::{Disk, DiskFile};
 use quorate_snapshot::{
@@ -77,7 +78,7 @@ pub struct EtcdDirectory {
     /// The member.
     pub owner: WalOwner,
     /// The highest term that it has seen.
-    pub term: u64,
+    pub term: Term,
     /// The end of its log, and the members.
     pub log: EtcdLog,
     /// Number of entries that the database did not have.
@@ -149,7 +150,7 @@ impl EtcdDirectory {
         }
         let (log, has_v2_keys) = read_members(disk, paths, &database, &wal, learners_max).await?;
         let (owner, term) = (wal.owner(), wal.state().term.max(log.last.term));
-        let is_restored = log.last.term == FOUNDING_TERM && wal.snapshot_index() > 0;
+        let is_restored = log.last.term == FOUNDING_TERM.get() && wal.snapshot_index() > 0;
         let entries = wal.into_entries(database.applied_index);
         let entries = entries.map_err(at(disk, ""))?;
         let data = Imported::take(&mut database, source);
@@ -157,7 +158,7 @@ impl EtcdDirectory {
         let segment = disk.open(last_segment, false).await;
         Ok(Some(Self {
             owner,
-            term,
+            term: Term(term),
             log,
             replayed: entries.len(),
             data,

@@ -40,8 +40,13 @@ async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
         let Some(term) = node.consensus().leading_term() else {
             continue;
         };
-        let mut writer = Writer::new(store.clone(), config.policy, node.cluster_id(), term)
-            .with_values(node.read_value());
+        let mut writer = Writer::new(
+            store.clone(),
+            config.policy,
+            node.cluster_id().get(),
+            term.get(),
+        )
+        .with_values(node.read_value());
         while node.consensus().leading_term() == Some(term) && !node.is_stopping() {
             let next = clock::now() + config.interval;
             // A fault in the library of a store would end one leader after the other.

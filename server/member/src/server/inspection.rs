@@ -5,6 +5,7 @@ use std::{fmt::Write as _, path::PathBuf, sync::Arc};
 
 use quorate_admission::{Relation, judge_origin};
 use quorate_core::StateMachine;
+use quorate_ids::{ClusterId, Index, MemberId};
 use quorate_replication::raft::Consensus;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{
@@ -21,9 +22,9 @@ pub struct Survivor {
     /// Its name.
     pub name: String,
     /// Its ID.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// ID of its cluster.
-    pub cluster_id: u64,
+    pub cluster_id: ClusterId,
     /// The origin of its history.
     pub provenance: Provenance,
     /// The last entry of its log, if there is one.
@@ -97,7 +98,7 @@ pub fn compare(members: &[Survivor]) -> String {
     for member in members {
         let (term, index) = member
             .last
-            .map_or((0, 0), |last| (last.term, last.entry_index()));
+            .map_or((0, Index(0)), |last| (last.term, last.entry_index()));
         let _ = writeln!(
             text,
             "{:<16}  {:<16x}  {term:>6}  {index:>10}  {:>10}  {}",
@@ -147,8 +148,8 @@ mod tests {
         let member = |name: &str, term, index| Survivor {
             directory: name.into(),
             name: name.to_owned(),
-            member_id: 1,
-            cluster_id: 2,
+            member_id: MemberId(1),
+            cluster_id: ClusterId(2),
             provenance: Provenance::Missing,
             last: Some(LogPosition { term, index }),
             revision: 3,
@@ -162,7 +163,7 @@ mod tests {
         members[2].has_diverged = true;
         let text = compare(&members);
         assert!(text.contains("\nc has stopped") && !text.contains("newest"));
-        members[0].cluster_id = 7;
+        members[0].cluster_id = ClusterId(7);
         assert!(compare(&members).ends_with("belong to different clusters.\n"));
     }
 }

@@ -8,10 +8,11 @@ use quorate_core::{
     Error,
     members::{Member, MemberChange, MemberError, Members, Rules},
 };
+use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_net::url::Url;
 use quorate_node::{Changed, NodeError, member_request, member_result, members_from_wire};
 use quorate_proto::peer::MembersRequest;
-use quorate_replication::peers::Peers;
+use quorate_replication::peers::Dialer;
 use quorate_runtime::clock;
 use quorate_storage::Provenance;
 use quorate_tls::Tls;
@@ -40,17 +41,17 @@ const IS_RUNNING: Error = Error::Member(MemberError::IsRunning);
 /// The cluster that a member joins.
 #[derive(Debug)]
 pub(super) struct Joined {
-    pub(super) cluster_id: u64,
+    pub(super) cluster_id: ClusterId,
     pub(super) provenance: Provenance,
     /// ID of the new member.
-    pub(super) member_id: u64,
+    pub(super) member_id: MemberId,
     pub(super) members: Members,
 }
 
 /// What identifies the cluster that has answered.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Asked {
-    cluster_id: u64,
+    cluster_id: ClusterId,
     provenance: Provenance,
 }
 
@@ -73,9 +74,9 @@ pub enum JoinError {
     )]
     OtherCluster {
         /// The cluster of the other members.
-        found_id: u64,
+        found_id: ClusterId,
         /// The cluster of this member.
-        cluster_id: u64,
+        cluster_id: ClusterId,
     },
     /// The data directory belongs to another history.
     #[error(
@@ -150,7 +151,7 @@ impl From<NodeError> for JoinError {
 pub(super) async fn join(
     join: &JoinConfig,
     own_urls: &[Url],
-    instance: u64,
+    instance: DirectoryId,
     tls: Option<Arc<Tls>>,
 ) -> Result<Joined, JoinError> {
     let (asked, mut found) = ask(&join.urls, tls.clone()).await?;
@@ -161,11 +162,13 @@ pub(super) async fn join(
     // have failed, and is to be replaced on the same machine.
     let is_added = |members: &Members| {
         let own = members.iter().find(is_own);
-        own.is_some_and(|own| join.replaced.is_none() || [0, instance].contains(&own.instance))
+        own.is_some_and(|own| {
+            join.replaced.is_none() || [0, instance.get()].contains(&own.instance)
+        })
     };
     if !is_added(&found.members) {
-        let peers = Peers::new(asked.cluster_id, 0, asked.provenance, tls.clone());
-        let id = ids::member_id(own_urls, &found.index.to_string());
+        let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.provenance, tls.clone());
+        let id = ids::member_id(own_urls, &found.index.to_string()).get();
         let peer_urls = own_texts.clone();
         let add = match &join.replaced {
             None => MemberChange::Add {
@@ -174,12 +177,12 @@ pub(super) async fn join(
                 is_learner: false,
             },
             Some(name) => MemberChange::Replace {
-                removed: failed_member(&peers, &found.members, name).await?,
+                removed: failed_member(&dialer, &found.members, name).await?.get(),
                 id,
                 peer_urls,
             },
         };
-        found = match change(&peers, &found.members, &add).await {
+        found = match change(&dialer, &found.members, &add).await {
             Ok(changed) => changed,
             // An earlier attempt, whose answer was lost, may have succeeded.
             Err(refused) => match ask(&join.urls, tls).await {
@@ -192,13 +195,17 @@ pub(super) async fn join(
     Ok(Joined {
         cluster_id: asked.cluster_id,
         provenance: asked.provenance,
-        member_id: own.expect("it was found or added").id,
+        member_id: MemberId(own.expect("it was found or added").id),
         members: found.members,
     })
 }
 
 /// Returns the ID of a member that does not answer.
-async fn failed_member(peers: &Peers, members: &Members, name: &str) -> Result<u64, JoinError> {
+async fn failed_member(
+    dialer: &Dialer,
+    members: &Members,
+    name: &str,
+) -> Result<MemberId, JoinError> {
     let is_meant = |member: &&Member| member.name == name || format!("{:x}", member.id) == name;
     let Some(member) = members.iter().find(is_meant) else {
         let known = members.iter().map(|member| member.name.as_str());
@@ -207,26 +214,26 @@ async fn failed_member(peers: &Peers, members: &Members, name: &str) -> Result<u
             known: known.collect::<Vec<_>>().join(", "),
         });
     };
-    let mut rpc = peers.dial(name, &member.peer_urls).rpc();
+    let mut rpc = dialer.dial(name, &member.peer_urls).rpc();
     let answer = clock::timeout(ALIVE_TIMEOUT, rpc.members(MembersRequest {})).await;
     match answer {
         Ok(Ok(_)) => Err(JoinError::IsRunning {
             name: name.to_owned(),
         }),
-        _ => Ok(member.id),
+        _ => Ok(MemberId(member.id)),
     }
 }
 
 /// Sends a change to the leader.
 async fn change(
-    peers: &Peers,
+    dialer: &Dialer,
     members: &Members,
     change: &MemberChange,
 ) -> Result<Changed, JoinError> {
     let deadline = clock::now() + LEADER_TIMEOUT;
     loop {
         for member in members.iter() {
-            let mut rpc = peers.dial(&member.name, &member.peer_urls).rpc();
+            let mut rpc = dialer.dial(&member.name, &member.peer_urls).rpc();
             let call = rpc.change_members(member_request(change, RULES));
             match clock::timeout(ANSWER_TIMEOUT, call).await {
                 Ok(Ok(answer)) => match member_result(answer.into_inner().result) {
@@ -266,7 +273,7 @@ pub(super) async fn find(
 /// Returns the members of this member's cluster.
 pub(super) async fn members(
     urls: &[Url],
-    cluster_id: u64,
+    cluster_id: ClusterId,
     provenance: Provenance,
     tls: Option<Arc<Tls>>,
 ) -> Result<Members, JoinError> {
@@ -285,16 +292,15 @@ pub(super) async fn members(
 
 /// Returns the first answer.
 async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(Asked, Changed), JoinError> {
-    // This member does not know the IDs yet.
-    let peers = Peers::new(0, 0, Provenance::Missing, tls);
+    let dialer = Dialer::of_applicant(None, Provenance::Missing, tls);
     let mut reason = "it lists no other member".to_owned();
     for url in urls {
-        let mut rpc = peers.dial("", &[url.to_string()]).rpc();
+        let mut rpc = dialer.dial("", &[url.to_string()]).rpc();
         let answer = clock::timeout(ANSWER_TIMEOUT, rpc.members(MembersRequest {})).await;
         reason = match answer {
             Ok(Ok(answer)) => {
                 let answer = answer.into_inner();
-                let (cluster_id, origin) = (answer.cluster_id, answer.origin.parse());
+                let (cluster_id, origin) = (ClusterId(answer.cluster_id), answer.origin.parse());
                 match (members_from_wire(answer), origin) {
                     (Ok(found), Ok(provenance)) => {
                         return Ok((
@@ -337,7 +343,7 @@ fn compare(listed: &InitialCluster, asked: Asked, members: Members) -> Result<Jo
             });
         };
         if found.id == listed.member_id {
-            member_id = Some(member.id);
+            member_id = Some(MemberId(member.id));
         }
     }
     match member_id {
@@ -375,20 +381,20 @@ mod tests {
     use quorate_config::cli::ClusterState;
 
     const ASKED: Asked = Asked {
-        cluster_id: 7,
+        cluster_id: ClusterId(7),
         provenance: Provenance::Missing,
     };
 
     fn listed(urls: &[&str]) -> InitialCluster {
         let members = (1..).zip(urls).map(|(id, url)| InitialMember {
-            id,
+            id: MemberId(id),
             name: format!("n{id}"),
             peer_urls: vec![Url::parse(url).expect("a URL")],
         });
         InitialCluster {
             state: ClusterState::Existing,
-            cluster_id: 0,
-            member_id: 1,
+            cluster_id: ClusterId(0),
+            member_id: MemberId(1),
             members: members.collect(),
         }
     }
@@ -412,7 +418,10 @@ mod tests {
         let (new, old) = ("http://127.0.0.1:2380", "http://127.0.0.2:2380");
         let joined = compare(&listed(&[new, old]), ASKED, cluster(&[old, new]));
         let joined = joined.expect("the same members");
-        assert_eq!((joined.cluster_id, joined.member_id), (7, 12));
+        assert_eq!(
+            (joined.cluster_id, joined.member_id),
+            (ClusterId(7), MemberId(12))
+        );
         let error = compare(&listed(&[new, old]), ASKED, cluster(&[old]));
         assert!(matches!(error, Err(JoinError::Count { .. })));
         let other = "http://127.0.0.3:2380";

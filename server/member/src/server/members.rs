@@ -10,6 +10,7 @@ use quorate_core::{
     command::MemberAttributes,
     members::{Member, MemberChange, Members, Role},
 };
+use quorate_ids::DirectoryId;
 use quorate_replication::{peers::Peers, raft::Consensus};
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, Identity, InitialData, Owner, Provenance, Storage};
@@ -60,7 +61,10 @@ impl KnownCluster {
         if let Source::Joined(provenance) = self.source {
             admission.record_provenance(provenance).await?;
         }
-        let votes = self.members.voters().any(|id| id == peers.member_id());
+        let votes = self
+            .members
+            .voters()
+            .any(|id| id == peers.member_id().get());
         let may_found = votes && !matches!(self.source, Source::Joined(_));
         let provenance = admission.wait_for_admission(&self.members, may_found);
         Ok(admission.record_provenance(provenance.await?).await?)
@@ -93,7 +97,7 @@ impl KnownCluster {
 
     /// Begins a new history in which this member is the only one.
     async fn force(&mut self, peers: &Peers, admission: &Admission) -> Result<(), StartError> {
-        let id = peers.member_id();
+        let id = peers.member_id().get();
         let alone = self.members.with(&MemberChange::RemoveOthers { id });
         let (Ok(alone), Source::Stored) = (alone, self.source) else {
             return Err(AdmissionError::NothingToForce.into());
@@ -150,7 +154,7 @@ pub(super) async fn claim(
         }
         return Ok((directory, None));
     }
-    let instance = random_id().map_err(StartError::System)?;
+    let instance = DirectoryId(random_id().map_err(StartError::System)?);
     // After an interrupted start, the cluster may know it already.
     let instance = Directory::instance(disk.clone()).await?.unwrap_or(instance);
     let (owner, initial) = first_start(config, instance, tls).await?;
@@ -161,7 +165,7 @@ pub(super) async fn claim(
 /// Returns the cluster of a member that has no data yet.
 async fn first_start(
     config: &Config,
-    instance: u64,
+    instance: DirectoryId,
     tls: Option<Arc<Tls>>,
 ) -> Result<(Owner, KnownCluster), StartError> {
     if let Some(join) = &config.join {
@@ -244,7 +248,7 @@ pub(super) fn founded(config: &Config, cluster: &InitialCluster) -> KnownCluster
     // names.
     let has_names = !matches!(config.initial.discovery(), Some(Discovery::Srv(_)));
     let founder = |member: &InitialMember| Member {
-        id: member.id,
+        id: member.id.get(),
         role: Role::Voter,
         peer_urls: member.peer_urls.iter().map(ToString::to_string).collect(),
         name: match has_names {
@@ -264,13 +268,13 @@ pub(super) fn founded(config: &Config, cluster: &InitialCluster) -> KnownCluster
 
 pub(super) fn attributes(config: &Config, identity: &Identity) -> MemberAttributes {
     MemberAttributes {
-        member_id: identity.owner.member_id,
+        member_id: identity.owner.member_id.get(),
         name: config.name.clone(),
         client_urls: config
             .advertise_client_urls
             .iter()
             .map(ToString::to_string)
             .collect(),
-        instance: identity.instance,
+        instance: identity.instance.get(),
     }
 }

@@ -10,6 +10,7 @@ use quorate_core::{
         WatchLimits,
     },
 };
+use quorate_ids::Index;
 use quorate_net::ConnectionLimit;
 use quorate_node::{NodeOptions, RequestLimits};
 use quorate_replication::{
@@ -56,7 +57,7 @@ pub struct Tuning {
     /// Options of the value files.
     pub values: ValueOptions,
     /// See [`NodeOptions::value_files_from_index`].
-    pub value_files_from_index: u64,
+    pub value_files_from_index: Index,
     /// See [`NodeOptions::version`]. With an older one, the member stands in for an older release.
     pub version: Version,
     /// See [`NodeOptions::state_memory_bytes_max`]. By default, it follows from `--memory-limit`.
@@ -93,7 +94,7 @@ impl Tuning {
             checkpoint_chunk_bytes: CHECKPOINT_CHUNK_BYTES,
             log: LogOptions::new(random_id()?),
             values: ValueOptions::default(),
-            value_files_from_index: 0,
+            value_files_from_index: Index(0),
             version: Version::LATEST,
             state_memory_bytes_max: None,
             watch: WatchLimits::default(),

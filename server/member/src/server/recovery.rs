@@ -5,6 +5,7 @@ use std::{io, sync::Arc};
 use quorate_auth::Auth;
 use quorate_config::Config;
 use quorate_core::{StateMachine, limits::WatchLimits};
+use quorate_ids::{DirectoryId, Index};
 use quorate_node::{KnownUsers, Node, NodeOptions, Surroundings};
 use quorate_replication::{
     peers::Peers,
@@ -40,7 +41,7 @@ pub(super) struct Recovered {
     pub(super) state: StateMachine,
     pub(super) cluster: KnownCluster,
     /// The instance of the data directory.
-    pub(super) instance: u64,
+    pub(super) instance: DirectoryId,
     pub(super) peers: Arc<Peers>,
     pub(super) auth: Auth,
     /// The TLS configuration of each port that has one.
@@ -72,11 +73,11 @@ pub(super) async fn start_node(
     let checkpoint_bytes = restored.map_or(0, |checkpoint| checkpoint.content.bytes);
     let observer = hooks.observer.clone();
     let last = storage.recovered.last;
-    let last_index = last.map_or(0, LogPosition::entry_index);
+    let last_index = last.map_or(Index(0), LogPosition::entry_index);
     let replica = Arc::new(Replica::new(
         state,
         storage.values.clone(),
-        auth.ignoring_tokens_until(last_index),
+        auth.ignoring_tokens_until(last_index.get()),
         watch_limits,
         tuning.inline_command_keys,
         checkpoint_bytes,
@@ -127,14 +128,14 @@ fn surroundings(
 async fn known_users(
     replica: &Replica,
     consensus: &Consensus,
-    instance: u64,
+    instance: DirectoryId,
 ) -> io::Result<KnownUsers> {
     // The instance is registered after the first start, so a state that has it is newer than that.
     let (applied_index, has_instance) = replica.with_state(|state| {
-        let own = state.members().get(consensus.member_id());
+        let own = state.members().get(consensus.member_id().get());
         (
-            state.applied_index(),
-            own.is_some_and(|own| own.instance == instance),
+            Index(state.applied_index()),
+            own.is_some_and(|own| own.instance == instance.get()),
         )
     });
     if !has_instance {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_config::{ClusterError, Config};
 use quorate_core::{StateMachine, View, codec::DecodeError, values::NotLoaded};
+use quorate_ids::{ClusterId, DirectoryId};
 use quorate_replication::raft::{self, FOUNDING_TERM};
 use quorate_runtime::{BoxFuture, disk::Disk};
 use quorate_snapshot::ReadValue;
@@ -81,7 +82,7 @@ impl RestoredMember {
     /// the old one. Members do that by their origins.
     pub fn bind_cluster_to_data(&mut self) {
         if self.state.members().len() > 1 {
-            self.owner.cluster_id ^= self.hash;
+            self.owner.cluster_id = ClusterId(self.owner.cluster_id.get() ^ self.hash);
         }
     }
 
@@ -92,7 +93,8 @@ impl RestoredMember {
     pub fn write(&self, disk: Arc<dyn Disk>) -> BoxFuture<'_, Result<(), RestoreError>> {
         Box::pin(async move {
             let layout = Layout::open(disk).await?;
-            let mut directory = Directory::claim(layout, &self.owner, random_id()?).await?;
+            let mut directory =
+                Directory::claim(layout, &self.owner, DirectoryId(random_id()?)).await?;
             let data = InitialData::Restored(self.hash);
             directory
                 .record_provenance(Provenance::Undecided(data))

@@ -18,6 +18,7 @@ use quorate_core::{
     members::majority,
     values::{NotLoaded, Reference},
 };
+use quorate_ids::{Index, MemberId};
 use quorate_replication::raft::{self, Consensus};
 use quorate_runtime::disk::{Disk, Overlay};
 use quorate_storage::{
@@ -41,7 +42,7 @@ pub struct Salvaged {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Losses {
     /// The indexes of the log entries after the state that are known to have existed.
-    pub entries: Option<RangeInclusive<u64>>,
+    pub entries: Option<RangeInclusive<Index>>,
     /// The value that the first of them needs, if that is why it was not applied.
     pub needed_value: Option<Unreadable>,
     /// Whether there may have been further entries, because no majority of the voters has the end of its log.
@@ -132,11 +133,11 @@ pub async fn salvage(directories: Vec<(PathBuf, Arc<dyn Disk>)>) -> Result<Salva
     let (state, reached) = (replay.state, replay.reached);
     let reached = reached.ok_or(SalvageError::NothingLeft)?;
     let last = remains.last().filter(|last| last.index > reached.index);
-    let voters: Vec<u64> = state.members().voters().collect();
-    let is_complete = |id: &&u64| complete.contains(&Some(**id)) || complete.contains(&None);
+    let voters: Vec<MemberId> = state.members().voters().map(MemberId).collect();
+    let is_complete = |id: &&MemberId| complete.contains(&Some(**id)) || complete.contains(&None);
     let witnesses = voters.iter().filter(is_complete).take(complete.len());
     let mut losses = Losses {
-        entries: last.map(|last| reached.entry_index() + 1..=last.entry_index()),
+        entries: last.map(|last| reached.entry_index().next()..=last.entry_index()),
         needed_value,
         may_lack_more: witnesses.count() < majority(voters.len()),
         ..Losses::default()
@@ -209,7 +210,7 @@ fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
 async fn read_logs(
     sources: &[Source],
     checkpoint: Option<LogPosition>,
-) -> Result<(Remains, BTreeSet<Option<u64>>), StorageError> {
+) -> Result<(Remains, BTreeSet<Option<MemberId>>), StorageError> {
     let (mut all, mut complete) = (Remains::default(), BTreeSet::new());
     let first_index = checkpoint.map_or(0, |it| it.index);
     for Source { disk, identity, .. } in sources {

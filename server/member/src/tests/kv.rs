@@ -41,8 +41,8 @@ pub(super) async fn headers_contain_the_member_and_the_revision(member: Member) 
         .into_inner();
     let header = answer.header.expect("a header");
     assert_eq!(header.revision, 1, "the revision of an empty store");
-    assert_eq!(header.member_id, member.server.node().member_id());
-    assert_eq!(header.cluster_id, member.server.node().cluster_id());
+    assert_eq!(header.member_id, member.server.node().member_id().get());
+    assert_eq!(header.cluster_id, member.server.node().cluster_id().get());
     assert!(header.raft_term > 0);
     assert_eq!((answer.count, answer.more), (0, false));
 }

@@ -23,7 +23,7 @@ pub(super) async fn invalid_urls_of_members_are_refused(member: Member) {
         let added = member.cluster().member_add(add).await;
         assert_refused(added, Code::InvalidArgument, invalid);
         let update = MemberUpdateRequest {
-            id: own_id,
+            id: own_id.get(),
             peer_ur_ls: urls(peer_urls),
         };
         let updated = member.cluster().member_update(update).await;

@@ -1,6 +1,7 @@
 //! Tests of calls from other members.
 
 use futures_util::stream;
+use quorate_ids::MemberId;
 use quorate_proto::peer::Proposal;
 use quorate_replication::peers::Peers;
 use tonic::Code;
@@ -9,7 +10,12 @@ use super::support::{Member, put};
 
 pub(super) async fn invalid_commands_are_not_written_to_the_log(member: Member) {
     let node = member.server.node();
-    let peers = Peers::new(node.cluster_id(), 1, node.peers().provenance(), None);
+    let peers = Peers::new(
+        node.cluster_id(),
+        MemberId(1),
+        node.peers().provenance(),
+        None,
+    );
     let mut rpc = peers
         .dial("one", &[format!("http://{}:2380", member.addr.ip())])
         .rpc();

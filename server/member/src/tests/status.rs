@@ -11,7 +11,7 @@ use super::support::{Member, assert_refused, put, revision};
 
 pub(super) async fn reports_status_and_members(member: Member) {
     member.kv().put(put("a", "1")).await.expect("written");
-    let id = member.server.node().member_id();
+    let id = member.server.node().member_id().get();
     let status = member
         .maintenance()
         .status(StatusRequest {})
@@ -58,7 +58,7 @@ pub(super) async fn reports_status_and_members(member: Member) {
 
 pub(super) async fn raises_lists_and_clears_alarms(member: Member) {
     let mut maintenance = member.maintenance();
-    let own = member.server.node().member_id();
+    let own = member.server.node().member_id().get();
     let request = |action, member_id, alarm: AlarmType| AlarmRequest {
         action: i32::from(action),
         member_id,

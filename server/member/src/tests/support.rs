@@ -6,6 +6,7 @@ use bytes::Bytes;
 use futures_util::Stream;
 use quorate_config::{Config, InitialMember};
 use quorate_core::{Import, StateMachine, members::Role};
+use quorate_ids::DirectoryId;
 use quorate_net::{Channel, ChannelOptions};
 use quorate_proto::etcdserverpb::{
     cluster_client::ClusterClient, kv_client::KvClient, lease_client::LeaseClient,
@@ -103,7 +104,7 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
         cluster_id: cluster.cluster_id,
         name: config.name.clone(),
     };
-    let mut directory = Directory::claim(disk, &owner, INSTANCE)
+    let mut directory = Directory::claim(disk, &owner, DirectoryId(INSTANCE))
         .await
         .expect("a new directory");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
@@ -114,7 +115,7 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
     // A member serves without a leader only if it has once caught up with one.
     if cluster.members.len() > 1 {
         let member = |member: &InitialMember| quorate_core::members::Member {
-            id: member.id,
+            id: member.id.get(),
             role: Role::Voter,
             peer_urls: member.peer_urls.iter().map(ToString::to_string).collect(),
             name: member.name.clone(),

@@ -7,6 +7,7 @@ use std::{
 
 use futures_util::Stream;
 use quorate_core::kv::LeaseId;
+use quorate_ids::MemberId;
 use quorate_proto::peer::{self, KeepAliveRequest, KeepAliveResponse};
 use quorate_replication::{
     peers::{PeerClient, Peers},
@@ -34,7 +35,7 @@ impl KeepAliveStreams {
     }
 
     /// Asks `leader` to renew a lease.
-    pub(super) async fn renew(&self, leader: u64, id: LeaseId) -> LeaseAnswer {
+    pub(super) async fn renew(&self, leader: MemberId, id: LeaseId) -> LeaseAnswer {
         match self.ask(leader, id) {
             // There is no response if the stream breaks.
             Some(answer) => answer.await.unwrap_or(LeaseAnswer::Unavailable),
@@ -43,7 +44,7 @@ impl KeepAliveStreams {
     }
 
     /// `None` if too many requests are waiting.
-    fn ask(&self, leader: u64, id: LeaseId) -> Option<oneshot::Receiver<LeaseAnswer>> {
+    fn ask(&self, leader: MemberId, id: LeaseId) -> Option<oneshot::Receiver<LeaseAnswer>> {
         let stream = self.0.to(leader, KeepAlives::default);
         let (sender, receiver) = oneshot::channel();
         let mut asked = lock(&stream.call.0);

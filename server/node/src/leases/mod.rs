@@ -6,6 +6,7 @@ mod upkeep;
 use std::{future::Future, sync::Arc, time::Duration};
 
 use quorate_core::{kv::LeaseId, probe};
+use quorate_ids::MemberId;
 use quorate_proto::peer;
 use quorate_replication::{
     peers::Peers,
@@ -145,7 +146,7 @@ impl Leases {
 
     async fn ask_leader<F, A>(&self, ask: F) -> Result<Option<LeaseTimes>, NodeError>
     where
-        F: Fn(u64) -> A,
+        F: Fn(MemberId) -> A,
         A: Future<Output = LeaseAnswer>,
     {
         let attempts = async {

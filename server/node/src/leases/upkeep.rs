@@ -4,6 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use quorate_core::{Command, probe};
+use quorate_ids::Term;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
 
@@ -61,7 +62,7 @@ impl LeaseUpkeep {
 
     /// Takes over the leases after this member has become leader, and clears them when it no longer
     /// is. Returns the term in which this member maintains the leases.
-    async fn update_leadership(&self) -> Option<u64> {
+    async fn update_leadership(&self) -> Option<Term> {
         let leases = &self.replica.leases;
         loop {
             let Some(term) = self.consensus.leading_term() else {
@@ -70,7 +71,7 @@ impl LeaseUpkeep {
             };
             // Before the first entry of this term is applied, the state may lack renewals that the
             // previous leader has replicated.
-            if self.replica.with_state(|state| state.applied_term()) != term {
+            if self.replica.with_state(|state| Term(state.applied_term())) != term {
                 return None;
             }
             if leases.take_over(term, self.batch_max, || self.replica.view()) {
@@ -82,7 +83,7 @@ impl LeaseUpkeep {
     }
 
     /// Proposes the expiry of leases whose deadline has passed.
-    async fn propose_expiries(&self, term: u64) {
+    async fn propose_expiries(&self, term: Term) {
         for _ in 0..EXPIRY_BATCHES_MAX {
             let ids = self.replica.leases.expired(term, self.batch_max);
             if ids.is_empty() {
@@ -99,14 +100,17 @@ impl LeaseUpkeep {
                     probe!(ExpiryRefused);
                     replica.leases.expiries_failed(term, &failed);
                 };
-                let command = Command::LeaseExpire { term, ids };
+                let command = Command::LeaseExpire {
+                    term: term.get(),
+                    ids,
+                };
                 self.log.propose(term, &command, refused).await;
             }
         }
     }
 
     /// Proposes all renewals that are not replicated yet.
-    pub(crate) async fn propose_renewals(&self, term: u64) {
+    pub(crate) async fn propose_renewals(&self, term: Term) {
         // Refused renewals are queued again. Without the check of the term, this loop would not end
         // after a loss of leadership.
         while self.consensus.leading_term() == Some(term)
@@ -138,14 +142,17 @@ impl LeaseUpkeep {
                 let command = Command::LeaseRenew { renewals };
                 self.log.apply(term, &command).await?;
             }
-            let command = Command::LeaseRenewalsFlushed { term };
+            let command = Command::LeaseRenewalsFlushed { term: term.get() };
             self.log.apply(term, &command).await
         };
         let has_leases = |state: &quorate_core::StateMachine| state.leases().next().is_some();
         if self.replica.with_state(has_leases)
             && !matches!(clock::timeout(SETTLE_TIMEOUT, settle).await, Ok(Some(())))
         {
-            tracing::debug!(term, "cannot replicate all renewals; leases expire later");
+            tracing::debug!(
+                term = term.get(),
+                "cannot replicate all renewals; leases expire later"
+            );
         }
     }
 }

@@ -9,6 +9,7 @@ use quorate_core::{
     codec::{decode_command, encode_command},
     members::{MemberChange, MemberError, Members, Rules},
 };
+use quorate_ids::{ClusterId, Index, MemberId};
 use quorate_net::url::Url;
 use quorate_proto::peer::{
     ChangeMembersRequest, ChangeMembersResponse, MembersResponse,
@@ -60,7 +61,7 @@ impl Node {
             Err(_) => return Err(NodeError::Timeout),
         };
         // A removed member may not get the entry.
-        if members.get(self.member_id()).is_some() {
+        if members.get(self.member_id().get()).is_some() {
             let applied = self.applied(index);
             let _ = clock::timeout(self.limits().request_timeout, applied).await;
         }
@@ -69,7 +70,7 @@ impl Node {
 
     async fn forward(
         &self,
-        leader: u64,
+        leader: MemberId,
         request: ChangeMembersRequest,
     ) -> Result<Changed, NodeError> {
         let peer = self.peers.get(leader).ok_or(NodeError::NotLeader)?;
@@ -117,7 +118,7 @@ pub fn result(answer: Option<Answer>) -> Result<Changed, NodeError> {
 /// Answers a request that another member has forwarded.
 pub(crate) async fn answer(
     reconfiguration: &Arc<Reconfiguration>,
-    cluster_id: u64,
+    cluster_id: ClusterId,
     request: ChangeMembersRequest,
 ) -> Result<ChangeMembersResponse, Status> {
     let rules = Rules {
@@ -129,7 +130,7 @@ pub(crate) async fn answer(
         return Err(Status::invalid_argument("not a request of an operator"));
     }
     let result = match reconfiguration.change(&change, rules).await {
-        Ok(changed) => Answer::Members(to_wire(cluster_id, &changed)),
+        Ok(changed) => Answer::Members(to_wire(Some(cluster_id), &changed)),
         Err(NodeError::Refused(Error::Member(error))) => Answer::Refusal(error.code()),
         Err(error @ NodeError::NotLeader) => {
             return Err(Status::failed_precondition(error.to_string()));
@@ -162,12 +163,12 @@ fn is_request(change: &MemberChange) -> bool {
 }
 
 /// Encodes the members as the change that would create them.
-pub fn to_wire(cluster_id: u64, changed: &Changed) -> MembersResponse {
+pub fn to_wire(cluster_id: Option<ClusterId>, changed: &Changed) -> MembersResponse {
     let members = changed.members.iter().cloned().collect();
     MembersResponse {
-        cluster_id,
+        cluster_id: ClusterId::or_zero(cluster_id),
         members: encode(&MemberChange::Found { members }),
-        index: changed.index,
+        index: changed.index.get(),
         origin: String::new(),
     }
 }
@@ -181,7 +182,7 @@ pub fn members_from_wire(response: MembersResponse) -> Result<Changed, Status> {
     let members = Members::default().with(&decode(&response.members)?);
     Ok(Changed {
         members: members.map_err(malformed)?,
-        index: response.index,
+        index: Index(response.index),
     })
 }
 

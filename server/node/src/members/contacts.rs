@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_ids::MemberId;
 use quorate_replication::{peers::Peers, raft::Consensus};
 use quorate_runtime::{
     Signal,
@@ -37,7 +38,7 @@ pub(super) struct Contacts {
 struct State {
     /// When this member became the leader.
     leading_since: Option<Instant>,
-    connections: BTreeMap<u64, Connection>,
+    connections: BTreeMap<MemberId, Connection>,
 }
 
 /// The connection to another member.
@@ -70,16 +71,16 @@ impl Contacts {
     }
 
     /// Members that are connected, including this one.
-    pub(super) fn reachable(&self) -> Vec<u64> {
+    pub(super) fn reachable(&self) -> Vec<MemberId> {
         self.connected_for(Duration::ZERO)
     }
 
     /// Members that have been connected for some time, including this one.
-    pub(super) fn stable(&self) -> Vec<u64> {
+    pub(super) fn stable(&self) -> Vec<MemberId> {
         self.connected_for(STABLE_AFTER)
     }
 
-    fn connected_for(&self, time: Duration) -> Vec<u64> {
+    fn connected_for(&self, time: Duration) -> Vec<MemberId> {
         let state = self.update();
         let is_connected = |connection: &Connection| {
             let since = connection.since;

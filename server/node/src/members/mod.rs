@@ -8,6 +8,7 @@ mod transfer;
 use std::{sync::Arc, time::Duration};
 
 use quorate_core::{Command, auth::Author, command::MemberAttributes, members::Members};
+use quorate_ids::{DirectoryId, MemberId};
 use quorate_runtime::clock;
 
 pub use self::reconfiguration::Changed;
@@ -26,16 +27,15 @@ impl Node {
     /// Whether this member is a learner. Members that are joining as voters are not.
     pub fn is_learner(&self) -> bool {
         self.with_state(|state| {
-            let own = state.members().get(self.member_id());
+            let own = state.members().get(self.member_id().get());
             own.is_some_and(|member| !member.is_voter())
         })
     }
 
     /// Returns the number that identifies a member's data directory, if it is registered.
-    pub fn directory_id_of(&self, member_id: u64) -> Option<u64> {
+    pub fn directory_id_of(&self, member_id: MemberId) -> Option<DirectoryId> {
         self.with_state(|state| {
-            let instance = state.members().get(member_id)?.instance;
-            (instance != 0).then_some(instance)
+            DirectoryId::unless_zero(state.members().get(member_id.get())?.instance)
         })
     }
 
@@ -71,8 +71,8 @@ impl Node {
                 clock::sleep(PUBLISH_RETRY).await;
                 continue;
             }
-            let known = self.directory_id_of(member_id);
-            if known.is_some_and(|known| known != attributes.instance) {
+            let known = self.directory_id_of(MemberId(member_id));
+            if known.is_some_and(|known| known != DirectoryId(attributes.instance)) {
                 on_fatal(format!(
                     "this member, {member_id:x}, is registered with another data directory, in \
                      which it may have voted; if that very directory was moved, move it back (not \

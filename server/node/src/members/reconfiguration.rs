@@ -6,6 +6,7 @@ use quorate_core::{
     Command, Error,
     members::{MemberChange, MemberError, Members, Role, Rules},
 };
+use quorate_ids::{Index, MemberId, Term};
 use quorate_replication::{
     raft::{Consensus, NotChanged},
     replica::Replica,
@@ -38,7 +39,7 @@ pub struct Changed {
     /// All members.
     pub members: Members,
     /// Log index of the change.
-    pub index: u64,
+    pub index: Index,
 }
 
 impl Reconfiguration {
@@ -93,7 +94,7 @@ impl Reconfiguration {
     /// Returns `None` if another change is in progress.
     async fn try_change(
         &self,
-        term: u64,
+        term: Term,
         change: &MemberChange,
         rules: Option<Rules>,
     ) -> Result<Option<Changed>, NodeError> {
@@ -117,7 +118,7 @@ impl Reconfiguration {
             // The remaining ones have not caught up yet.
             return Err(Error::from(MemberError::Unhealthy).into());
         }
-        if members.get(self.consensus.member_id()).is_none() {
+        if members.get(self.consensus.member_id().get()).is_none() {
             self.hand_over().await;
             return Err(NodeError::NotLeader);
         }
@@ -143,7 +144,7 @@ impl Reconfiguration {
                     index > last.index(),
                     "changes of the members follow each other"
                 );
-                tracing::info!(index, ?change, "members changed");
+                tracing::info!(index = index.get(), ?change, "members changed");
                 Ok(Some(Changed { members, index }))
             }
             Err(NotChanged::Busy) => Ok(None),
@@ -158,12 +159,13 @@ impl Reconfiguration {
         change: &MemberChange,
         rules: Rules,
     ) -> Result<(), MemberError> {
-        let (stable, reachable) = (self.contacts.stable(), self.contacts.reachable());
+        let numbers = |ids: Vec<MemberId>| ids.into_iter().map(MemberId::get).collect::<Vec<_>>();
+        let [stable, reachable] = [self.contacts.stable(), self.contacts.reachable()].map(numbers);
         if let MemberChange::Promote { id } = change {
             let member = members.get(*id).ok_or(MemberError::NotFound)?;
             // A learner that has stopped is in sync as long as the cluster writes little.
             let is_gone = rules.is_strict && !reachable.contains(id);
-            if !member.is_voter() && (is_gone || !self.is_in_sync(*id)) {
+            if !member.is_voter() && (is_gone || !self.is_in_sync(MemberId(*id))) {
                 return Err(MemberError::LearnerNotReady);
             }
         }
@@ -171,10 +173,10 @@ impl Reconfiguration {
     }
 
     /// Whether a learner has most of the leader's log.
-    fn is_in_sync(&self, id: u64) -> bool {
+    fn is_in_sync(&self, id: MemberId) -> bool {
         let replicated = self.consensus.replicated(id);
         let last = self.consensus.replicated(self.consensus.member_id());
-        replicated > 0 && replicated * 100 >= last * READY_PERCENT
+        replicated > Index(0) && replicated.get() * 100 >= last.get() * READY_PERCENT
     }
 
     /// Transfers leadership, so that the cluster need not wait for an election timeout.
@@ -190,7 +192,7 @@ impl Reconfiguration {
 
     /// Gives joining members their vote as soon as they have caught up, while this member leads.
     async fn promote_joining(self: Arc<Self>) {
-        let mut last_before = u64::MAX;
+        let mut last_before = Index::MAX;
         while !self.stopping.is_raised() {
             clock::sleep(JOINING_TICK).await;
             let Some(term) = self.consensus.leading_term() else {
@@ -204,11 +206,11 @@ impl Reconfiguration {
                     member.is_some_and(|member| member.role == Role::Joining)
                 };
                 let mut reachable = self.contacts.reachable().into_iter();
-                reachable.find(|id| is_joining(*id) && has_caught_up(*id))
+                reachable.find(|id| is_joining(id.get()) && has_caught_up(*id))
             });
             last_before = self.consensus.replicated(self.consensus.member_id());
             if let Some(id) = joining {
-                let change = MemberChange::GrantVote { id };
+                let change = MemberChange::GrantVote { id: id.get() };
                 if let Err(error) = self.try_change(term, &change, None).await {
                     tracing::debug!(%error, "cannot give a joining member its vote yet");
                 }

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_ids::MemberId;
 use quorate_runtime::clock;
 
 use crate::{Node, NodeError};
@@ -43,11 +44,11 @@ impl Node {
     /// # Errors
     /// [`NodeError::NotLeader`], [`NodeError::BadLeaderTransferee`] for an unknown member or a
     /// learner, [`NodeError::LeaderTransferTimeout`].
-    pub async fn transfer_leader(&self, to: u64) -> Result<(), NodeError> {
+    pub async fn transfer_leader(&self, to: MemberId) -> Result<(), NodeError> {
         if self.leader() != Some(self.member_id()) {
             return Err(NodeError::NotLeader);
         }
-        let is_voter = self.with_state(|state| state.members().voters().any(|id| id == to));
+        let is_voter = self.with_state(|state| state.members().voters().any(|id| id == to.get()));
         if !is_voter {
             return Err(NodeError::BadLeaderTransferee);
         }

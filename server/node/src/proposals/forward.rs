@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::Stream;
+use quorate_ids::MemberId;
 use quorate_proto::peer::{Proposal, ProposalRefused};
 use quorate_replication::{
     peers::PeerClient,
@@ -36,7 +37,7 @@ impl Forwarder {
 
     /// Queues a proposal for `leader`. Its request is answered when this member applies the entry,
     /// or ends here if the proposal is refused.
-    pub(super) fn forward(&self, leader: u64, proposal: Proposal) {
+    pub(super) fn forward(&self, leader: MemberId, proposal: Proposal) {
         let request_id = proposal.request_id;
         let stream = self.streams.to(leader, || Propose(self.replica.clone()));
         let lost = match stream.send(proposal) {

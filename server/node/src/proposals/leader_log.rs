@@ -10,6 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use quorate_core::{Command, auth::Author, codec::encode_command, command::Proposal, probe};
+use quorate_ids::Term;
 use quorate_replication::{
     raft::{Consensus, NotAccepted},
     replica::{Lost, Replica},
@@ -47,7 +48,7 @@ impl LeaderLog {
     pub(crate) async fn append(
         &self,
         request_id: u64,
-        term: u64,
+        term: Term,
         command: Bytes,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
@@ -63,7 +64,7 @@ impl LeaderLog {
     /// `refused` if it was not accepted.
     pub(crate) async fn propose(
         &self,
-        term: u64,
+        term: Term,
         command: &Command,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
@@ -73,7 +74,7 @@ impl LeaderLog {
 
     /// Like [`Self::propose`], but waits until this member has applied the command. Returns `None`
     /// if it was refused or its outcome is unknown.
-    pub(crate) async fn apply(&self, term: u64, command: &Command) -> Option<()> {
+    pub(crate) async fn apply(&self, term: Term, command: &Command) -> Option<()> {
         let request_id = self.new_request_id();
         let deadline = clock::now() + self.request_timeout;
         let heard = self.replica.proposals.wait(request_id, term, deadline);
@@ -88,7 +89,7 @@ impl LeaderLog {
     async fn stamp(
         &self,
         request_id: u64,
-        term: u64,
+        term: Term,
         command: Bytes,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
@@ -97,11 +98,11 @@ impl LeaderLog {
     }
 
     /// Returns a proposal of the leader itself, which the caller appends.
-    pub(crate) fn proposal(&self, term: u64, command: &Command) -> Proposal {
+    pub(crate) fn proposal(&self, term: Term, command: &Command) -> Proposal {
         self.stamped(self.new_request_id(), term, self.encode(command))
     }
 
-    fn stamped(&self, request_id: u64, term: u64, command: Bytes) -> Proposal {
+    fn stamped(&self, request_id: u64, term: Term, command: Bytes) -> Proposal {
         Proposal {
             request_id,
             time_ms: self.replica.clock.stamp_ms(term),

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use quorate_core::{
     Command, Response, auth::Author, codec::encode_command, probe, probe::ProposalStep,
 };
+use quorate_ids::{MemberId, Term};
 use quorate_proto::peer;
 use quorate_replication::{
     raft::{Consensus, Leadership, NotAccepted},
@@ -138,7 +139,7 @@ impl Proposer {
             let proposal = peer::Proposal {
                 request_id,
                 command: command.clone(),
-                term,
+                term: term.get(),
             };
             let send = self.send(leader, proposal);
             // Usually Raft accepts the proposal immediately, and no timer is set.
@@ -175,7 +176,7 @@ impl Proposer {
         }
     }
 
-    async fn send(&self, leader: u64, proposal: peer::Proposal) {
+    async fn send(&self, leader: MemberId, proposal: peer::Proposal) {
         if leader != self.consensus.member_id() {
             probe!(ProposalForwarded);
             self.forwarder.forward(leader, proposal);
@@ -194,6 +195,8 @@ impl Proposer {
                 replica.proposals.lost(request_id, Lost::NotProposed);
             }
         };
-        self.log.append(request_id, term, command, refused).await;
+        self.log
+            .append(request_id, Term(term), command, refused)
+            .await;
     }
 }

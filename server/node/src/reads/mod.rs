@@ -9,6 +9,7 @@ use std::{
 };
 
 use quorate_core::probe;
+use quorate_ids::{Index, Term};
 use quorate_proto::peer::ReadIndexRequest;
 use quorate_replication::{
     peers::Peers,
@@ -36,7 +37,7 @@ type Reader = oneshot::Sender<Round>;
 #[derive(Clone, Copy)]
 struct Round {
     /// Index that must be applied before a linearizable read.
-    index: u64,
+    index: Index,
     /// Whether this member leads, or has asked another one.
     basis: Basis,
 }
@@ -104,7 +105,7 @@ impl Reads {
 
     /// Returns the index that must be applied before a linearizable read that began before this
     /// call.
-    pub(super) async fn index(&self) -> Result<u64, NodeError> {
+    pub(super) async fn index(&self) -> Result<Index, NodeError> {
         let audited = self.consensus.begin_audit();
         let Round { index, basis } = self.next_round().await?;
         self.consensus.end_audit(audited, basis);
@@ -113,7 +114,7 @@ impl Reads {
 
     /// Returns the term in which this member leads. A majority has confirmed this after the call
     /// began.
-    pub(super) async fn confirm_leadership(&self) -> Option<u64> {
+    pub(super) async fn confirm_leadership(&self) -> Option<Term> {
         let audited = self.consensus.begin_audit();
         let basis = match self.consensus.sole_voter_term() {
             Some(term) => Basis::leads(term),
@@ -123,7 +124,7 @@ impl Reads {
             return None;
         };
         self.consensus.end_audit(audited, basis);
-        Some(term)
+        Some(Term(term))
     }
 
     /// Waits for a round that begins after this call.
@@ -164,7 +165,7 @@ impl Reads {
             true => Err(NodeError::Stopped),
             false => {
                 debug_assert!(
-                    self.replica.with_state(|state| state.applied_index()) >= index,
+                    self.replica.with_state(|state| state.applied_index()) >= index.get(),
                     "a linearizable read sees its read index"
                 );
                 Ok(())
@@ -181,8 +182,8 @@ impl Reads {
             return false;
         };
         self.replica.with_state(|state| {
-            probe!(SoleMemberBehind if state.applied_term() < term);
-            state.applied_term() == term && state.applied_index() >= members_changed
+            probe!(SoleMemberBehind if state.applied_term() < term.get());
+            Term(state.applied_term()) == term && Index(state.applied_index()) >= members_changed
         })
     }
 
@@ -248,13 +249,13 @@ impl Reads {
         let limit = self.consensus.election_timeout() * ROUND_ELECTIONS;
         let sent = self.consensus.moment();
         let request = ReadIndexRequest {
-            member_id: self.consensus.member_id(),
-            term: self.consensus.saved_term(),
+            member_id: self.consensus.member_id().get(),
+            term: self.consensus.saved_term().get(),
         };
         let answer = clock::timeout(limit, rpc.read_index(request));
         let response = self.consensus.while_led_by(leader, answer).await?;
         Some(Round {
-            index: response.ok()?.ok()?.into_inner().index,
+            index: Index(response.ok()?.ok()?.into_inner().index),
             basis: Basis::Asked { sent },
         })
     }

@@ -116,7 +116,7 @@ impl SpaceGuard {
             refusing: AtomicBool::new(false),
             alarm: Alarm {
                 kind: AlarmKind::NoSpace,
-                member_id: setup.options.member_id,
+                member_id: setup.options.member_id.get(),
             },
             raised: Changes::default(),
             request_timeout: setup.options.limits.request_timeout,

@@ -8,6 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_core::members::majority;
+use quorate_ids::MemberId;
 use quorate_proto::insight::{ReportRequest, ReportResponse};
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock::{self, Instant};
@@ -71,12 +72,13 @@ impl Others {
     }
 
     async fn ask(&self) -> bool {
-        let voters: Vec<u64> = (self.replica).with_state(|it| it.members().voters().collect());
+        let voters: Vec<MemberId> =
+            (self.replica).with_state(|it| it.members().voters().map(MemberId).collect());
         let own_id = self.consensus.member_id();
         if !voters.contains(&own_id) {
             return true;
         }
-        let ask = |id: u64| async move {
+        let ask = |id: MemberId| async move {
             let mut rpc = self.peers.get(id)?.rpc();
             let answer = rpc.report(ReportRequest { hash_revision: 0 });
             let answer = clock::timeout(self.consensus.election_timeout() / 2, answer).await;

@@ -9,6 +9,7 @@ use std::{
 };
 
 use quorate_core::probe;
+use quorate_ids::Index;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock};
 use quorate_storage::LargeValues;
@@ -73,7 +74,7 @@ impl Checkpoints {
         let growth = self.replica.log_growth();
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
         let applied_index = self.replica.applied_index.get();
-        let entries = applied_index.saturating_sub(growth.checkpoint_index());
+        let entries = applied_index.since(growth.checkpoint_index());
         let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
         let entries_max = self.entries.filter(|_| is_small);
         let many = entries_max.is_some_and(|max| entries >= max);
@@ -90,7 +91,7 @@ impl Checkpoints {
         } else if frees_space || damaged || is_due && !in_use {
             probe!(CheckpointForLogSize if growth.bytes() >= bytes_max);
             if growth.bytes() >= bytes_max || frees_space {
-                self.trim_index.fetch_min(applied_index, Relaxed);
+                self.trim_index.fetch_min(applied_index.get(), Relaxed);
             }
             growth.restart(applied_index);
             (self.started_s).store(self.created.elapsed().as_secs(), Relaxed);
@@ -113,7 +114,8 @@ impl Checkpoints {
     /// With large values, the entries that are kept for slow members could have gigabytes, which each
     /// start reads. A snapshot is as cheap then, because it includes only the values that a member lacks.
     async fn trim_if_due(&self) {
-        let is_due = self.replica.log_growth().written_index() >= self.trim_index.load(Relaxed);
+        let is_due =
+            self.replica.log_growth().written_index() >= Index(self.trim_index.load(Relaxed));
         if is_due && !self.consensus.is_sending_checkpoint() {
             self.trim_index.store(u64::MAX, Relaxed);
             if self.replica.values.usage().files > 0 {
@@ -136,7 +138,7 @@ impl Checkpoints {
         let (stored_bytes, index_bytes) = self
             .replica
             .with_state(|it| (it.stored_value_bytes(), it.memory_bytes()));
-        let held_bytes = values.held_by_checkpoints(oldest.position.entry_index())
+        let held_bytes = values.held_by_checkpoints(oldest.position.entry_index().get())
             + match oldest.values {
                 LargeValues::Included => oldest.content.bytes.min(stored_bytes),
                 LargeValues::InFiles => 0,
@@ -154,7 +156,7 @@ impl Checkpoints {
     }
 
     /// Starts a checkpoint if this member has applied `index`, and no checkpoint contains it yet.
-    pub(crate) async fn start_for(&self, index: u64) {
+    pub(crate) async fn start_for(&self, index: Index) {
         let (growth, applied_index) = (self.replica.log_growth(), self.replica.applied_index.get());
         if growth.written_index() < index && index <= applied_index {
             growth.restart(applied_index);

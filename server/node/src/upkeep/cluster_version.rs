@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_core::{Command, Version};
+use quorate_ids::{Index, MemberId, Term};
 use quorate_proto::peer::VersionRequest;
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
@@ -21,7 +22,7 @@ pub(crate) struct ClusterVersion {
     peers: Arc<Peers>,
     log: Arc<LeaderLog>,
     /// See [`NodeOptions::value_files_from_index`](crate::NodeOptions::value_files_from_index).
-    value_files_from_index: u64,
+    value_files_from_index: Index,
     /// The newest version that this member supports.
     own: Version,
 }
@@ -46,7 +47,7 @@ impl ClusterVersion {
         };
         let (applied_term, known) = self
             .replica
-            .with_state(|state| (state.applied_term(), state.cluster_version()));
+            .with_state(|state| (Term(state.applied_term()), state.cluster_version()));
         let newest = match self.replica.applied_index.get() < self.value_files_from_index {
             true => self.own.min(Version::MEMBER_DIRECTORY),
             false => self.own,
@@ -66,7 +67,7 @@ impl ClusterVersion {
     /// Returns the newest version that all members support, or `None` if one does not answer.
     async fn supported(&self) -> Option<Version> {
         let members = self.replica.with_state(|state| state.members().clone());
-        let others = members.iter().map(|member| member.id);
+        let others = members.iter().map(|member| MemberId(member.id));
         let others = others.filter(|id| *id != self.consensus.member_id());
         let answers = join_all(others.map(|id| self.version_of(id)));
         let answers = clock::timeout(ANSWER_TIMEOUT, answers).await.ok()?;
@@ -74,7 +75,7 @@ impl ClusterVersion {
         answers.into_iter().chain([self.own]).min()
     }
 
-    async fn version_of(&self, member_id: u64) -> Option<Version> {
+    async fn version_of(&self, member_id: MemberId) -> Option<Version> {
         let mut rpc = self.peers.get(member_id)?.rpc();
         match rpc.version(VersionRequest {}).await {
             Ok(answer) => answer.into_inner().version.parse().ok(),

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
 use quorate_core::{members::majority, probe};
+use quorate_ids::MemberId;
 use quorate_proto::peer;
 use quorate_replication::{
     peers::Peers,
@@ -95,9 +96,9 @@ impl Comparison {
 
     /// Returns as soon as a majority agrees. The other calls go on, so that a wrong member learns of it.
     async fn ask_voters(&self, own: HashMark) -> Verdict {
-        let voters: Vec<u64> = self
+        let voters: Vec<MemberId> = self
             .replica
-            .with_state(|state| state.members().voters().collect());
+            .with_state(|state| state.members().voters().map(MemberId).collect());
         let (own_id, mut hashes) = (self.consensus.member_id(), Vec::new());
         hashes.extend(voters.contains(&own_id).then_some(own.hash));
         let others = voters.iter().filter(|id| **id != own_id);

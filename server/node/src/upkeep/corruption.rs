@@ -13,6 +13,7 @@ use quorate_core::{
     members::majority,
     response::HashKv,
 };
+use quorate_ids::MemberId;
 use quorate_proto::peer::HashKvRequest;
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock, task};
@@ -24,7 +25,7 @@ use crate::{Node, NodeError, Setup, proposals::Proposer, reads::Reads};
 const HASH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Stands for the whole cluster in an alarm, if it is unknown which members are wrong.
-pub(super) const ALL_MEMBERS: u64 = 0;
+pub(super) const ALL_MEMBERS: MemberId = MemberId(0);
 
 /// Compares the keys of the members.
 pub(crate) struct CorruptionCheck {
@@ -76,7 +77,7 @@ impl CorruptionCheck {
     }
 
     /// Returns a member whose keys differ from those of this one.
-    pub(crate) async fn find_difference(&self) -> Result<Option<u64>, NodeError> {
+    pub(crate) async fn find_difference(&self) -> Result<Option<MemberId>, NodeError> {
         let hashes = self.hashes().await?;
         let own = hashes.first().map(|(_, hash)| *hash);
         let other = hashes.iter().find(|(_, hash)| Some(*hash) != own);
@@ -85,13 +86,13 @@ impl CorruptionCheck {
 
     /// Returns the hash of this member's keys, followed by those of the other members at the same
     /// revision. Omits members that do not answer, or have compacted up to another revision.
-    async fn hashes(&self) -> Result<Vec<(u64, u32)>, NodeError> {
+    async fn hashes(&self) -> Result<Vec<(MemberId, u32)>, NodeError> {
         let own_id = self.consensus.member_id();
         let own = self.hash(0).await?;
         let request = HashKvRequest {
             revision: own.revision,
         };
-        let ask = |id: u64| async move {
+        let ask = |id: MemberId| async move {
             let mut rpc = self.peers.get(id)?.rpc();
             let answer = clock::timeout(HASH_TIMEOUT, rpc.hash_kv(request)).await;
             let other = answer.ok()?.ok()?.into_inner();
@@ -116,10 +117,10 @@ impl CorruptionCheck {
     }
 
     /// Logs the problem and raises the alarm, unless it is raised already.
-    pub(super) async fn raise_alarm(&self, member_id: u64, problem: &str) {
+    pub(super) async fn raise_alarm(&self, member_id: MemberId, problem: &str) {
         let alarm = Alarm {
             kind: AlarmKind::Corrupt,
-            member_id,
+            member_id: member_id.get(),
         };
         let is_raised = |state: &StateMachine| state.alarms().any(|raised| raised == alarm);
         if self.replica.with_state(is_raised) {
@@ -141,14 +142,14 @@ impl Node {
     ///
     /// # Errors
     /// See [`Node::read_barrier`].
-    pub async fn find_difference(&self) -> Result<Option<u64>, NodeError> {
+    pub async fn find_difference(&self) -> Result<Option<MemberId>, NodeError> {
         self.corruption_check.find_difference().await
     }
 }
 
 /// Returns the members whose hashes differ from that of the majority of all members. If there is no
 /// such majority, it is unknown which ones are wrong.
-fn corrupt_members(hashes: &[(u64, u32)], member_count: usize) -> Vec<u64> {
+fn corrupt_members(hashes: &[(MemberId, u32)], member_count: usize) -> Vec<MemberId> {
     let count = |hash| hashes.iter().filter(|(_, other)| *other == hash).count();
     if hashes.iter().all(|(_, hash)| count(*hash) == hashes.len()) {
         return Vec::new();

@@ -67,11 +67,11 @@ impl Upkeep {
         match now.leader {
             _ if now == *known => {}
             Some(leader) if leader == self.consensus.member_id() => {
-                tracing::info!(term, "became leader");
+                tracing::info!(term = term.get(), "became leader");
             }
             Some(leader) => {
                 let leader = format!("{leader:x}");
-                tracing::info!(term, leader, "another member became leader");
+                tracing::info!(term = term.get(), leader, "another member became leader");
             }
             // An election is in progress, for example during a transfer of leadership. The next
             // check shows its result.
@@ -79,7 +79,9 @@ impl Upkeep {
                 known.term = term;
                 return;
             }
-            None if known.leader.is_some() => tracing::warn!(term, "there is no leader"),
+            None if known.leader.is_some() => {
+                tracing::warn!(term = term.get(), "there is no leader")
+            }
             None => {}
         }
         *known = now;

@@ -130,12 +130,12 @@ impl ValueFiles {
     async fn sweep(&mut self, values: &Values) -> Result<(), StorageError> {
         let oldest_checkpoint = match self.must_free_early(values) {
             true => u64::MAX,
-            false => self.consensus.oldest_checkpoint_in_use(),
+            false => self.consensus.oldest_checkpoint_in_use().get(),
         };
         let state_bytes = self.replica.with_state(|state| state.stored_value_bytes());
         let began = clock::now();
         if began >= self.next_sweep && values.needs_sweep(state_bytes, oldest_checkpoint) {
-            probe!(ValuesFreedEarly if oldest_checkpoint > self.consensus.oldest_checkpoint_in_use());
+            probe!(ValuesFreedEarly if oldest_checkpoint > self.consensus.oldest_checkpoint_in_use().get());
             values.sweep(self.replica.view(), oldest_checkpoint).await?;
             self.next_sweep = clock::now() + began.elapsed() * SWEEP_REST_FACTOR;
         }

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
+use quorate_ids::{ClusterId, MemberId};
 use quorate_storage::{InitialData, Provenance};
 use tonic::{
     Request, Status,
@@ -25,8 +26,8 @@ const ORIGIN_KEY: &str = "x-quorate-origin";
 /// Adds the identity of this member to each call. Clones share it.
 #[derive(Clone)]
 pub struct Caller {
-    cluster_id: u64,
-    member_id: u64,
+    cluster_id: Option<ClusterId>,
+    member_id: Option<MemberId>,
     current: Arc<RwLock<Current>>,
 }
 
@@ -39,9 +40,11 @@ struct Current {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// The ID of its cluster.
-    pub cluster_id: Option<u64>,
+    pub cluster_id: Option<ClusterId>,
     /// Its member ID.
-    pub member_id: Option<u64>,
+    pub member_id: Option<MemberId>,
+    /// Whether it has no ID yet, and asks to be added.
+    pub is_applicant: bool,
     /// The origin of its history. Releases without origins send none.
     pub provenance: Option<Provenance>,
 }
@@ -51,16 +54,26 @@ impl Claim {
     pub fn of(metadata: &MetadataMap) -> Self {
         let text = |key| metadata.get(key)?.to_str().ok();
         let id = |digits: &str| u64::from_str_radix(digits, 16).ok();
+        let member_id = text(MEMBER_ID_KEY).and_then(id);
         Self {
-            cluster_id: text(CLUSTER_ID_KEY).and_then(|it| id(it.trim_end_matches(HAS_ORIGIN))),
-            member_id: text(MEMBER_ID_KEY).and_then(id),
+            cluster_id: text(CLUSTER_ID_KEY)
+                .and_then(|it| id(it.trim_end_matches(HAS_ORIGIN)))
+                .and_then(ClusterId::unless_zero),
+            member_id: member_id.and_then(MemberId::unless_zero),
+            is_applicant: member_id == Some(0),
             provenance: text(ORIGIN_KEY).and_then(|it| it.parse().ok()),
         }
     }
 }
 
 impl Current {
-    fn new(cluster_id: u64, member_id: u64, provenance: Provenance) -> Self {
+    fn new(
+        cluster_id: Option<ClusterId>,
+        member_id: Option<MemberId>,
+        provenance: Provenance,
+    ) -> Self {
+        let (cluster_id, member_id) =
+            (ClusterId::or_zero(cluster_id), MemberId::or_zero(member_id));
         let mark = match provenance {
             Provenance::Undecided(InitialData::Empty) | Provenance::Missing => "",
             Provenance::Known(_) | Provenance::Undecided(_) => HAS_ORIGIN,
@@ -79,17 +92,17 @@ impl Current {
 }
 
 impl Caller {
-    pub(super) fn new(cluster_id: u64, member_id: u64, provenance: Provenance) -> Self {
+    pub(super) fn new(
+        cluster_id: Option<ClusterId>,
+        member_id: Option<MemberId>,
+        provenance: Provenance,
+    ) -> Self {
         let current = Current::new(cluster_id, member_id, provenance);
         Self {
             cluster_id,
             member_id,
             current: Arc::new(RwLock::new(current)),
         }
-    }
-
-    pub(super) fn member_id(&self) -> u64 {
-        self.member_id
     }
 
     pub(super) fn provenance(&self) -> Provenance {

@@ -7,6 +7,7 @@ use std::{
 };
 
 use prost::Message;
+use quorate_ids::MemberId;
 use quorate_metrics::{Counter, Histogram, Operations};
 
 /// Upper bound of the first bucket for round trips, and number of buckets, as in etcd.
@@ -59,20 +60,20 @@ impl PeerMetrics {
 
 /// The metrics of all peers. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct PeersMetrics(Arc<Mutex<BTreeMap<u64, Arc<PeerMetrics>>>>);
+pub struct PeersMetrics(Arc<Mutex<BTreeMap<MemberId, Arc<PeerMetrics>>>>);
 
 impl PeersMetrics {
     /// Returns the metrics of a peer.
-    pub fn of(&self, peer_id: u64) -> Arc<PeerMetrics> {
+    pub fn of(&self, peer_id: MemberId) -> Arc<PeerMetrics> {
         self.lock().entry(peer_id).or_default().clone()
     }
 
     /// Returns the metrics of all peers with which this member had contact, by their ids.
-    pub fn all(&self) -> BTreeMap<u64, Arc<PeerMetrics>> {
+    pub fn all(&self) -> BTreeMap<MemberId, Arc<PeerMetrics>> {
         self.lock().clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<PeerMetrics>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<MemberId, Arc<PeerMetrics>>> {
         self.0.lock().expect("no holder of this lock panics")
     }
 }

@@ -8,6 +8,7 @@ use openraft::{
     storage::{EntryResponder, RaftLogStorage as _, RaftStateMachine},
 };
 use quorate_core::{Command, Version, codec::DecodeError, limits::COMPACT_STEP_KEYS, probe};
+use quorate_ids::{Index, MemberId};
 use quorate_runtime::clock;
 use quorate_storage::{Checkpoints, Storage};
 
@@ -111,7 +112,11 @@ impl Applier {
     fn follow_members(&self) {
         let members = self.replica.with_state(|state| state.members().clone());
         debug_assert!(
-            self.is_ahead() || members.voters().eq(self.membership.voter_ids()),
+            self.is_ahead()
+                || members
+                    .voters()
+                    .map(MemberId)
+                    .eq(self.membership.voter_ids()),
             "Raft's voters are those of the replicated state"
         );
         self.peers.follow(&members);
@@ -152,7 +157,7 @@ impl Applier {
         self.replica.view().hash_compactions();
         while self.replica.compact_step(COMPACT_STEP_KEYS) {}
         let oldest = self.checkpoints.oldest();
-        let oldest = oldest.map_or(u64::MAX, |it| it.position.entry_index());
+        let oldest = oldest.map_or(u64::MAX, |it| it.position.entry_index().get());
         let values = &self.replica.values;
         values.sweep(self.replica.view(), oldest).await?;
         Ok(())
@@ -206,7 +211,10 @@ impl Applier {
     /// Whether the state contains entries that Raft has not asked to apply yet; see [`stalled`].
     fn is_ahead(&self) -> bool {
         self.replica.applied_index.get()
-            > self.last_applied.as_ref().map_or(0, convert::entry_index)
+            > self
+                .last_applied
+                .as_ref()
+                .map_or(Index(0), convert::entry_index)
     }
 
     /// Replaces the state by that of a snapshot.
@@ -216,13 +224,13 @@ impl Applier {
         let running_hash = snapshot.running_hash()?;
         let machine = snapshot.into_state(&self.replica.values).await?;
         check_version(machine.cluster_version(), self.version)?;
-        let index = machine.applied_index();
+        let index = Index(machine.applied_index());
         debug_assert_eq!(
             position.entry_index(),
             index,
             "a snapshot has the state of its log ID"
         );
-        tracing::info!(index, bytes, "state replaced by a snapshot");
+        tracing::info!(index = index.get(), bytes, "state replaced by a snapshot");
         probe!(SnapshotInstalled);
         self.replica.running_hash.restart(index, running_hash);
         self.replica.replace(machine, bytes);

@@ -4,6 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use openraft::RaftSnapshotBuilder;
 use quorate_core::View;
+use quorate_ids::Index;
 use quorate_runtime::{clock, task};
 use quorate_storage::{
     Checkpoint, CheckpointReader, Checkpoints, LargeValues, Need, SPACE_RETRY_INTERVAL,
@@ -73,7 +74,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
         tracing::info!(index, bytes, "checkpoint written");
         let times = &self.replica.metrics.checkpoints;
         times.observe_time(began.elapsed());
-        self.replica.checkpointed(index, bytes);
+        self.replica.checkpointed(Index(index), bytes);
         Ok(Snapshot {
             meta: self.meta.clone(),
             snapshot: StoredSnapshot::new(checkpoint, reader),

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use openraft::{Config, SnapshotPolicy};
 use quorate_core::{Version, members::Member};
+use quorate_ids::MemberId;
 
 /// Maximum time for the transfer and installation of a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -26,7 +27,7 @@ pub(super) fn append_patience(options: &ConsensusOptions) -> Duration {
 #[derive(Clone, Debug)]
 pub struct ConsensusOptions {
     /// Id of this member.
-    pub member_id: u64,
+    pub member_id: MemberId,
     /// Interval between the heartbeats of a leader.
     pub heartbeat_interval: Duration,
     /// A follower starts an election after 1 to 1.2 times this duration without contact to the
@@ -112,7 +113,7 @@ mod tests {
             (10_000, 50_000),
         ] {
             let options = ConsensusOptions {
-                member_id: 1,
+                member_id: MemberId(1),
                 heartbeat_interval: Duration::from_millis(heartbeat_ms),
                 election_timeout: Duration::from_millis(election_ms),
                 catchup_entries: 1,

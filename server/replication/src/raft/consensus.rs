@@ -9,6 +9,7 @@ use openraft::{
     async_runtime::watch::WatchReceiver as _, errors::ClientWriteError, raft::ClientWriteResult,
 };
 use quorate_core::{command::Proposal, probe, probe::ProposalStep};
+use quorate_ids::{Index, MemberId, Term};
 use quorate_runtime::{BoxFuture, task};
 use quorate_storage::{Acknowledgements, Checkpoint, Checkpoints, Progress, Storage};
 
@@ -42,7 +43,7 @@ const TRIMMED_CATCHUP_ENTRIES_MAX: u64 = 5_000;
 #[derive(Clone)]
 pub struct Consensus {
     pub(super) raft: Raft,
-    member_id: u64,
+    member_id: MemberId,
     election_timeout: Duration,
     /// See [`ConsensusOptions::catchup_entries`].
     catchup_entries: u64,
@@ -160,7 +161,7 @@ impl Consensus {
     }
 
     /// Id of this member.
-    pub fn member_id(&self) -> u64 {
+    pub fn member_id(&self) -> MemberId {
         self.member_id
     }
 
@@ -198,13 +199,17 @@ impl Consensus {
     }
 
     /// Waits until this member has this leader.
-    pub async fn wait_until_led_by(&self, leader: u64) {
+    pub async fn wait_until_led_by(&self, leader: MemberId) {
         self.leaders.until(|now| now.leader == Some(leader)).await;
     }
 
     /// Waits for an answer from `leader`. Returns `None` as soon as `leader` is no longer the
     /// current leader, so that the next one can be asked without waiting for a timeout.
-    pub async fn while_led_by<T>(&self, leader: u64, answer: impl Future<Output = T>) -> Option<T> {
+    pub async fn while_led_by<T>(
+        &self,
+        leader: MemberId,
+        answer: impl Future<Output = T>,
+    ) -> Option<T> {
         tokio::select! {
             biased;
             answer = answer => Some(answer),
@@ -213,21 +218,21 @@ impl Consensus {
     }
 
     /// Returns the term in which this member leads.
-    pub fn leading_term(&self) -> Option<u64> {
+    pub fn leading_term(&self) -> Option<Term> {
         self.leaders.leading_term()
     }
 
     /// Returns the term in which this member leads, if it is the only voter. It needs no
     /// confirmation, because no other member can become leader unless this one adds it to the
     /// cluster.
-    pub fn sole_voter_term(&self) -> Option<u64> {
+    pub fn sole_voter_term(&self) -> Option<Term> {
         self.leaders.sole_voter_term()
     }
 
     /// Returns the term in which this member leads, if there is no other member, not even a learner.
     /// Also returns the log index of the last change of the members. Earlier entries may have been
     /// applied by members that were removed.
-    pub fn sole_member_term(&self) -> Option<(u64, u64)> {
+    pub fn sole_member_term(&self) -> Option<(Term, Index)> {
         self.leaders.sole_member_term()
     }
 
@@ -249,12 +254,12 @@ impl Consensus {
     }
 
     /// Returns the highest log index that is known to be committed.
-    pub fn committed_index(&self) -> u64 {
+    pub fn committed_index(&self) -> Index {
         let metrics = self.leaders.data_metrics.borrow_watched();
         metrics
             .local_committed
             .as_ref()
-            .map_or(0, convert::entry_index)
+            .map_or(Index(0), convert::entry_index)
     }
 
     /// Appends a proposal to the log if this member leads in `term`. There is no notification of
@@ -263,18 +268,18 @@ impl Consensus {
     pub async fn propose(
         &self,
         proposal: &Proposal,
-        term: u64,
+        term: Term,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
         if self.leaders.is_stopped() {
             return refused(NotAccepted::NotLeader);
         }
         let request_id = proposal.request_id;
-        probe::proposal(request_id, ProposalStep::Appending { term });
+        probe::proposal(request_id, ProposalStep::Appending { term: term.get() });
         let responder = Callback::new(move |result: ClientWriteResult<TypeConfig>| match result {
             Ok(_) => {}
             Err(ClientWriteError::ForwardToLeader(_)) => {
-                probe::proposal(request_id, ProposalStep::NotAppended { term });
+                probe::proposal(request_id, ProposalStep::NotAppended { term: term.get() });
                 refused(NotAccepted::NotLeader);
             }
             Err(_) => refused(NotAccepted::UnknownOutcome),
@@ -334,12 +339,12 @@ impl Consensus {
         self.checkpoints.oldest()
     }
 
-    /// Returns the log index of the oldest checkpoint that is kept or being sent; `u64::MAX` if there
+    /// Returns the log index of the oldest checkpoint that is kept or being sent; [`Index::MAX`] if there
     /// is none.
-    pub fn oldest_checkpoint_in_use(&self) -> u64 {
+    pub fn oldest_checkpoint_in_use(&self) -> Index {
         let kept = self.oldest_checkpoint().map(|it| it.position.entry_index());
         let in_use = kept.into_iter().chain(self.service.transfers.going_on());
-        in_use.min().unwrap_or(u64::MAX)
+        in_use.min().unwrap_or(Index::MAX)
     }
 
     /// Removes the older checkpoint if the newer one has all applied entries, so that there cannot be
@@ -365,7 +370,7 @@ impl Consensus {
     pub fn remove_partial_snapshot(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let committed = self.committed_index();
-            self.service.snapshots.forget_up_to(committed).await;
+            self.service.snapshots.forget_up_to(committed.get()).await;
         })
     }
 
@@ -397,7 +402,7 @@ impl Consensus {
     }
 
     /// Returns the progress that another member has acknowledged to this one.
-    pub fn acknowledged_by(&self, member_id: u64) -> Progress {
+    pub fn acknowledged_by(&self, member_id: MemberId) -> Progress {
         self.service.acknowledged.by(member_id)
     }
 
@@ -424,7 +429,7 @@ impl Consensus {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Err(error) = self.raft.shutdown().await {
-                tracing::error!(member = self.member_id, %error, "Raft did not stop cleanly");
+                tracing::error!(member = self.member_id.get(), %error, "Raft did not stop cleanly");
             }
         })
     }

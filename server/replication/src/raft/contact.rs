@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_ids::Term;
 use quorate_runtime::clock::{self, Instant};
 use tokio::sync::Notify;
 
@@ -18,7 +19,7 @@ struct Inner {
     /// After this time without contact, a leader counts as lost.
     silence_max: Duration,
     /// Number of open streams of append requests, by term. Never 0.
-    streams: Mutex<BTreeMap<u64, usize>>,
+    streams: Mutex<BTreeMap<Term, usize>>,
     /// Wakes the task in [`LeaderContact::changed`].
     changed: Notify,
     /// Wakes the task in [`LeaderContact::disconnected`].
@@ -27,7 +28,7 @@ struct Inner {
 
 #[derive(Clone, Copy)]
 struct Contact {
-    term: u64,
+    term: Term,
     at: Instant,
     /// Whether the leader was given up since then.
     is_gone: bool,
@@ -36,7 +37,7 @@ struct Contact {
 /// A stream of append requests. It counts as open until this is dropped.
 pub(super) struct OpenStream {
     contact: LeaderContact,
-    term: u64,
+    term: Term,
 }
 
 impl Drop for OpenStream {
@@ -66,13 +67,13 @@ impl LeaderContact {
         self.0.last.lock().expect("no holder of this lock panics")
     }
 
-    fn streams(&self) -> MutexGuard<'_, BTreeMap<u64, usize>> {
+    fn streams(&self) -> MutexGuard<'_, BTreeMap<Term, usize>> {
         let streams = self.0.streams.lock();
         streams.expect("no holder of this lock panics")
     }
 
     /// Records that the leader of `term` has opened a stream.
-    pub(super) fn open(&self, term: u64) -> OpenStream {
+    pub(super) fn open(&self, term: Term) -> OpenStream {
         *self.streams().entry(term).or_default() += 1;
         let contact = self.clone();
         OpenStream { contact, term }
@@ -84,12 +85,12 @@ impl LeaderContact {
     }
 
     /// Whether the leader of `term` has no open stream.
-    pub(super) fn is_disconnected(&self, term: u64) -> bool {
+    pub(super) fn is_disconnected(&self, term: Term) -> bool {
         !self.streams().contains_key(&term)
     }
 
     /// Lets the leader of `term` count as lost until its next message, unless it has an open stream.
-    pub(super) fn give_up(&self, term: u64) {
+    pub(super) fn give_up(&self, term: Term) {
         if self.is_disconnected(term)
             && let Some(last) = self.last().as_mut().filter(|last| last.term == term)
         {
@@ -99,13 +100,13 @@ impl LeaderContact {
     }
 
     /// Whether the leader of `term` was given up, and has sent nothing since then.
-    pub(super) fn is_gone(&self, term: u64) -> bool {
+    pub(super) fn is_gone(&self, term: Term) -> bool {
         let last = *self.last();
         last.is_some_and(|last| last.term == term && last.is_gone)
     }
 
     /// Records a message from the leader of `term`. Messages from replaced leaders are ignored.
-    pub(super) fn heard(&self, term: u64) {
+    pub(super) fn heard(&self, term: Term) {
         let mut last = self.last();
         if last.is_some_and(|last| last.term > term) {
             return;
@@ -133,14 +134,14 @@ impl LeaderContact {
     }
 
     /// Returns when the last message from the leader of `term` has arrived.
-    pub(super) fn heard_at(&self, term: u64) -> Option<Instant> {
+    pub(super) fn heard_at(&self, term: Term) -> Option<Instant> {
         let last = (*self.last()).filter(|last| last.term == term);
         last.map(|last| last.at)
     }
 
     /// Returns the time since the last message from the leader of `term`; `None` if there was none,
     /// or if the leader was given up.
-    pub(super) fn silence(&self, term: u64) -> Option<Duration> {
+    pub(super) fn silence(&self, term: Term) -> Option<Duration> {
         let last = (*self.last()).filter(|last| last.term == term && !last.is_gone)?;
         Some(last.at.elapsed())
     }
@@ -155,49 +156,49 @@ mod tests {
     #[test]
     fn ignores_messages_from_replaced_leaders() {
         let contact = LeaderContact::new(Duration::from_secs(1));
-        assert_eq!(contact.silence(2), None);
-        contact.heard(2);
-        assert!(contact.silence(2).is_some());
-        assert_eq!(contact.silence(3), None, "no message yet");
-        contact.heard(3);
-        contact.heard(2);
-        assert_eq!(contact.silence(2), None, "replaced");
-        assert!(contact.silence(3).is_some());
+        assert_eq!(contact.silence(Term(2)), None);
+        contact.heard(Term(2));
+        assert!(contact.silence(Term(2)).is_some());
+        assert_eq!(contact.silence(Term(3)), None, "no message yet");
+        contact.heard(Term(3));
+        contact.heard(Term(2));
+        assert_eq!(contact.silence(Term(2)), None, "replaced");
+        assert!(contact.silence(Term(3)).is_some());
     }
 
     #[test]
     fn only_a_leader_without_streams_is_given_up_until_its_next_message() {
         let contact = LeaderContact::new(Duration::from_secs(3600));
-        let mut streams = vec![contact.open(2), contact.open(2)];
-        let _of_a_replaced_leader = contact.open(1);
-        contact.heard(2);
+        let mut streams = vec![contact.open(Term(2)), contact.open(Term(2))];
+        let _of_a_replaced_leader = contact.open(Term(1));
+        contact.heard(Term(2));
         for is_last in [false, true] {
             streams.pop();
-            contact.give_up(2);
+            contact.give_up(Term(2));
             assert_eq!(contact.disconnected().now_or_never().is_some(), is_last);
-            assert_eq!(contact.is_gone(2), is_last);
-            assert_eq!(contact.silence(2).is_none(), is_last);
+            assert_eq!(contact.is_gone(Term(2)), is_last);
+            assert_eq!(contact.silence(Term(2)).is_none(), is_last);
         }
-        assert!(!contact.is_gone(3));
-        contact.heard(2);
-        assert!(!contact.is_gone(2) && contact.silence(2).is_some());
+        assert!(!contact.is_gone(Term(3)));
+        contact.heard(Term(2));
+        assert!(!contact.is_gone(Term(2)) && contact.silence(Term(2)).is_some());
     }
 
     #[test]
     fn announces_the_first_message_after_a_silence() {
         let is_announced = |contact: &LeaderContact| contact.changed().now_or_never().is_some();
         let contact = LeaderContact::new(Duration::from_secs(3600));
-        contact.heard(2);
+        contact.heard(Term(2));
         assert!(is_announced(&contact));
-        contact.heard(2);
+        contact.heard(Term(2));
         assert!(!is_announced(&contact), "it was in touch");
-        contact.heard(3);
+        contact.heard(Term(3));
         assert!(is_announced(&contact), "another leader");
-        contact.heard(2);
+        contact.heard(Term(2));
         assert!(!is_announced(&contact), "replaced");
         let lost_at_once = LeaderContact::new(Duration::ZERO);
         for _ in 0..2 {
-            lost_at_once.heard(2);
+            lost_at_once.heard(Term(2));
             assert!(is_announced(&lost_at_once));
         }
     }

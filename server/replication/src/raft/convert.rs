@@ -16,6 +16,7 @@ use openraft::{
     },
 };
 use prost::Message as _;
+use quorate_ids::{Index, MemberId, Term};
 use quorate_proto::peer;
 use quorate_storage::{LogEntry, LogPosition};
 
@@ -48,45 +49,53 @@ impl From<Malformed> for std::io::Error {
     }
 }
 
-pub(super) fn log_id(term: u64, index: u64) -> LogId {
+pub(super) fn log_id(term: Term, index: u64) -> LogId {
     LogId {
-        leader_id: CommittedLeaderId::new(term),
+        leader_id: CommittedLeaderId::new(term.get()),
         index,
     }
 }
 
-pub(super) fn term_of(log_id: &LogId) -> u64 {
-    log_id.leader_id.term
+pub(super) fn position_to_log_id(position: LogPosition) -> LogId {
+    log_id(Term(position.term), position.index)
+}
+
+pub(super) fn term_of_vote(vote: &Vote) -> Term {
+    Term(vote.leader_id.term)
+}
+
+pub(super) fn term_of(log_id: &LogId) -> Term {
+    Term(log_id.leader_id.term)
 }
 
 /// Index of an entry as used outside of this module. It starts at 1, as in etcd, and 0 means
 /// "none". Indexes in openraft, the log and the peer protocol start at 0.
-pub(super) fn entry_index(log_id: &LogId) -> u64 {
-    log_id.index + 1
+pub(super) fn entry_index(log_id: &LogId) -> Index {
+    Index(log_id.index + 1)
 }
 
 pub(super) fn log_position(log_id: &LogId) -> LogPosition {
     LogPosition {
-        term: term_of(log_id),
+        term: log_id.leader_id.term,
         index: log_id.index,
     }
 }
 
 pub(super) fn log_id_to_wire(log_id: LogId) -> peer::LogId {
     peer::LogId {
-        term: term_of(&log_id),
+        term: log_id.leader_id.term,
         index: log_id.index,
     }
 }
 
 pub(super) fn log_id_from_wire(wire: peer::LogId) -> LogId {
-    log_id(wire.term, wire.index)
+    log_id(Term(wire.term), wire.index)
 }
 
 pub(super) fn vote_to_wire(vote: &Vote) -> peer::Vote {
     peer::Vote {
         term: vote.leader_id.term,
-        voted_for: vote.leader_id.voted_for,
+        voted_for: vote.leader_id.voted_for.get(),
         committed: vote.committed,
     }
 }
@@ -94,9 +103,9 @@ pub(super) fn vote_to_wire(vote: &Vote) -> peer::Vote {
 pub(super) fn vote_from_wire(wire: Option<peer::Vote>) -> Result<Vote, Malformed> {
     let wire = wire.ok_or(Malformed("missing vote"))?;
     Ok(if wire.committed {
-        Vote::new_committed(wire.term, wire.voted_for)
+        Vote::new_committed(wire.term, MemberId(wire.voted_for))
     } else {
-        Vote::new(wire.term, wire.voted_for)
+        Vote::new(wire.term, MemberId(wire.voted_for))
     })
 }
 
@@ -117,7 +126,7 @@ pub(super) fn entry_to_log(entry: Entry) -> LogEntry {
     };
     LogEntry {
         index: entry.log_id.index,
-        term: term_of(&entry.log_id),
+        term: entry.log_id.leader_id.term,
         payload,
     }
 }
@@ -139,7 +148,7 @@ pub(super) fn entry_from_log(entry: LogEntry) -> Result<Entry, Malformed> {
         membership,
         proposal: Some(EncodedProposal(proposal)).filter(|proposal| !proposal.0.is_empty()),
     };
-    Ok(Entry::new(log_id(entry.term, entry.index), payload))
+    Ok(Entry::new(log_id(Term(entry.term), entry.index), payload))
 }
 
 fn entry_to_wire(entry: Entry) -> peer::Entry {
@@ -171,11 +180,11 @@ fn membership_to_wire(membership: &Membership) -> peer::Membership {
         .get_joint_config()
         .iter()
         .map(|voters| peer::Voters {
-            ids: voters.iter().copied().collect(),
+            ids: voters.iter().map(|id| id.get()).collect(),
         })
         .collect();
     let members = membership.nodes().map(|(&id, ())| peer::Member {
-        id,
+        id: id.get(),
         ..peer::Member::default()
     });
     peer::Membership {
@@ -189,9 +198,12 @@ fn membership_from_wire(wire: peer::Membership) -> Result<Membership, Malformed>
     let configs = wire
         .configs
         .into_iter()
-        .map(|voters| voters.ids.into_iter().collect())
-        .collect::<Vec<BTreeSet<u64>>>();
-    let members = wire.members.into_iter().map(|member| (member.id, ()));
+        .map(|voters| voters.ids.into_iter().map(MemberId).collect())
+        .collect::<Vec<BTreeSet<MemberId>>>();
+    let members = wire
+        .members
+        .into_iter()
+        .map(|member| (MemberId(member.id), ()));
     let members = members.collect::<BTreeMap<_, _>>();
     Membership::new(configs, members).map_err(|_| Malformed("membership"))
 }
@@ -219,13 +231,19 @@ pub(super) fn stored_membership_from_wire(
 
 impl From<HashMark> for peer::HashMark {
     fn from(HashMark { index, hash }: HashMark) -> Self {
-        Self { index, hash }
+        Self {
+            index: index.get(),
+            hash,
+        }
     }
 }
 
 impl From<peer::HashMark> for HashMark {
     fn from(peer::HashMark { index, hash }: peer::HashMark) -> Self {
-        Self { index, hash }
+        Self {
+            index: Index(index),
+            hash,
+        }
     }
 }
 
@@ -341,7 +359,7 @@ pub(super) fn transfer_to_wire(
 ) -> peer::TransferLeaderRequest {
     peer::TransferLeaderRequest {
         from_leader: Some(vote_to_wire(request.from_leader())),
-        to: *request.to_node_id(),
+        to: request.to_node_id().get(),
         last_log_id: request.last_log_id().copied().map(log_id_to_wire),
     }
 }
@@ -352,7 +370,7 @@ pub(super) fn transfer_from_wire(
     let last_log_id = wire.last_log_id.map(log_id_from_wire);
     Ok(TransferLeaderRequest::new(
         vote_from_wire(wire.from_leader)?,
-        wire.to,
+        MemberId(wire.to),
         last_log_id,
     ))
 }
@@ -369,12 +387,12 @@ mod tests {
     #[test]
     fn detects_gaps_at_any_position() {
         let request = |prev: Option<u64>, indexes: &[u64]| AppendEntriesRequest {
-            vote: Vote::new(1, 1),
-            prev_log_id: prev.map(|index| log_id(1, index)),
+            vote: Vote::new(1, MemberId(1)),
+            prev_log_id: prev.map(|index| log_id(Term(1), index)),
             entries: indexes
                 .iter()
                 .map(|&index| Entry {
-                    log_id: log_id(1, index),
+                    log_id: log_id(Term(1), index),
                     payload: Payload::default(),
                 })
                 .collect(),

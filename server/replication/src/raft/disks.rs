@@ -15,6 +15,7 @@ use std::{
 };
 
 use quorate_core::{members::majority, probe};
+use quorate_ids::MemberId;
 use quorate_runtime::clock;
 
 use super::consensus::Consensus;
@@ -63,7 +64,7 @@ pub(super) struct Disks(Arc<Times>);
 struct Times {
     own_us: AtomicU64,
     majority_us: AtomicU64,
-    reported_us: Mutex<BTreeMap<u64, u64>>,
+    reported_us: Mutex<BTreeMap<MemberId, u64>>,
     is_slow: AtomicBool,
     /// Whether a candidate had a shorter log than this member, since it last had a leader.
     has_seen_shorter: AtomicBool,
@@ -85,7 +86,7 @@ impl Disks {
     }
 
     /// Records the time that a follower has sent.
-    pub(super) fn report(&self, member_id: u64, us: u64) {
+    pub(super) fn report(&self, member_id: MemberId, us: u64) {
         self.reported_us().insert(member_id, us);
     }
 
@@ -103,12 +104,12 @@ impl Disks {
     }
 
     /// Whether the last time that a follower has sent is slow.
-    pub(super) fn lags(&self, member_id: u64) -> bool {
+    pub(super) fn lags(&self, member_id: MemberId) -> bool {
         let reported = self.reported_us().get(&member_id).copied();
         reported.is_some_and(|us| is_slow_sync(us, self.majority_us()))
     }
 
-    fn reported_us(&self) -> MutexGuard<'_, BTreeMap<u64, u64>> {
+    fn reported_us(&self) -> MutexGuard<'_, BTreeMap<MemberId, u64>> {
         let reported = self.0.reported_us.lock();
         reported.expect("no holder of this lock panics")
     }
@@ -184,7 +185,7 @@ impl Consensus {
         let silence_max = self.election_timeout() / 2 + self.log_store.pace().slowest();
         let mut reported = self.disks.reported_us();
         reported.retain(|id, _| silences.get(id).is_some_and(|it| *it < silence_max));
-        let time = |id: &u64| match *id == self.member_id() {
+        let time = |id: &MemberId| match *id == self.member_id() {
             true => Some(self.disks.own_us()),
             false => reported.get(id).copied(),
         };
@@ -217,7 +218,7 @@ impl Consensus {
 
     /// Returns the member that should take over, if this one leads with a slow disk, and a majority is
     /// still faster.
-    pub fn faster_transferee(&self) -> Option<u64> {
+    pub fn faster_transferee(&self) -> Option<MemberId> {
         let disks = &self.disks;
         let is_due = disks.is_slow() && is_slow_sync(disks.own_us(), disks.majority_us());
         is_due.then(|| self.best_transferee())?

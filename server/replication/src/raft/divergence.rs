@@ -7,6 +7,7 @@
 use std::sync::{Arc, OnceLock};
 
 use quorate_core::probe;
+use quorate_ids::{MemberId, Term};
 use quorate_runtime::Signal;
 use quorate_storage::LogPosition;
 use tonic::Status;
@@ -35,7 +36,7 @@ pub enum Divergence {
         /// The last entry that this member knows to be committed.
         committed: LogPosition,
         /// The leader.
-        leader_id: u64,
+        leader_id: MemberId,
         /// An entry of the leader that cannot be in the same log.
         offered: LogPosition,
     },
@@ -46,11 +47,11 @@ pub enum Divergence {
     )]
     Leader {
         /// The term.
-        term: u64,
+        term: Term,
         /// The leader that this member knows.
-        followed_id: u64,
+        followed_id: MemberId,
         /// The other one.
-        leader_id: u64,
+        leader_id: MemberId,
     },
     /// The leader has led in its term before, and has lost entries that it had sent then.
     #[error(
@@ -65,7 +66,7 @@ pub enum Divergence {
         /// The last entry of this member.
         own: LogPosition,
         /// The leader.
-        leader_id: u64,
+        leader_id: MemberId,
         /// An entry of the leader that cannot be in the same log.
         offered: LogPosition,
     },
@@ -119,7 +120,7 @@ impl Verdict {
             && followed.voted_for != leader_id
         {
             self.reach(Divergence::Leader {
-                term,
+                term: Term(term),
                 followed_id: followed.voted_for,
                 leader_id,
             });

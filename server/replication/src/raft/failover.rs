@@ -21,6 +21,7 @@ use openraft::{
     raft::{TransferLeaderRequest, VoteRequest, VoteResponse},
 };
 use quorate_core::{members::majority, probe};
+use quorate_ids::{MemberId, Term};
 use quorate_proto::peer;
 use quorate_runtime::clock;
 
@@ -54,7 +55,7 @@ pub(super) struct Failover {
 struct Rank {
     last: Option<LogId>,
     has_fast_disk: bool,
-    member_id: u64,
+    member_id: MemberId,
 }
 
 /// The answer of a voter to a pre-vote.
@@ -87,7 +88,7 @@ impl Failover {
     }
 
     async fn replace_if_gone(&self, leader: Vote) {
-        let (term, leader_id) = (leader.leader_id.term, leader.leader_id.voted_for);
+        let (term, leader_id) = (convert::term_of_vote(&leader), leader.leader_id.voted_for);
         // The port may close a moment after the connections.
         for pause in pauses() {
             clock::sleep(pause).await;
@@ -106,17 +107,17 @@ impl Failover {
 
     /// Asks for pre-votes until this member starts an election, or there is a leader.
     async fn campaign(&self, leader: Vote) {
-        let (term, began) = (leader.leader_id.term, clock::now());
+        let (term, began) = (convert::term_of_vote(&leader), clock::now());
         let is_gone = || self.leader() == Some(leader) && self.contact.is_gone(term);
         let member_id = self.consensus.member_id();
         for pause in pauses() {
-            let voters: BTreeSet<u64> = self.consensus.leaders.voters().into_iter().collect();
+            let voters: BTreeSet<MemberId> = self.consensus.leaders.voters().into_iter().collect();
             if !is_gone() || !voters.contains(&member_id) {
                 return;
             }
             let last = self.consensus.progress().last;
             let own = Rank {
-                last: last.map(|last| convert::log_id(last.term, last.index)),
+                last: last.map(convert::position_to_log_id),
                 has_fast_disk: !self.consensus.disks.is_slow(),
                 member_id,
             };
@@ -128,7 +129,7 @@ impl Failover {
             if is_gone() && may_stand(own, &answers, voters.len(), is_patient) {
                 probe!(ElectionEarly);
                 tracing::info!(
-                    term,
+                    term = term.get(),
                     "the process of the leader is gone; starting an election"
                 );
                 // Raft ignores this if the vote has changed. It fails only if Raft has stopped.
@@ -145,8 +146,8 @@ impl Failover {
         election.mul_f64(PATIENCE_ELECTIONS)
     }
 
-    async fn ask(&self, member_id: u64, term: u64, own: Rank) -> Option<Answer> {
-        let request = VoteRequest::new(Vote::new(term + 1, own.member_id), own.last);
+    async fn ask(&self, member_id: MemberId, term: Term, own: Rank) -> Option<Answer> {
+        let request = VoteRequest::new(Vote::new(term.next().get(), own.member_id), own.last);
         let request = peer::VoteRequest {
             leader_is_gone: true,
             ..convert::vote_request_to_wire(&request)
@@ -183,9 +184,11 @@ pub(super) fn grants_early(
     request: &VoteRequest<TypeConfig>,
     answer: &VoteResponse<TypeConfig>,
 ) -> bool {
-    let term = answer.vote.leader_id.term;
+    let term = convert::term_of_vote(&answer.vote);
     let has_seen_it = contact.is_gone(term);
-    has_seen_it && request.vote.leader_id.term > term && request.last_log_id >= answer.last_log_id
+    has_seen_it
+        && convert::term_of_vote(&request.vote) > term
+        && request.last_log_id >= answer.last_log_id
 }
 
 #[cfg(test)]
@@ -194,9 +197,9 @@ mod tests {
 
     fn rank(member_id: u64, index: u64) -> Rank {
         Rank {
-            last: Some(convert::log_id(2, index)),
+            last: Some(convert::log_id(Term(2), index)),
             has_fast_disk: true,
-            member_id,
+            member_id: MemberId(member_id),
         }
     }
 

@@ -21,6 +21,7 @@ use quorate_core::{
     members::{Member, MemberChange, Role},
     values::Reference,
 };
+use quorate_ids::{MemberId, Term};
 use quorate_proto::peer;
 use quorate_runtime::BoxFuture;
 use quorate_storage::{CheckpointReader, LargeValues, StateFiles, Values};
@@ -36,7 +37,7 @@ use super::{
 use crate::replica;
 
 /// Term of the first entry. No member leads in it, so that the first leader has term 2, as in etcd.
-pub const FOUNDING_TERM: u64 = 1;
+pub const FOUNDING_TERM: Term = Term(1);
 
 /// Writes the first entry if the log is empty and there are founders. Returns whether it did.
 pub(super) async fn begin(
@@ -47,7 +48,7 @@ pub(super) async fn begin(
     let is_founder = !founders.is_empty() && log_store.progress().last.is_none();
     if is_founder {
         // An entry must not have a later term than the vote.
-        let vote = Vote::new(FOUNDING_TERM, member_id);
+        let vote = Vote::new(FOUNDING_TERM.get(), member_id);
         log_store.save_vote(&vote).await?;
         let payload = Payload {
             membership: Some(Box::new(configuration(&founders)?)),
@@ -81,14 +82,16 @@ pub(super) async fn begin(
 
 /// Appends an entry that removes all other members, so that this one can elect itself. Unlike in etcd,
 /// entries that may not be committed stay in the log: a majority may have acknowledged them.
-async fn remove_others(log_store: &mut LogStore, member_id: u64) -> io::Result<()> {
+async fn remove_others(log_store: &mut LogStore, member_id: MemberId) -> io::Result<()> {
     let progress = log_store.progress();
     let Some(last) = progress.last else {
         return Ok(());
     };
     // No member has led in this term.
-    let term = progress.term.max(last.term) + 1;
-    log_store.save_vote(&Vote::new(term, member_id)).await?;
+    let term = progress.term.max(Term(last.term)).next();
+    log_store
+        .save_vote(&Vote::new(term.get(), member_id))
+        .await?;
     let (voters, nodes) = (
         BTreeSet::from([member_id]),
         BTreeMap::from([(member_id, ())]),
@@ -96,7 +99,9 @@ async fn remove_others(log_store: &mut LogStore, member_id: u64) -> io::Result<(
     let membership = Membership::new(vec![voters], nodes).map_err(io::Error::other)?;
     let payload = Payload {
         membership: Some(Box::new(membership)),
-        proposal: Some(change(MemberChange::RemoveOthers { id: member_id })),
+        proposal: Some(change(MemberChange::RemoveOthers {
+            id: member_id.get(),
+        })),
     };
     let log_id = convert::log_id(term, last.index + 1);
     log_store.write(Entry { log_id, payload }).await
@@ -139,13 +144,13 @@ pub(super) fn founders(wire: &peer::Membership) -> Vec<Member> {
 /// A value cannot be read, or a file cannot be written.
 pub fn found_with<'a>(
     files: &'a StateFiles,
-    term: u64,
+    term: Term,
     mut state: StateMachine,
     read: &'a (dyn Fn(Reference) -> io::Result<Bytes> + Sync),
 ) -> BoxFuture<'a, io::Result<StateMachine>> {
     Box::pin(async move {
         let first = convert::log_id(term, 0);
-        state.skip(convert::entry_index(&first), term);
+        state.skip(convert::entry_index(&first).get(), term.get());
         let configuration = configuration(state.members().iter())?;
         let membership = StoredMembership::new(Some(first), configuration);
         let membership = convert::stored_membership_to_wire(&membership);

@@ -16,6 +16,7 @@ use openraft::{
     async_runtime::watch::WatchReceiver as _,
     metrics::{RaftDataMetrics, RaftMetrics, RaftServerMetrics},
 };
+use quorate_ids::{Index, MemberId, Term};
 use quorate_metrics::Counter;
 use quorate_runtime::{Changes, clock};
 
@@ -32,15 +33,15 @@ const ELECTIONS_KEPT: usize = 100;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Leadership {
     /// The current term.
-    pub term: u64,
+    pub term: Term,
     /// The leader of that term, if there is one and it had contact with this member recently.
-    pub leader: Option<u64>,
+    pub leader: Option<MemberId>,
 }
 
 /// Knows the current leader. Clones share everything.
 #[derive(Clone)]
 pub(super) struct LeaderWatch {
-    member_id: u64,
+    member_id: MemberId,
     contact: LeaderContact,
     // Stored here because requesting them from openraft clones the channel each time.
     metrics: Metrics,
@@ -56,7 +57,7 @@ pub(super) struct LeaderWatch {
 }
 
 impl LeaderWatch {
-    pub(super) fn new(member_id: u64, raft: &Raft, contact: LeaderContact) -> Self {
+    pub(super) fn new(member_id: MemberId, raft: &Raft, contact: LeaderContact) -> Self {
         Self {
             member_id,
             contact,
@@ -71,7 +72,7 @@ impl LeaderWatch {
 
     pub(super) fn leadership(&self) -> Leadership {
         let (term, known) = self.last_known();
-        let is_in_touch = |leader: &u64| self.time_left(term, *leader).is_some();
+        let is_in_touch = |leader: &MemberId| self.time_left(term, *leader).is_some();
         Leadership {
             term,
             leader: known.filter(is_in_touch),
@@ -139,29 +140,32 @@ impl LeaderWatch {
 
     /// Returns the term in which this member leads. After Raft has stopped, the metrics may still
     /// show it as leader, so this is checked separately.
-    pub(super) fn leading_term(&self) -> Option<u64> {
+    pub(super) fn leading_term(&self) -> Option<Term> {
         led_term(&self.server_metrics.borrow_watched()).filter(|_| !self.is_stopped())
     }
 
     /// Returns the term in which this member leads, if it is the only voter.
-    pub(super) fn sole_voter_term(&self) -> Option<u64> {
+    pub(super) fn sole_voter_term(&self) -> Option<Term> {
         let metrics = self.server_metrics.borrow_watched();
         led_term(&metrics).filter(|_| self.is_sole_voter(&metrics))
     }
 
     /// Returns the term in which this member leads, if there is no other member, not even a learner.
     /// Also returns the log index of the last change of the members.
-    pub(super) fn sole_member_term(&self) -> Option<(u64, u64)> {
+    pub(super) fn sole_member_term(&self) -> Option<(Term, Index)> {
         let metrics = self.server_metrics.borrow_watched();
         let term = led_term(&metrics)?;
         let members = &metrics.membership_config;
         let is_sole = members.membership().nodes().count() == 1 && self.is_sole_voter(&metrics);
-        let changed = members.log_id().as_ref().map_or(0, convert::entry_index);
+        let changed = members
+            .log_id()
+            .as_ref()
+            .map_or(Index(0), convert::entry_index);
         is_sole.then_some((term, changed))
     }
 
     /// Returns the voters of the newest configuration, which may not be committed yet.
-    pub(super) fn voters(&self) -> Vec<u64> {
+    pub(super) fn voters(&self) -> Vec<MemberId> {
         let metrics = self.server_metrics.borrow_watched();
         metrics.membership_config.membership().voter_ids().collect()
     }
@@ -190,14 +194,14 @@ impl LeaderWatch {
     }
 
     /// Returns the current term and its leader according to openraft.
-    fn last_known(&self) -> (u64, Option<u64>) {
+    fn last_known(&self) -> (Term, Option<MemberId>) {
         let metrics = self.server_metrics.borrow_watched();
-        (metrics.vote.leader_id.term, metrics.current_leader)
+        (convert::term_of_vote(&metrics.vote), metrics.current_leader)
     }
 
     /// Returns the time after which the leader counts as lost without another contact, or `None` if
     /// it already does.
-    fn time_left(&self, term: u64, leader: u64) -> Option<Duration> {
+    fn time_left(&self, term: Term, leader: MemberId) -> Option<Duration> {
         let silence = if leader == self.member_id {
             self.quorum_silence()
         } else {
@@ -220,7 +224,7 @@ impl LeaderWatch {
 
 /// Returns the term in which the member leads. Its vote alone is not sufficient: after a restart,
 /// it may still be the one from its previous leadership.
-fn led_term(metrics: &RaftServerMetrics<TypeConfig>) -> Option<u64> {
+fn led_term(metrics: &RaftServerMetrics<TypeConfig>) -> Option<Term> {
     let leads = metrics.state.is_leader() && metrics.vote.committed;
-    leads.then_some(metrics.vote.leader_id.term)
+    leads.then_some(convert::term_of_vote(&metrics.vote))
 }

@@ -15,6 +15,7 @@ use openraft::{
 };
 use prost::Message as _;
 use quorate_core::probe;
+use quorate_ids::Term;
 use quorate_proto::peer;
 use quorate_storage::{Checkpoints, Log, LogPosition, Pace, Progress, Storage};
 use tokio::sync::oneshot;
@@ -61,11 +62,10 @@ impl LogStore {
     pub(super) fn new(storage: &Storage) -> io::Result<Self> {
         let recovered = &storage.recovered;
         let vote = decode_vote(recovered.vote.as_ref())?;
-        let position = |at: LogPosition| convert::log_id(at.term, at.index);
-        let purged = recovered.purged.map(position);
-        let last = recovered.last.map(position);
+        let purged = recovered.purged.map(convert::position_to_log_id);
+        let last = recovered.last.map(convert::position_to_log_id);
         // The committed position is written lazily. The log limits it to durable entries.
-        let committed = recovered.committed.map(position);
+        let committed = recovered.committed.map(convert::position_to_log_id);
         let state = State {
             vote,
             committed,
@@ -107,7 +107,7 @@ impl LogStore {
         // A snapshot is durable before it replaces the log.
         let checkpoint = self.checkpoints.latest().map(|latest| latest.position);
         Progress {
-            term: vote.map_or(0, |vote| vote.leader_id.term),
+            term: vote.as_ref().map_or(Term(0), convert::term_of_vote),
             last: last.as_ref().map(convert::log_position).max(checkpoint),
         }
     }
@@ -121,7 +121,7 @@ impl LogStore {
 
     /// Returns the last durable entry of `term`, in which this member must lead. Such entries are
     /// not truncated.
-    pub(super) fn durable_in(&self, term: u64) -> Option<LogId> {
+    pub(super) fn durable_in(&self, term: Term) -> Option<LogId> {
         let durable = self.with_state(|state| state.durable);
         durable.filter(|durable| convert::term_of(durable) == term)
     }
@@ -296,7 +296,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             .collect::<Vec<_>>();
         let last = entries
             .last()
-            .map(|entry| convert::log_id(entry.term, entry.index));
+            .map(|entry| convert::log_id(Term(entry.term), entry.index));
         // Not the whole store: the log keeps this callback, and would then keep itself and its files open.
         let state = self.state.clone();
         let on_durable = move |result: io::Result<()>| {

@@ -19,6 +19,7 @@ use quorate_core::{
     command::Proposal,
     members::{Member, Members, Role},
 };
+use quorate_ids::{Index, MemberId, Term};
 use quorate_runtime::BoxFuture;
 
 use super::{
@@ -34,8 +35,8 @@ pub struct LastChange(Option<LogId>);
 
 impl LastChange {
     /// Log index of the change.
-    pub fn index(&self) -> u64 {
-        self.0.as_ref().map_or(0, convert::entry_index)
+    pub fn index(&self) -> Index {
+        self.0.as_ref().map_or(Index(0), convert::entry_index)
     }
 }
 
@@ -63,11 +64,11 @@ impl Consensus {
     /// the change after this member has applied it.
     pub fn change_members(
         &self,
-        term: u64,
+        term: Term,
         last: LastChange,
         proposal: Proposal,
         members: Members,
-    ) -> BoxFuture<'_, Result<u64, NotChanged>> {
+    ) -> BoxFuture<'_, Result<Index, NotChanged>> {
         Box::pin(async move {
             if self.leaders.is_stopped() {
                 return Err(NotChanged::NotLeader);
@@ -110,7 +111,7 @@ impl Consensus {
 
     /// If this member leads, returns the log index up to which a member has stored the log; 0 if it is
     /// unknown.
-    pub fn replicated(&self, member_id: u64) -> u64 {
+    pub fn replicated(&self, member_id: MemberId) -> Index {
         let metrics = self.leaders.data_metrics.borrow_watched();
         let known = metrics
             .replication
@@ -118,11 +119,11 @@ impl Consensus {
             .and_then(|all| all.get(&member_id));
         known
             .and_then(Option::as_ref)
-            .map_or(0, convert::entry_index)
+            .map_or(Index(0), convert::entry_index)
     }
 
     /// If this member leads, returns the time since each other member has last answered.
-    pub fn silences(&self) -> BTreeMap<u64, Duration> {
+    pub fn silences(&self) -> BTreeMap<MemberId, Duration> {
         let metrics = self.leaders.data_metrics.borrow_watched();
         let now = <Instant as openraft_rt::Instant>::now();
         let heard = metrics.heartbeat.iter().flatten();
@@ -139,9 +140,9 @@ pub(super) fn configuration<'a>(
 ) -> io::Result<Membership> {
     let (mut voters, mut all) = (BTreeSet::new(), BTreeMap::new());
     for member in members {
-        all.insert(member.id, ());
+        all.insert(MemberId(member.id), ());
         if member.role == Role::Voter {
-            voters.insert(member.id);
+            voters.insert(MemberId(member.id));
         }
     }
     Membership::new(vec![voters], all).map_err(io::Error::other)

@@ -12,6 +12,7 @@ use openraft::{
         SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
+use quorate_ids::MemberId;
 use quorate_runtime::clock;
 use tonic::Status;
 
@@ -59,7 +60,7 @@ pub(super) struct Network {
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Link;
 
-    async fn new_client(&mut self, target: u64, _node: &()) -> Link {
+    async fn new_client(&mut self, target: MemberId, _node: &()) -> Link {
         Link {
             member_id: self.peers.member_id(),
             peer_id: target,
@@ -77,7 +78,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         }
     }
 
-    async fn new_heartbeat_client(&mut self, target: u64, node: &()) -> Link {
+    async fn new_heartbeat_client(&mut self, target: MemberId, node: &()) -> Link {
         let link = self.new_client(target, node).await;
         Link {
             heartbeats: Some(append::Heartbeats::default()),
@@ -88,8 +89,8 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 /// Client for one peer.
 pub(super) struct Link {
-    member_id: u64,
-    peer_id: u64,
+    member_id: MemberId,
+    peer_id: MemberId,
     replica: Arc<Replica>,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
@@ -149,7 +150,7 @@ fn malformed(error: convert::Malformed) -> RpcError {
 /// That vote can be for the leader itself, if its directory was set back. openraft would adopt it, and go on
 /// leading the earlier term. A vote for the peer deposes the leader, and elects nobody: in that term, the peer
 /// has voted for another member.
-fn deposing(higher: Vote, member_id: u64, peer_id: u64) -> Vote {
+fn deposing(higher: Vote, member_id: MemberId, peer_id: MemberId) -> Vote {
     match higher.leader_id.voted_for == member_id {
         true => Vote::new(higher.leader_id.term, peer_id),
         false => higher,
@@ -182,7 +183,7 @@ impl NetVote<TypeConfig> for Link {
         let response = convert::vote_response_from_wire(response).map_err(malformed)?;
         // The peer saves the vote in its answer before it answers, whether or not it grants the
         // request.
-        let term = response.vote.leader_id.term;
+        let term = convert::term_of_vote(&response.vote);
         self.acknowledged.note_term(self.peer_id, term);
         Ok(response)
     }

@@ -24,6 +24,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use quorate_ids::{MemberId, Term};
 use quorate_storage::{Acknowledgements, Progress};
 
 use super::types::Vote;
@@ -37,24 +38,24 @@ impl Acknowledged {
     pub(super) fn shown_by(vote: Option<Vote>) -> Self {
         let acknowledged = Self::default();
         if let Some(vote) = vote {
-            acknowledged.note_term(vote.leader_id.voted_for, vote.leader_id.term);
+            acknowledged.note_term(vote.leader_id.voted_for, Term(vote.leader_id.term));
         }
         acknowledged
     }
 
     /// Records that a member has reached at least this progress.
-    pub(super) fn note(&self, member_id: u64, progress: Progress) {
+    pub(super) fn note(&self, member_id: MemberId, progress: Progress) {
         let members = &mut *self.members();
         let known = members.entry(member_id).or_default();
         *known = progress.max(*known);
     }
 
     /// Records that the vote of a member is of this term or a later one.
-    pub(super) fn note_term(&self, member_id: u64, term: u64) {
+    pub(super) fn note_term(&self, member_id: MemberId, term: Term) {
         self.note(member_id, Progress { term, last: None });
     }
 
-    pub(super) fn by(&self, member_id: u64) -> Progress {
+    pub(super) fn by(&self, member_id: MemberId) -> Progress {
         self.members().get(&member_id).copied().unwrap_or_default()
     }
 
@@ -73,7 +74,7 @@ mod tests {
 
     use super::*;
 
-    fn progress(term: u64, last: Option<(u64, u64)>) -> Progress {
+    fn progress(term: Term, last: Option<(u64, u64)>) -> Progress {
         let last = last.map(|(term, index)| LogPosition { term, index });
         Progress { term, last }
     }
@@ -81,13 +82,13 @@ mod tests {
     #[test]
     fn a_later_term_outweighs_a_longer_log() {
         let growing = [
-            progress(0, None),
-            progress(2, None),
-            progress(2, Some((1, 7))),
-            progress(2, Some((2, 3))),
-            progress(2, Some((2, 4))),
-            progress(3, None),
-            progress(3, Some((1, 5))),
+            progress(Term(0), None),
+            progress(Term(2), None),
+            progress(Term(2), Some((1, 7))),
+            progress(Term(2), Some((2, 3))),
+            progress(Term(2), Some((2, 4))),
+            progress(Term(3), None),
+            progress(Term(3), Some((1, 5))),
         ];
         assert!(growing.is_sorted());
     }
@@ -95,13 +96,16 @@ mod tests {
     #[test]
     fn keeps_the_highest_progress() {
         let acknowledged = Acknowledged::default();
-        assert_eq!(acknowledged.by(1), Progress::default());
-        acknowledged.note(1, progress(2, Some((2, 9))));
-        acknowledged.note(1, progress(2, Some((2, 8))));
-        acknowledged.note_term(1, 2);
-        acknowledged.note_term(2, 5);
-        assert_eq!(acknowledged.by(1), progress(2, Some((2, 9))));
-        acknowledged.note_term(1, 3);
-        assert_eq!(acknowledged.by(1), progress(3, None));
+        assert_eq!(acknowledged.by(MemberId(1)), Progress::default());
+        acknowledged.note(MemberId(1), progress(Term(2), Some((2, 9))));
+        acknowledged.note(MemberId(1), progress(Term(2), Some((2, 8))));
+        acknowledged.note_term(MemberId(1), Term(2));
+        acknowledged.note_term(MemberId(2), Term(5));
+        assert_eq!(
+            acknowledged.by(MemberId(1)),
+            progress(Term(2), Some((2, 9)))
+        );
+        acknowledged.note_term(MemberId(1), Term(3));
+        assert_eq!(acknowledged.by(MemberId(1)), progress(Term(3), None));
     }
 }

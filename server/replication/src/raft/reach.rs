@@ -18,6 +18,7 @@ use std::{
 };
 
 use quorate_core::{members::majority, probe};
+use quorate_ids::{MemberId, Term};
 use quorate_proto::peer::VersionRequest;
 use quorate_runtime::clock::{self, Instant};
 use tonic::Code;
@@ -55,7 +56,7 @@ struct Inner {
 #[derive(Default)]
 struct Leading {
     /// When each member has last answered, and whether it was cut off.
-    answers: BTreeMap<u64, (Instant, bool)>,
+    answers: BTreeMap<MemberId, (Instant, bool)>,
     handed_over_at: Option<Instant>,
 }
 
@@ -90,7 +91,7 @@ impl Reach {
     }
 
     /// Records the answer of a follower.
-    pub(super) fn answered(&self, member_id: u64, is_cut_off: bool) {
+    pub(super) fn answered(&self, member_id: MemberId, is_cut_off: bool) {
         let answer = (clock::now(), is_cut_off);
         self.leading().answers.insert(member_id, answer);
     }
@@ -115,7 +116,7 @@ impl Consensus {
     /// Tries the peer port of the leader until Raft stops.
     pub(super) async fn try_leader(self, peers: Arc<Peers>) {
         let timeout = self.election_timeout();
-        let mut failing: Option<(u64, Instant)> = None;
+        let mut failing: Option<(Term, Instant)> = None;
         while !self.leaders.is_stopped() {
             clock::sleep(failing.map_or(timeout, |_| timeout / CHECKS_PER_ELECTION)).await;
             let (now, began) = (self.leadership(), clock::now());
@@ -151,14 +152,17 @@ impl Consensus {
                 && silent_checks >= SILENCE_ELECTIONS * CHECKS_PER_ELECTION
             {
                 probe!(LeaderResigns);
-                tracing::info!(term, "a majority does not answer; giving up the leadership");
+                tracing::info!(
+                    term = term.get(),
+                    "a majority does not answer; giving up the leadership"
+                );
                 self.resign(term).await;
             }
         }
     }
 
     /// Returns the member that should take over, if this one leads, and a majority cannot call it.
-    pub fn reachable_transferee(&self) -> Option<u64> {
+    pub fn reachable_transferee(&self) -> Option<MemberId> {
         let pause = PAUSE_ELECTIONS * self.election_timeout();
         let is_due = self.leading_term().is_some()
             && self.voters().need_another_leader()

@@ -11,6 +11,7 @@
 
 use openraft::{ReadPolicy, async_runtime::watch::WatchReceiver as _, errors::RaftError};
 use quorate_core::{members::majority, probe};
+use quorate_ids::{Index, MemberId, Term};
 use quorate_runtime::{BoxFuture, clock};
 
 use super::{
@@ -25,9 +26,9 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReadIndex {
     /// Term of the leader that has confirmed the position.
-    pub term: u64,
+    pub term: Term,
     /// Log index.
-    pub index: u64,
+    pub index: Index,
 }
 
 /// Why there is no read index.
@@ -64,7 +65,7 @@ impl Consensus {
     }
 
     /// Waits until a majority has been in `term` since `round` began.
-    async fn wait_for_witnesses(&self, term: u64, round: Round) -> Result<(), ReadIndexError> {
+    async fn wait_for_witnesses(&self, term: Term, round: Round) -> Result<(), ReadIndexError> {
         let is_witness = |id| id == self.member_id() || self.witnesses.has(id, term, round);
         let are_enough = || {
             let metrics = self.leaders.server_metrics.borrow_watched();
@@ -81,14 +82,14 @@ impl Consensus {
 
     /// Returns the term of the durable vote. This member has not helped to elect a leader of a later
     /// term, nor acknowledged its entries.
-    pub fn saved_term(&self) -> u64 {
+    pub fn saved_term(&self) -> Term {
         let vote = self.log_store.saved_vote();
-        vote.map_or(0, |vote| vote.leader_id.term)
+        vote.as_ref().map_or(Term(0), convert::term_of_vote)
     }
 
     /// Returns the index for the reads of a follower, if no other member has to be asked. `term` must
     /// be its [`Self::saved_term`] at some time after these reads began.
-    pub fn read_index_with(&self, follower: u64, term: u64) -> BoxFuture<'_, Option<u64>> {
+    pub fn read_index_with(&self, follower: MemberId, term: Term) -> BoxFuture<'_, Option<Index>> {
         let both = [self.member_id(), follower];
         Box::pin(async move {
             if self.leaders.is_stopped() {
@@ -98,7 +99,7 @@ impl Consensus {
             let confirmed = self.raft.with_raft_state(move |state| {
                 let leads = state.server_state.is_leader();
                 let leader = Leader {
-                    term: leads.then_some(state.vote_ref().leader_id.term)?,
+                    term: leads.then_some(convert::term_of_vote(state.vote_ref()))?,
                     committed: *state.local_committed()?,
                     members: state.membership_state.effective().membership(),
                 };
@@ -107,8 +108,8 @@ impl Consensus {
             });
             let (led_term, index, audited) = confirmed.await.ok()??;
             let basis = Basis::Leads {
-                term: led_term,
-                asker: Some((follower, term)),
+                term: led_term.get(),
+                asker: Some((follower.get(), term.get())),
             };
             self.end_audit(audited, basis);
             Some(index)
@@ -117,7 +118,7 @@ impl Consensus {
 }
 
 /// Whether the members that count are a majority of the voters.
-fn is_majority(members: &Membership, counts: impl Fn(u64) -> bool) -> bool {
+fn is_majority(members: &Membership, counts: impl Fn(MemberId) -> bool) -> bool {
     members.get_joint_config().iter().all(|voters| {
         let votes = voters.iter().filter(|id| counts(**id)).count();
         votes >= majority(voters.len())
@@ -126,14 +127,14 @@ fn is_majority(members: &Membership, counts: impl Fn(u64) -> bool) -> bool {
 
 /// The state of a leader at one moment.
 struct Leader<'a> {
-    term: u64,
+    term: Term,
     committed: LogId,
     members: &'a Membership,
 }
 
 impl Leader<'_> {
     /// Returns the read index if `both`, the leader and a follower, are enough to confirm it.
-    fn read_index(&self, both: [u64; 2], follower_term: u64) -> Option<u64> {
+    fn read_index(&self, both: [MemberId; 2], follower_term: Term) -> Option<Index> {
         // A new leader may not know yet what its predecessors have committed.
         let is_current = convert::term_of(&self.committed) == self.term;
         let is_majority = is_majority(self.members, |id| both.contains(&id));
@@ -149,11 +150,16 @@ mod tests {
     /// Whether member 1, the leader of term 5, can answer a follower at once.
     fn confirms(voters: u64, committed_term: u64, follower: u64, follower_term: u64) -> bool {
         let leader = Leader {
-            term: 5,
-            committed: convert::log_id(committed_term, 7),
-            members: &Membership::new_with_defaults(vec![(1..=voters).collect()], 1..=9),
+            term: Term(5),
+            committed: convert::log_id(Term(committed_term), 7),
+            members: &Membership::new_with_defaults(
+                vec![(1..=voters).map(MemberId).collect()],
+                (1..=9).map(MemberId),
+            ),
         };
-        leader.read_index([1, follower], follower_term).is_some()
+        leader
+            .read_index([1, follower].map(MemberId), Term(follower_term))
+            .is_some()
     }
 
     #[test]

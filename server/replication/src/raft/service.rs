@@ -6,6 +6,7 @@ use futures_util::{
     Stream, StreamExt as _,
     stream::{self, BoxStream},
 };
+use quorate_ids::Term;
 use quorate_proto::peer::{self, snapshot_request::Part};
 use quorate_storage::Progress;
 use tonic::Status;
@@ -87,10 +88,10 @@ impl RaftService {
             let (verdict, log) = (&service.verdict, &service.log_store);
             verdict.check_leader(log, &request.vote, ids).ok()?;
             let leader = request.vote.leader_id;
-            let open = open.unwrap_or_else(|| service.contact.open(leader.term));
-            service.contact.heard(leader.term);
+            let open = open.unwrap_or_else(|| service.contact.open(Term(leader.term)));
+            service.contact.heard(Term(leader.term));
             let progress = Progress {
-                term: leader.term,
+                term: Term(leader.term),
                 last: durable.as_ref().map(convert::log_position),
             };
             service.acknowledged.note(leader.voted_for, progress);
@@ -117,7 +118,7 @@ impl RaftService {
         let request = convert::vote_request_from_wire(request)?;
         let candidate = request.vote.leader_id;
         self.acknowledged
-            .note_term(candidate.voted_for, candidate.term);
+            .note_term(candidate.voted_for, Term(candidate.term));
         let answer = self.raft.vote(request).await.map_err(stopped)?;
         Ok(convert::vote_response_to_wire(&answer))
     }

@@ -3,7 +3,12 @@
 use openraft::{alias::LogIdListOf, async_runtime::watch::WatchReceiver as _};
 use quorate_runtime::BoxFuture;
 
-use super::{consensus::Consensus, convert, log_store::LogStore, types::TypeConfig};
+use super::{
+    consensus::Consensus,
+    convert,
+    log_store::LogStore,
+    types::{LogId, TypeConfig},
+};
 
 /// Vote and log of a member at one point in time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -26,6 +31,10 @@ pub struct RaftState {
     pub applied: u64,
 }
 
+fn entry_index(log_id: &LogId) -> u64 {
+    convert::entry_index(log_id).get()
+}
+
 impl Consensus {
     /// Returns the current state of Raft, or `None` if Raft has stopped.
     pub fn state(&self) -> BoxFuture<'_, Option<RaftState>> {
@@ -37,7 +46,7 @@ impl Consensus {
             let looked_at = self.raft.with_raft_state(move |state| {
                 let (purged, log) = log(&state.log_ids);
                 let data = data.borrow_watched();
-                let index = |log_id: &Option<_>| log_id.as_ref().map_or(0, convert::entry_index);
+                let index = |log_id: &Option<_>| log_id.as_ref().map_or(0, entry_index);
                 RaftState {
                     purged,
                     log,
@@ -56,7 +65,7 @@ fn vote(log_store: &LogStore) -> RaftState {
     let vote = log_store.saved_vote();
     RaftState {
         term: vote.map_or(0, |vote| vote.leader_id.term),
-        voted_for: vote.map(|vote| vote.leader_id.voted_for),
+        voted_for: vote.map(|vote| vote.leader_id.voted_for.get()),
         is_granted: vote.is_some_and(|vote| vote.committed),
         ..RaftState::default()
     }
@@ -64,17 +73,17 @@ fn vote(log_store: &LogStore) -> RaftState {
 
 /// Returns the last purged index, and the later terms with the last index of each.
 fn log(ids: &LogIdListOf<TypeConfig>) -> (u64, Vec<(u64, u64)>) {
-    let purged = ids.purged().map_or(0, convert::entry_index);
+    let purged = ids.purged().map_or(0, entry_index);
     let mut terms = Vec::new();
     let mut last = ids
         .last()
-        .filter(|last| convert::entry_index(last) > purged)
+        .filter(|last| entry_index(last) > purged)
         .copied();
     while let Some(log_id) = last {
-        let term = convert::term_of(&log_id);
-        terms.push((term, convert::entry_index(&log_id)));
+        let term = log_id.leader_id.term;
+        terms.push((term, entry_index(&log_id)));
         // Find the first entry of this term. Terms never decrease along the log.
-        let is_older = |index: u64| ids.get(index).is_none_or(|id| convert::term_of(&id) < term);
+        let is_older = |index: u64| ids.get(index).is_none_or(|id| id.leader_id.term < term);
         let (mut older, mut newer) = (purged, log_id.index + 1);
         // Indexes start at 1, as those of `entry_index`. All entries up to `older` are of older
         // terms.
@@ -94,11 +103,13 @@ fn log(ids: &LogIdListOf<TypeConfig>) -> (u64, Vec<(u64, u64)>) {
 
 #[cfg(test)]
 mod tests {
+    use quorate_ids::Term;
+
     use super::*;
 
     #[test]
     fn lists_the_terms_of_a_log() {
-        let id = |term, index| convert::log_id(term, index);
+        let id = |term, index| convert::log_id(Term(term), index);
         let ids = LogIdListOf::<TypeConfig>::new(Some(id(1, 2)), [id(1, 4), id(3, 5), id(4, 9)]);
         assert_eq!(log(&ids), (3, vec![(1, 5), (3, 6), (4, 10)]));
         let ids = LogIdListOf::<TypeConfig>::new(None, [id(0, 0), id(2, 1)]);

@@ -7,18 +7,19 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use openraft::{async_runtime::watch::WatchReceiver as _, raft::VoteRequest};
 use quorate_core::probe;
+use quorate_ids::{MemberId, Term};
 use quorate_runtime::BoxFuture;
 
 use super::{consensus::Consensus, convert, types::Vote};
 
 /// An ID that no member has.
-const NOBODY: u64 = 0;
+const NOBODY: MemberId = MemberId(0);
 
 impl Consensus {
     /// Returns the best target for a transfer of leadership, if this member leads: the voter with
     /// the longest log and, among equals, the one with the latest contact. Voters with slow disks come
     /// after the others, and silent ones last.
-    pub fn best_transferee(&self) -> Option<u64> {
+    pub fn best_transferee(&self) -> Option<MemberId> {
         let (voters, silences) = (self.leaders.voters(), self.silences());
         let silence_max = self.election_timeout() / 2;
         let metrics = self.leaders.data_metrics.borrow_watched();
@@ -34,11 +35,11 @@ impl Consensus {
     }
 
     /// Starts a transfer of leadership to `to`, without waiting for its end.
-    pub fn transfer_leader(&self, to: u64) -> BoxFuture<'_, ()> {
+    pub fn transfer_leader(&self, to: MemberId) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             probe!(LeaderHandsOver if self.leading_term().is_some() && to != self.member_id());
             if let Some(term) = self.leading_term() {
-                self.transferred_term.store(term, Relaxed);
+                self.transferred_term.store(term.get(), Relaxed);
             }
             let _ = self.raft.trigger().transfer_leader(to).await;
         })
@@ -48,20 +49,20 @@ impl Consensus {
     /// just before. Nobody else could end the transfer.
     pub(super) async fn end_impossible_transfer(&self) {
         let term = self.transferred_term.load(Relaxed);
-        if self.sole_voter_term() != Some(term) {
+        if self.sole_voter_term() != Some(Term(term)) {
             return;
         }
         probe!(TransferImpossible);
         tracing::info!(term, "no voter is left to take over; starting an election");
-        self.resign(term).await;
+        self.resign(Term(term)).await;
         self.elect().await;
     }
 
     /// Ends the leadership of this member in `term`.
-    pub(super) async fn resign(&self, term: u64) {
+    pub(super) async fn resign(&self, term: Term) {
         // A leader steps down only by voting for another member. Wasting a vote is always safe.
-        let longer_log = convert::log_id(term + 1, 0);
-        let mut request = VoteRequest::new(Vote::new(term + 1, NOBODY), Some(longer_log));
+        let longer_log = convert::log_id(term.next(), 0);
+        let mut request = VoteRequest::new(Vote::new(term.next().get(), NOBODY), Some(longer_log));
         request.leadership_transfer = true;
         // This fails only if Raft has stopped.
         let _ = self.raft.vote(request).await;

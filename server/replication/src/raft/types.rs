@@ -10,6 +10,7 @@ use openraft::{
     raft::responder::Responder,
     vote::leader_id_std,
 };
+use quorate_ids::MemberId;
 
 use super::runtime::Runtime;
 
@@ -21,11 +22,12 @@ pub(super) struct TypeConfig;
 impl RaftTypeConfig for TypeConfig {
     type D = EncodedProposal;
     type R = ();
-    type NodeId = u64;
+    type NodeId = MemberId;
     /// Names and URLs of members are in the replicated state.
     type Node = ();
+    /// openraft's trait for terms cannot be implemented for a type of another crate.
     type Term = u64;
-    type LeaderId = leader_id_std::LeaderId<u64, u64>;
+    type LeaderId = leader_id_std::LeaderId<u64, MemberId>;
     type Vote = openraft::Vote<Self::LeaderId>;
     type Payload = Payload;
     type Entry = openraft::Entry<leader_id_std::CommittedLeaderId<u64>, Self::Payload>;
@@ -38,7 +40,7 @@ impl RaftTypeConfig for TypeConfig {
 pub(super) type Entry = alias::EntryOf<TypeConfig>;
 pub(super) type LogId = alias::LogIdOf<TypeConfig>;
 pub(super) type Vote = alias::VoteOf<TypeConfig>;
-pub(super) type Membership = openraft::Membership<u64, ()>;
+pub(super) type Membership = openraft::Membership<MemberId, ()>;
 pub(super) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 pub(super) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 pub(super) type CommittedLeaderId = alias::CommittedLeaderIdOf<TypeConfig>;
@@ -90,7 +92,7 @@ impl fmt::Display for Payload {
 
 impl RaftPayload for Payload {
     type D = EncodedProposal;
-    type NodeId = u64;
+    type NodeId = MemberId;
     type Node = ();
 
     fn blank() -> Self {

@@ -10,6 +10,7 @@ use quorate_core::{
     members::Members,
     values::{Load, NewValues, NotLoaded},
 };
+use quorate_ids::Index;
 use quorate_runtime::BoxFuture;
 use quorate_storage::{LogEntry, LogPosition, Storage, Values};
 
@@ -27,14 +28,14 @@ impl Consensus {
     ///
     /// # Errors
     /// The log cannot be read, or contains an entry that this version cannot decode.
-    pub fn may_change_auth(&self, applied_index: u64) -> BoxFuture<'_, io::Result<bool>> {
+    pub fn may_change_auth(&self, applied_index: Index) -> BoxFuture<'_, io::Result<bool>> {
         Box::pin(async move {
             let changes_auth = |entry| {
                 let decoded = decode(entry)?;
                 let is_found = decoded.is_some_and(|it| matches!(it.command, Command::Auth(_)));
                 Ok(is_found.then_some(()))
             };
-            let found = find(&self.log_store, applied_index..u64::MAX, changes_auth).await?;
+            let found = find(&self.log_store, applied_index.get()..u64::MAX, changes_auth).await?;
             Ok(found.is_some())
         })
     }
@@ -90,16 +91,16 @@ impl Consensus {
     /// The log cannot be read, or contains an entry that this version cannot decode.
     pub fn visit_stored<'a>(
         storage: &'a Storage,
-        from_index: u64,
+        from_index: Index,
         visit: &'a mut (dyn FnMut(LogPosition, Option<CoreEntry>) -> ControlFlow<()> + Send),
     ) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
-            let first = storage.recovered.purged.map_or(0, LogPosition::entry_index);
+            let first = storage.recovered.purged.map_or(0, |it| it.index + 1);
             let look = |entry: Entry| {
-                let (term, index) = (convert::term_of(&entry.log_id), entry.log_id.index);
-                Ok(visit(LogPosition { term, index }, decode(entry)?).break_value())
+                let position = convert::log_position(&entry.log_id);
+                Ok(visit(position, decode(entry)?).break_value())
             };
-            let indexes = first.max(from_index.saturating_sub(1))..u64::MAX;
+            let indexes = first.max(from_index.get().saturating_sub(1))..u64::MAX;
             find(&LogStore::new(storage)?, indexes, look)
                 .await
                 .map(drop)
@@ -163,7 +164,10 @@ fn apply(
 ) -> io::Result<Result<NewValues, NotLoaded>> {
     let log_id = entry.log_id;
     let Some(entry) = decode(entry)? else {
-        state.skip(convert::entry_index(&log_id), convert::term_of(&log_id));
+        state.skip(
+            convert::entry_index(&log_id).get(),
+            convert::term_of(&log_id).get(),
+        );
         return Ok(Ok(NewValues::new()));
     };
     Ok(state.apply_with(&entry, load).map(|(_, stored)| stored))

@@ -15,6 +15,7 @@ use std::{
     },
 };
 
+use quorate_ids::{MemberId, Term};
 use quorate_runtime::Changes;
 
 /// The time from the beginning of one read to that of the next.
@@ -29,7 +30,7 @@ pub(super) struct Witnesses(Arc<Inner>);
 struct Inner {
     round: AtomicU64,
     /// Term and round of this request, by member.
-    accepted: Mutex<BTreeMap<u64, (u64, Round)>>,
+    accepted: Mutex<BTreeMap<MemberId, (Term, Round)>>,
     changes: Changes,
 }
 
@@ -45,7 +46,7 @@ impl Witnesses {
     }
 
     /// Records that a member was in `term` when it got a request of `round`.
-    pub(super) fn note(&self, member_id: u64, term: u64, round: Round) {
+    pub(super) fn note(&self, member_id: MemberId, term: Term, round: Round) {
         let mut accepted = self.accepted();
         let newest = accepted.entry(member_id).or_default();
         if *newest < (term, round) {
@@ -56,7 +57,7 @@ impl Witnesses {
     }
 
     /// Whether a member has been in `term` since `round` began.
-    pub(super) fn has(&self, member_id: u64, term: u64, round: Round) -> bool {
+    pub(super) fn has(&self, member_id: MemberId, term: Term, round: Round) -> bool {
         let newest = self.accepted().get(&member_id).copied();
         newest.is_some_and(|newest| newest.0 == term && newest.1 >= round)
     }
@@ -66,7 +67,7 @@ impl Witnesses {
         self.0.changes.until(|| are_enough().then_some(())).await;
     }
 
-    fn accepted(&self) -> MutexGuard<'_, BTreeMap<u64, (u64, Round)>> {
+    fn accepted(&self) -> MutexGuard<'_, BTreeMap<MemberId, (Term, Round)>> {
         let accepted = self.0.accepted.lock();
         accepted.expect("no holder of this lock panics")
     }
@@ -81,12 +82,18 @@ mod tests {
         let witnesses = Witnesses::default();
         let earlier = witnesses.round();
         let read = witnesses.begin_round();
-        witnesses.note(2, 5, earlier);
-        assert!(!witnesses.has(2, 5, read));
-        witnesses.note(2, 5, witnesses.round());
-        witnesses.note(2, 5, earlier);
-        assert!(witnesses.has(2, 5, read), "another stream may be slower");
-        assert!(!witnesses.has(3, 5, read) && !witnesses.has(2, 4, read));
-        assert!(!witnesses.has(2, 5, witnesses.begin_round()));
+        witnesses.note(MemberId(2), Term(5), earlier);
+        assert!(!witnesses.has(MemberId(2), Term(5), read));
+        witnesses.note(MemberId(2), Term(5), witnesses.round());
+        witnesses.note(MemberId(2), Term(5), earlier);
+        assert!(
+            witnesses.has(MemberId(2), Term(5), read),
+            "another stream may be slower"
+        );
+        assert!(
+            !witnesses.has(MemberId(3), Term(5), read)
+                && !witnesses.has(MemberId(2), Term(4), read)
+        );
+        assert!(!witnesses.has(MemberId(2), Term(5), witnesses.begin_round()));
     }
 }

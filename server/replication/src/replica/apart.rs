@@ -8,6 +8,7 @@
 use std::sync::{Arc, atomic::Ordering};
 
 use quorate_core::{Applied, Entry, StateMachine, kv::Event, probe, values::Load, watch::Matching};
+use quorate_ids::{Index, Term};
 use quorate_runtime::task;
 use quorate_storage::Unreadable;
 
@@ -47,7 +48,11 @@ impl Replica {
         let (outcome, applied) =
             task::run_blocking(move || (outcome_digest(&applied), applied)).await;
         let entry = &proposal.entry;
-        self.add_to_hash(entry.index, entry.term, [proposal.digest, outcome]);
+        self.add_to_hash(
+            Index(entry.index),
+            Term(entry.term),
+            [proposal.digest, outcome],
+        );
         applied
     }
 

@@ -8,6 +8,7 @@ use std::{
     },
 };
 
+use quorate_ids::Index;
 use tokio::sync::oneshot;
 
 /// Index of the last applied entry, and the readers that wait for later ones.
@@ -18,33 +19,33 @@ pub struct AppliedIndex {
     waiting: Mutex<Waiting>,
 }
 
-type Waiting = BTreeMap<(u64, u64), oneshot::Sender<()>>;
+type Waiting = BTreeMap<(Index, u64), oneshot::Sender<()>>;
 
 impl AppliedIndex {
-    pub fn new(index: u64) -> Self {
+    pub fn new(index: Index) -> Self {
         Self {
-            index: AtomicU64::new(index),
+            index: AtomicU64::new(index.get()),
             next_reader: AtomicU64::new(0),
             waiting: Mutex::default(),
         }
     }
 
-    pub fn get(&self) -> u64 {
-        self.index.load(Ordering::Acquire)
+    pub fn get(&self) -> Index {
+        Index(self.index.load(Ordering::Acquire))
     }
 
     /// Sets the applied index, and wakes the readers that wait for it or for a lower one.
-    pub fn advance(&self, index: u64) {
+    pub fn advance(&self, index: Index) {
         let ready = {
             let mut waiting = self.waiting();
             // Stored under the lock: `reached` checks the index again under this lock before it
             // waits.
             debug_assert!(index >= self.get(), "the applied index never decreases");
-            self.index.store(index, Ordering::Release);
+            self.index.store(index.get(), Ordering::Release);
             if waiting.is_empty() {
                 return;
             }
-            let later = waiting.split_off(&(index + 1, 0));
+            let later = waiting.split_off(&(index.next(), 0));
             std::mem::replace(&mut *waiting, later)
         };
         for waiter in ready.into_values() {
@@ -63,7 +64,7 @@ impl AppliedIndex {
     }
 
     /// Waits until `index` is applied, or the server stops.
-    pub async fn reached(&self, index: u64) {
+    pub async fn reached(&self, index: Index) {
         if self.get() >= index {
             return;
         }
@@ -90,7 +91,7 @@ impl AppliedIndex {
 /// ends.
 struct Reader<'a> {
     at: &'a AppliedIndex,
-    place: (u64, u64),
+    place: (Index, u64),
 }
 
 impl Drop for Reader<'_> {
@@ -107,15 +108,15 @@ mod tests {
 
     #[test]
     fn readers_that_give_up_are_removed() {
-        let applied = AppliedIndex::new(3);
-        let mut next = Box::pin(applied.reached(4));
-        let mut never = Box::pin(applied.reached(u64::MAX));
+        let applied = AppliedIndex::new(Index(3));
+        let mut next = Box::pin(applied.reached(Index(4)));
+        let mut never = Box::pin(applied.reached(Index::MAX));
         assert_eq!((&mut next).now_or_never(), None);
         assert_eq!((&mut never).now_or_never(), None);
         assert_eq!(applied.len(), 2);
         drop(never);
         assert_eq!(applied.len(), 1);
-        applied.advance(5);
+        applied.advance(Index(5));
         assert_eq!(next.now_or_never(), Some(()));
         assert_eq!(applied.len(), 0);
     }

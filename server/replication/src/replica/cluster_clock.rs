@@ -6,6 +6,7 @@ use std::sync::{
 };
 
 use quorate_core::probe;
+use quorate_ids::Term;
 use quorate_runtime::clock::{self, Instant};
 
 /// Cluster time on a leader. It continues from the last timestamp that was applied when the member
@@ -27,7 +28,7 @@ struct Inner {
 /// When the clock of a term was started, and with which time.
 #[derive(Clone, Copy)]
 struct Start {
-    term: u64,
+    term: Term,
     base_ms: u64,
     at: Instant,
 }
@@ -42,19 +43,19 @@ impl ClusterClock {
     }
 
     /// Returns the timestamp for an entry that the leader of `term` proposes now.
-    pub fn stamp_ms(&self, term: u64) -> u64 {
+    pub fn stamp_ms(&self, term: Term) -> u64 {
         let mut inner = self.inner();
         inner.stamped_ms = inner.now_ms(term, self.applied_ms());
         inner.stamped_ms
     }
 
     /// Returns the current time of the leader of `term`.
-    pub(super) fn now_ms(&self, term: u64) -> u64 {
+    pub(super) fn now_ms(&self, term: Term) -> u64 {
         self.inner().now_ms(term, self.applied_ms())
     }
 
     /// Returns the time since the last timestamp that was proposed or applied.
-    pub(super) fn unstamped_ms(&self, term: u64) -> u64 {
+    pub(super) fn unstamped_ms(&self, term: Term) -> u64 {
         let mut inner = self.inner();
         let applied_ms = self.applied_ms();
         inner.now_ms(term, applied_ms) - inner.stamped_ms.max(applied_ms)
@@ -80,7 +81,7 @@ impl ClusterClock {
 }
 
 impl Inner {
-    fn now_ms(&mut self, term: u64, applied_ms: u64) -> u64 {
+    fn now_ms(&mut self, term: Term, applied_ms: u64) -> u64 {
         // A new leader assigns timestamps while it still applies entries of earlier terms. These must
         // not restart the clock: it would later jump ahead to those timestamps, and could shorten leases.
         let running = self.start.filter(|start| start.term >= term);
@@ -109,7 +110,7 @@ mod tests {
     const HOUR_MS: u64 = 3_600_000;
 
     /// A clock whose member has led `term` for an hour, and has applied nothing since.
-    fn stamped_for_an_hour(term: u64) -> ClusterClock {
+    fn stamped_for_an_hour(term: Term) -> ClusterClock {
         let clock = ClusterClock::new(0);
         clock.stamp_ms(term);
         clock.inner().start.as_mut().expect("it runs").base_ms += HOUR_MS;
@@ -119,17 +120,17 @@ mod tests {
 
     #[test]
     fn entries_of_earlier_terms_do_not_set_it_back() {
-        let clock = stamped_for_an_hour(9);
+        let clock = stamped_for_an_hour(Term(9));
         clock.applied(10);
-        clock.now_ms(8);
-        assert!(clock.now_ms(9) >= HOUR_MS);
+        clock.now_ms(Term(8));
+        assert!(clock.now_ms(Term(9)) >= HOUR_MS);
     }
 
     #[test]
     fn a_later_term_continues_from_the_state() {
-        let clock = stamped_for_an_hour(7);
+        let clock = stamped_for_an_hour(Term(7));
         clock.applied(10);
-        assert_eq!(clock.now_ms(9), 10);
-        assert!(clock.unstamped_ms(9) < HOUR_MS);
+        assert_eq!(clock.now_ms(Term(9)), 10);
+        assert!(clock.unstamped_ms(Term(9)) < HOUR_MS);
     }
 }

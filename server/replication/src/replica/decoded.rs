@@ -4,6 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 use quorate_core::{Entry, codec::decode_command, command::Proposal};
+use quorate_ids::{Index, Term};
 
 /// A decoded proposal with its position in the log.
 #[derive(Clone, Debug)]
@@ -20,13 +21,13 @@ impl DecodedProposal {
     /// # Errors
     /// The proposal cannot be decoded, because this version has not written it. The member must
     /// stop, because otherwise its state would differ from that of the other members.
-    pub(crate) fn new(index: u64, term: u64, encoded: Bytes) -> io::Result<Self> {
+    pub(crate) fn new(index: Index, term: Term, encoded: Bytes) -> io::Result<Self> {
         let (bytes, digest) = (encoded.len() as u64, crc32c::crc32c(&encoded));
         let proposal = Proposal::decode(encoded).map_err(io::Error::other)?;
         let (author, command) = decode_command(&proposal.command).map_err(io::Error::other)?;
         let entry = Entry {
-            index,
-            term,
+            index: index.get(),
+            term: term.get(),
             time_ms: proposal.time_ms,
             author,
             command,

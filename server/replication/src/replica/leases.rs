@@ -12,6 +12,7 @@ use quorate_core::{
     kv::LeaseId,
     lease::{KeepAlive, LeaseKeeper},
 };
+use quorate_ids::Term;
 use quorate_runtime::{
     Changes,
     clock::{self, Instant},
@@ -48,7 +49,7 @@ struct Inner {
 
 /// The keeper of one term.
 struct TermKeeper {
-    term: u64,
+    term: Term,
     keeper: LeaseKeeper,
     /// Where the leases begin that are not taken over from the state yet. While there are any, the
     /// keeper is incomplete, and this member may be a follower.
@@ -107,7 +108,7 @@ impl LeaderLeases {
     }
 
     /// Updates the keeper after an entry of `term` was applied.
-    pub(super) fn applied(&self, term: u64, applied: &Applied) {
+    pub(super) fn applied(&self, term: Term, applied: &Applied) {
         let is_batch = matches!(applied.result, Ok(Response::LeaseRenew));
         if applied.lease_changes.is_empty() && !is_batch {
             return;
@@ -135,14 +136,14 @@ impl LeaderLeases {
     }
 
     /// Queues renewals again because their proposal was refused.
-    pub fn renewals_failed(&self, term: u64, batch: &[Renewal]) {
+    pub fn renewals_failed(&self, term: Term, batch: &[Renewal]) {
         if let Some(keeper) = self.inner().keeper_in(term) {
             keeper.renewals_failed(batch);
         }
     }
 
     /// Schedules expiries again because their proposal was refused.
-    pub fn expiries_failed(&self, term: u64, ids: &[LeaseId]) {
+    pub fn expiries_failed(&self, term: Term, ids: &[LeaseId]) {
         let mut inner = self.inner();
         let now_ms = self.clock.now_ms(term);
         if let Some(keeper) = inner.keeper_in(term) {
@@ -158,7 +159,7 @@ impl LeaderLeases {
     }
 
     /// Takes over up to `most` more leases of the state for `term`. Returns whether all are taken over.
-    pub fn take_over(&self, term: u64, most: usize, newest: impl FnOnce() -> View) -> bool {
+    pub fn take_over(&self, term: Term, most: usize, newest: impl FnOnce() -> View) -> bool {
         let mut inner = self.inner();
         let held = inner.held_in(term);
         let Some(from) = held.missing else {
@@ -175,7 +176,7 @@ impl LeaderLeases {
 
     /// Renews a lease in the keeper. The client may be answered only after a majority has
     /// confirmed, later than this call, that this member still leads in `term`.
-    pub fn keep_alive(&self, term: u64, id: LeaseId) -> LeaseAnswer {
+    pub fn keep_alive(&self, term: Term, id: LeaseId) -> LeaseAnswer {
         let mut inner = self.inner();
         let now_ms = self.clock.now_ms(term);
         let Some(keeper) = inner.keeper_in(term) else {
@@ -192,7 +193,7 @@ impl LeaderLeases {
         }
     }
 
-    pub fn time_to_live(&self, term: u64, id: LeaseId) -> LeaseAnswer {
+    pub fn time_to_live(&self, term: Term, id: LeaseId) -> LeaseAnswer {
         let mut inner = self.inner();
         let now_ms = self.clock.now_ms(term);
         let Some(keeper) = inner.keeper_in(term) else {
@@ -209,7 +210,7 @@ impl LeaderLeases {
     }
 
     /// Returns up to `most` leases whose expiry is to be proposed now.
-    pub fn expired(&self, term: u64, most: usize) -> Vec<LeaseId> {
+    pub fn expired(&self, term: Term, most: usize) -> Vec<LeaseId> {
         // A poll that finds no lease may not have examined all of them. The lock is released
         // between polls.
         for _ in 0..EXPIRY_POLLS_MAX {
@@ -228,7 +229,7 @@ impl LeaderLeases {
     }
 
     /// Returns the next batch of renewals to propose, if there are any.
-    pub fn renewals(&self, term: u64, most: usize) -> Option<Vec<Renewal>> {
+    pub fn renewals(&self, term: Term, most: usize) -> Option<Vec<Renewal>> {
         let batch = self.inner().keeper_in(term)?.poll_renewals(most);
         (!batch.is_empty()).then_some(batch)
     }
@@ -246,7 +247,7 @@ impl LeaderLeases {
     }
 
     /// Whether there are leases, and no entry has had a timestamp for [`STAMP_INTERVAL_MS`].
-    pub fn stamp_due(&self, term: u64) -> bool {
+    pub fn stamp_due(&self, term: Term) -> bool {
         let mut inner = self.inner();
         let silent_ms = self.clock.unstamped_ms(term);
         let keeper = inner.keeper_in(term);
@@ -256,7 +257,7 @@ impl LeaderLeases {
     /// Stops acknowledging keep-alives, and returns up to `most` renewals that the next leader
     /// would lack. Call this again after they are applied, until there are none left. Returns
     /// `None` if this member has not taken over the leases.
-    pub fn close(&self, term: u64, most: usize) -> Option<Vec<Renewal>> {
+    pub fn close(&self, term: Term, most: usize) -> Option<Vec<Renewal>> {
         let mut inner = self.inner();
         let now_ms = self.clock.now_ms(term);
         let keeper = inner.keeper_in(term)?;
@@ -267,13 +268,13 @@ impl LeaderLeases {
 
 impl Inner {
     /// Returns the keeper if this member has taken over the leases in `term`.
-    fn keeper_in(&mut self, term: u64) -> Option<&mut LeaseKeeper> {
+    fn keeper_in(&mut self, term: Term) -> Option<&mut LeaseKeeper> {
         let held = self.keeper.as_mut()?;
         (held.term == term && held.missing.is_none()).then_some(&mut held.keeper)
     }
 
     /// Returns the keeper of `term`, and creates it if necessary.
-    fn held_in(&mut self, term: u64) -> &mut TermKeeper {
+    fn held_in(&mut self, term: Term) -> &mut TermKeeper {
         let held = self.keeper.take().filter(|held| held.term == term);
         let held = held.unwrap_or_else(|| TermKeeper {
             term,

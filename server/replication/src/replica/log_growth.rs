@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use quorate_ids::Index;
+
 /// Size of the log since the last checkpoint, which has to be replayed after a restart.
 pub struct LogGrowth {
     bytes: AtomicU64,
@@ -13,12 +15,12 @@ pub struct LogGrowth {
 }
 
 impl LogGrowth {
-    pub(super) fn new(checkpoint_bytes: u64, checkpoint_index: u64) -> Self {
+    pub(super) fn new(checkpoint_bytes: u64, checkpoint_index: Index) -> Self {
         Self {
             bytes: AtomicU64::new(0),
             checkpoint_bytes: AtomicU64::new(checkpoint_bytes),
-            checkpoint_index: AtomicU64::new(checkpoint_index),
-            written_index: AtomicU64::new(checkpoint_index),
+            checkpoint_index: AtomicU64::new(checkpoint_index.get()),
+            written_index: AtomicU64::new(checkpoint_index.get()),
             reading_index: AtomicU64::new(0),
         }
     }
@@ -27,26 +29,26 @@ impl LogGrowth {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(super) fn note_reading(&self, index: u64) {
-        self.reading_index.store(index, Ordering::Relaxed);
+    pub(super) fn note_reading(&self, index: Index) {
+        self.reading_index.store(index.get(), Ordering::Relaxed);
     }
 
     /// Whether an entry after the last complete checkpoint has read a stored value. A restart needs this value,
     /// even if its key is long gone.
     pub fn needs_values(&self) -> bool {
-        self.reading_index.load(Ordering::Relaxed) > self.written_index()
+        self.reading_index.load(Ordering::Relaxed) > self.written_index().get()
     }
 
-    pub(super) fn checkpointed(&self, index: u64, bytes: u64) {
+    pub(super) fn checkpointed(&self, index: Index, bytes: u64) {
         self.checkpoint_bytes.store(bytes, Ordering::Relaxed);
-        self.checkpoint_index.store(index, Ordering::Relaxed);
-        self.written_index.fetch_max(index, Ordering::Relaxed);
+        self.checkpoint_index.store(index.get(), Ordering::Relaxed);
+        self.written_index.fetch_max(index.get(), Ordering::Relaxed);
     }
 
     /// Starts counting again, because a checkpoint is being written that covers `index`.
-    pub fn restart(&self, index: u64) {
+    pub fn restart(&self, index: Index) {
         self.bytes.store(0, Ordering::Relaxed);
-        self.checkpoint_index.store(index, Ordering::Relaxed);
+        self.checkpoint_index.store(index.get(), Ordering::Relaxed);
     }
 
     /// Size of the payloads, and of the values that they have copied, applied since the last checkpoint was started.
@@ -60,12 +62,12 @@ impl LogGrowth {
     }
 
     /// Last index that a complete checkpoint covers.
-    pub fn written_index(&self) -> u64 {
-        self.written_index.load(Ordering::Relaxed)
+    pub fn written_index(&self) -> Index {
+        Index(self.written_index.load(Ordering::Relaxed))
     }
 
     /// Last index that the last checkpoint covers, whether or not it is complete.
-    pub fn checkpoint_index(&self) -> u64 {
-        self.checkpoint_index.load(Ordering::Relaxed)
+    pub fn checkpoint_index(&self) -> Index {
+        Index(self.checkpoint_index.load(Ordering::Relaxed))
     }
 }

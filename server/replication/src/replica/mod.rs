@@ -37,6 +37,7 @@ use quorate_core::{
     probe::ProposalStep,
     values::{Load, NewValues, NotLoaded},
 };
+use quorate_ids::{Index, Term};
 use quorate_runtime::{clock, task};
 use quorate_storage::{Unreadable, Values};
 
@@ -156,8 +157,8 @@ impl Replica {
         let clock = Arc::new(ClusterClock::new(state.time_ms()));
         let replica = Self {
             values,
-            proposals: Proposals::new(state.applied_term()),
-            applied_index: AppliedIndex::new(state.applied_index()),
+            proposals: Proposals::new(Term(state.applied_term())),
+            applied_index: AppliedIndex::new(Index(state.applied_index())),
             watches: Arc::new(Watches::new(watch_limits, state.revision())),
             auth,
             metrics: ApplyMetrics::default(),
@@ -167,7 +168,7 @@ impl Replica {
             is_hashed: AtomicBool::new(false),
             size_bytes: AtomicU64::new(0),
             memory_bytes: AtomicU64::new(0),
-            log_growth: LogGrowth::new(checkpoint_bytes, state.applied_index()),
+            log_growth: LogGrowth::new(checkpoint_bytes, Index(state.applied_index())),
             state: RwLock::new(state),
             observer,
             inline_keys_max,
@@ -206,7 +207,7 @@ impl Replica {
     /// It needs a value that was not repaired in time. Nothing was changed.
     pub(crate) async fn apply(&self, proposal: &DecodedProposal) -> Result<(), Unreadable> {
         let entry = &proposal.entry;
-        let (index, term) = (entry.index, entry.term);
+        let (index, term) = (Index(entry.index), Term(entry.term));
         let token_effect = TokenEffect::of(&entry.command);
         let operation = metrics::operation(&entry.command);
         let begun = clock::now();
@@ -232,7 +233,7 @@ impl Replica {
         self.clock.applied(applied.time_ms);
         self.leases.applied(term, &applied);
         if let Some(effect) = token_effect.and_then(|effect| effect.after(&applied.result)) {
-            self.auth.applied(index, effect);
+            self.auth.applied(index.get(), effect);
         }
         if applied.events.len() > self.inline_keys_max {
             let events = applied.events.clone();
@@ -275,25 +276,25 @@ impl Replica {
             observer.applied(entry, applied, state);
         }
         if effects.has_read_values {
-            self.log_growth.note_reading(entry.index);
+            self.log_growth.note_reading(Index(entry.index));
         }
         self.values.add(effects.values);
         self.note_state(state);
         effects.applied
     }
 
-    fn add_to_hash(&self, index: u64, term: u64, digests: [u32; 2]) {
+    fn add_to_hash(&self, index: Index, term: Term, digests: [u32; 2]) {
         if self.is_hashed.load(Ordering::Relaxed) {
             self.running_hash.add(index, term, digests);
         }
     }
 
     /// Skips an entry of Raft itself, which does not change the state.
-    pub fn skip(&self, index: u64, term: u64) {
+    pub fn skip(&self, index: Index, term: Term) {
         self.state
             .write()
             .expect("apply does not panic")
-            .skip(index, term);
+            .skip(index.get(), term.get());
         self.add_to_hash(index, term, [0, 0]);
         self.proposals.passed(term);
         self.applied_index.advance(index);
@@ -302,9 +303,9 @@ impl Replica {
     /// Replaces the state by that of another member, which is at a later index. It was restored
     /// from a checkpoint of `checkpoint_bytes`.
     pub fn replace(&self, machine: StateMachine, checkpoint_bytes: u64) {
-        let index = machine.applied_index();
+        let index = Index(machine.applied_index());
         let revision = machine.revision();
-        let term = machine.applied_term();
+        let term = Term(machine.applied_term());
         let time_ms = machine.time_ms();
         if let Some(observer) = &self.observer {
             observer.restored(&machine);
@@ -371,7 +372,7 @@ impl Replica {
     }
 
     /// Records that a checkpoint of `bytes` covers the log up to `index`.
-    pub fn checkpointed(&self, index: u64, bytes: u64) {
+    pub fn checkpointed(&self, index: Index, bytes: u64) {
         self.log_growth.checkpointed(index, bytes);
     }
 

@@ -24,6 +24,7 @@ use std::{
 };
 
 use quorate_core::{Error, Response};
+use quorate_ids::Term;
 use quorate_runtime::clock::Instant;
 use tokio::sync::oneshot;
 
@@ -60,7 +61,7 @@ struct Waiter {
     sender: oneshot::Sender<WaitResult>,
     deadline: Instant,
     /// The term whose leader may append the proposal.
-    term: u64,
+    term: Term,
     /// Whether a snapshot has replaced entries that may include the proposal.
     may_be_skipped: bool,
 }
@@ -81,12 +82,12 @@ pub struct Proposals(Mutex<Inner>);
 struct Inner {
     waiting: BTreeMap<u64, Waiter>,
     /// Term of the last applied entry.
-    applied_term: u64,
+    applied_term: Term,
 }
 
 impl Proposals {
     /// `applied_term` is the term of the last entry in the state.
-    pub fn new(applied_term: u64) -> Self {
+    pub fn new(applied_term: Term) -> Self {
         Self(Mutex::new(Inner {
             waiting: BTreeMap::new(),
             applied_term,
@@ -102,7 +103,7 @@ impl Proposals {
     pub fn wait(
         &self,
         request_id: u64,
-        term: u64,
+        term: Term,
         deadline: Instant,
     ) -> oneshot::Receiver<WaitResult> {
         let (sender, receiver) = oneshot::channel();
@@ -131,7 +132,7 @@ impl Proposals {
 
     /// Ends the request with this id, whose entry of `term` was applied. Returns the outcome if no
     /// request waits for it here, which is usual for proposals of other members.
-    pub fn applied(&self, request_id: u64, term: u64, outcome: Outcome) -> Option<Outcome> {
+    pub fn applied(&self, request_id: u64, term: Term, outcome: Outcome) -> Option<Outcome> {
         let waiter = {
             let mut inner = self.inner();
             inner.enter(term);
@@ -149,13 +150,13 @@ impl Proposals {
     }
 
     /// Called when an entry of `term` was applied that contains no proposal.
-    pub fn passed(&self, term: u64) {
+    pub fn passed(&self, term: Term) {
         self.inner().enter(term);
     }
 
     /// Called when a snapshot has replaced entries that were not applied here. Its last entry is of
     /// `term`.
-    pub fn skipped(&self, term: u64) {
+    pub fn skipped(&self, term: Term) {
         let mut inner = self.inner();
         for waiter in inner.waiting.values_mut() {
             // Entries of newer terms come after the snapshot.
@@ -188,7 +189,7 @@ impl Proposals {
 impl Inner {
     /// Called when an entry of `term` was applied, or a snapshot that ends with one. See the module
     /// documentation.
-    fn enter(&mut self, term: u64) {
+    fn enter(&mut self, term: Term) {
         debug_assert!(
             term >= self.applied_term,
             "terms never decrease along the log"
@@ -226,10 +227,10 @@ mod tests {
 
     #[test]
     fn ends_only_overdue_requests() {
-        let proposals = Proposals::new(1);
+        let proposals = Proposals::new(Term(1));
         let now = Instant::START;
-        let mut late = proposals.wait(1, 1, now);
-        let mut early = proposals.wait(2, 1, now + LATER);
+        let mut late = proposals.wait(1, Term(1), now);
+        let mut early = proposals.wait(2, Term(1), now + LATER);
         proposals.end_overdue(now);
         assert_eq!(late.try_recv(), Ok(Err(Lost::Overdue)));
         assert!(early.try_recv().is_err(), "it is still waiting");
@@ -238,30 +239,30 @@ mod tests {
 
     #[test]
     fn an_entry_of_a_newer_term_ends_requests_of_older_terms() {
-        let proposals = Proposals::new(1);
+        let proposals = Proposals::new(Term(1));
         let deadline = Instant::START + LATER;
-        let mut old = proposals.wait(1, 2, deadline);
-        let mut new = proposals.wait(2, 3, deadline);
-        proposals.passed(2);
+        let mut old = proposals.wait(1, Term(2), deadline);
+        let mut new = proposals.wait(2, Term(3), deadline);
+        proposals.passed(Term(2));
         assert!(old.try_recv().is_err(), "its entry may still follow");
-        proposals.applied(2, 3, outcome());
+        proposals.applied(2, Term(3), outcome());
         assert_eq!(old.try_recv(), Ok(Err(Lost::Superseded)));
         assert_eq!(new.try_recv(), Ok(Ok(outcome())));
-        let mut stale = proposals.wait(3, 2, deadline);
+        let mut stale = proposals.wait(3, Term(2), deadline);
         assert_eq!(stale.try_recv(), Ok(Err(Lost::Superseded)));
         assert_eq!(proposals.len(), 0);
     }
 
     #[test]
     fn a_proposal_that_may_be_in_a_snapshot_is_unknown() {
-        let proposals = Proposals::new(1);
+        let proposals = Proposals::new(Term(1));
         let deadline = Instant::START + LATER;
         let [mut older, mut same, mut newer] = [(1, 2), (2, 3), (3, 4)]
-            .map(|(request_id, term)| proposals.wait(request_id, term, deadline));
-        proposals.skipped(3);
+            .map(|(request_id, term)| proposals.wait(request_id, Term(term), deadline));
+        proposals.skipped(Term(3));
         assert_eq!(older.try_recv(), Ok(Err(Lost::Unknown)));
         assert!(same.try_recv().is_err(), "it may come after the snapshot");
-        proposals.passed(5);
+        proposals.passed(Term(5));
         assert_eq!(same.try_recv(), Ok(Err(Lost::Unknown)));
         assert_eq!(newer.try_recv(), Ok(Err(Lost::Superseded)));
     }

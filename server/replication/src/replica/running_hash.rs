@@ -14,6 +14,7 @@ use quorate_core::{
     Applied, LeaseChange,
     kv::{Event, LeaseId},
 };
+use quorate_ids::{Index, Term};
 use quorate_metrics::Counter;
 use tokio::sync::Notify;
 
@@ -24,7 +25,7 @@ const KEPT_MAX: usize = 1 << 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HashMark {
     /// The log index.
-    pub index: u64,
+    pub index: Index,
     /// The hash.
     pub hash: u32,
 }
@@ -42,7 +43,7 @@ pub struct RunningHash {
 struct Inner {
     /// The hashes up to `last_index`. Empty until the cluster has the version.
     recent: VecDeque<u32>,
-    last_index: u64,
+    last_index: Index,
     /// A mark of another member that this one has not reached yet.
     awaited: Option<HashMark>,
     /// The own mark where another member last had a different one.
@@ -50,8 +51,8 @@ struct Inner {
 }
 
 impl Inner {
-    fn at(&self, index: u64) -> Option<HashMark> {
-        let back = usize::try_from(self.last_index.checked_sub(index)?).ok()?;
+    fn at(&self, index: Index) -> Option<HashMark> {
+        let back = usize::try_from(self.last_index.get().checked_sub(index.get())?).ok()?;
         let hash = *self.recent.iter().nth_back(back)?;
         Some(HashMark { index, hash })
     }
@@ -63,7 +64,7 @@ impl RunningHash {
     }
 
     /// Continues with the hash of a checkpoint that ends at `index`, if it has one.
-    pub fn restart(&self, index: u64, hash: Option<u32>) {
+    pub fn restart(&self, index: Index, hash: Option<u32>) {
         *self.inner() = Inner {
             recent: hash.into_iter().collect(),
             last_index: index,
@@ -72,7 +73,7 @@ impl RunningHash {
     }
 
     /// Adds an entry. `digests` are those of its content and of its outcome; 0 for an entry of Raft itself.
-    pub(super) fn add(&self, index: u64, term: u64, digests: [u32; 2]) {
+    pub(super) fn add(&self, index: Index, term: Term, digests: [u32; 2]) {
         let mut inner = self.inner();
         let before = inner.recent.back().copied().unwrap_or(0);
         let [content, outcome] = digests.map(u64::from);
@@ -81,7 +82,7 @@ impl RunningHash {
         }
         inner
             .recent
-            .push_back(fold(before, [index, term, content, outcome]));
+            .push_back(fold(before, [index.get(), term.get(), content, outcome]));
         inner.last_index = index;
         if let Some(other) = inner.awaited.take_if(|it| it.index <= index) {
             self.compare_with(&mut inner, other);
@@ -95,7 +96,7 @@ impl RunningHash {
     }
 
     /// Returns the mark at this index, if it is a recent one.
-    pub fn at(&self, index: u64) -> Option<HashMark> {
+    pub fn at(&self, index: Index) -> Option<HashMark> {
         self.inner().at(index)
     }
 
@@ -173,7 +174,7 @@ mod tests {
     fn with_outcomes(outcomes: &[u32]) -> RunningHash {
         let hash = RunningHash::default();
         for (index, outcome) in (1..).zip(outcomes) {
-            hash.add(index, 1, [7, *outcome]);
+            hash.add(Index(index), Term(1), [7, *outcome]);
         }
         hash
     }
@@ -181,22 +182,25 @@ mod tests {
     #[test]
     fn a_difference_is_found_at_any_later_index_by_the_member_that_is_ahead_or_behind() {
         let (ahead, behind) = (with_outcomes(&[1, 2, 3, 4]), with_outcomes(&[1, 9, 3]));
-        ahead.compare(behind.at(1).unwrap());
+        ahead.compare(behind.at(Index(1)).unwrap());
         behind.compare(ahead.latest().unwrap());
         assert_eq!(ahead.disputed().now_or_never(), None);
         assert_eq!(behind.disputed().now_or_never(), None);
         ahead.compare(behind.latest().unwrap());
-        assert_eq!(ahead.disputed().now_or_never(), ahead.at(3));
-        behind.add(4, 1, [7, 4]);
-        assert_eq!(behind.disputed().now_or_never(), behind.at(4));
+        assert_eq!(ahead.disputed().now_or_never(), ahead.at(Index(3)));
+        behind.add(Index(4), Term(1), [7, 4]);
+        assert_eq!(behind.disputed().now_or_never(), behind.at(Index(4)));
     }
 
     #[test]
     fn a_checkpoint_continues_the_hash() {
         let (whole, restored) = (with_outcomes(&[1, 2, 3]), RunningHash::default());
-        restored.restart(2, whole.at(2).map(|it| it.hash));
-        restored.add(3, 1, [7, 3]);
-        assert_eq!((restored.latest(), restored.at(1)), (whole.latest(), None));
+        restored.restart(Index(2), whole.at(Index(2)).map(|it| it.hash));
+        restored.add(Index(3), Term(1), [7, 3]);
+        assert_eq!(
+            (restored.latest(), restored.at(Index(1))),
+            (whole.latest(), None)
+        );
     }
 
     #[test]
@@ -220,7 +224,7 @@ mod tests {
                 author: Author::Member,
                 command,
             });
-            hash.add(index, 2, [7, outcome_digest(&applied)]);
+            hash.add(Index(index), Term(2), [7, outcome_digest(&applied)]);
         }
         assert_eq!(hash.latest().unwrap().hash, 0x0054_019c);
     }
@@ -228,6 +232,6 @@ mod tests {
     #[test]
     fn only_recent_hashes_are_kept() {
         let hash = with_outcomes(&vec![1; KEPT_MAX + 1]);
-        assert!(hash.at(1).is_none() && hash.at(2).is_some());
+        assert!(hash.at(Index(1)).is_none() && hash.at(Index(2)).is_some());
     }
 }

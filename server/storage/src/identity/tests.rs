@@ -1,19 +1,23 @@
+use quorate_ids::{ClusterId, DirectoryId, MemberId};
+
 use super::*;
 use crate::testing::{disk, run};
 
 fn infra1() -> Owner {
     Owner {
-        member_id: 0x8211,
-        cluster_id: 0xcdf8,
+        member_id: MemberId(0x8211),
+        cluster_id: ClusterId(0xcdf8),
         name: "infra1".to_owned(),
     }
 }
 
 /// Marks the directory as that of a member that has joined its cluster.
 async fn join(disk: &dyn Disk) -> Identity {
-    let mut identity = Identity::claim(disk, &infra1(), 0x51).await.unwrap();
+    let mut identity = Identity::claim(disk, &infra1(), DirectoryId(0x51))
+        .await
+        .unwrap();
     identity.is_member = true;
-    identity.founders = BTreeMap::from([(0x8212, 0x52)]);
+    identity.founders = BTreeMap::from([(MemberId(0x8212), DirectoryId(0x52))]);
     identity.was_forced = true;
     identity.write(disk).await.unwrap();
     identity
@@ -62,11 +66,13 @@ fn identity_of_a_joined_member_survives_a_crash_and_later_claims() {
         let found = Identity::open_joined(&disk).await.unwrap();
         assert_eq!(found.as_ref(), Some(&identity));
         let another = Owner {
-            member_id: 7,
-            cluster_id: 8,
+            member_id: MemberId(7),
+            cluster_id: ClusterId(8),
             name: "another\nname".to_owned(),
         };
-        let found = Identity::claim(&disk, &another, 0x99).await.unwrap();
+        let found = Identity::claim(&disk, &another, DirectoryId(0x99))
+            .await
+            .unwrap();
         assert_eq!(found, identity);
     });
 }
@@ -75,17 +81,26 @@ fn identity_of_a_joined_member_survives_a_crash_and_later_claims() {
 fn waiting_member_keeps_its_instance_and_can_be_replaced() {
     run(async {
         let disk = disk(1);
-        let first = Identity::claim(&disk, &infra1(), 0).await.unwrap();
-        assert_eq!((first.instance, first.is_member), (1, false));
+        let first = Identity::claim(&disk, &infra1(), DirectoryId(0))
+            .await
+            .unwrap();
+        assert_eq!((first.instance, first.is_member), (DirectoryId(1), false));
         assert_eq!(Identity::open_joined(&disk).await.unwrap(), None);
         disk.crash();
-        assert_eq!(Identity::claim(&disk, &infra1(), 5).await.unwrap(), first);
+        assert_eq!(
+            Identity::claim(&disk, &infra1(), DirectoryId(5))
+                .await
+                .unwrap(),
+            first
+        );
         let other = Owner {
-            member_id: 7,
+            member_id: MemberId(7),
             ..infra1()
         };
-        let theirs = Identity::claim(&disk, &other, 5).await.unwrap();
-        assert_eq!((&theirs.owner, theirs.instance), (&other, 5));
+        let theirs = Identity::claim(&disk, &other, DirectoryId(5))
+            .await
+            .unwrap();
+        assert_eq!((&theirs.owner, theirs.instance), (&other, DirectoryId(5)));
     });
 }
 
@@ -94,7 +109,9 @@ fn refuses_data_without_an_identity() {
     run(async {
         let disk = disk(1);
         disk.open_file("log-0000000000000001", true).unwrap();
-        let error = Identity::claim(&disk, &infra1(), 1).await.unwrap_err();
+        let error = Identity::claim(&disk, &infra1(), DirectoryId(1))
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains("identity"), "{error}");
     });
 }
@@ -123,7 +140,7 @@ fn can_be_claimed_after_a_crash_during_the_first_claim() {
         for seed in 0..50 {
             let disk = disk(seed);
             let owner = infra1();
-            let mut start = Box::pin(Identity::claim(&disk, &owner, 3));
+            let mut start = Box::pin(Identity::claim(&disk, &owner, DirectoryId(3)));
             for _ in 0..seed % 6 {
                 let poll = std::future::poll_fn(|context| {
                     std::task::Poll::Ready(start.as_mut().poll(context).is_ready())
@@ -134,7 +151,7 @@ fn can_be_claimed_after_a_crash_during_the_first_claim() {
             }
             drop(start);
             disk.crash();
-            Identity::claim(&disk, &owner, 4)
+            Identity::claim(&disk, &owner, DirectoryId(4))
                 .await
                 .expect("the directory can be claimed");
         }
@@ -152,8 +169,8 @@ fn a_file_with_peers_has_format_3() {
     assert_eq!(identity.encode(), content);
 
     let mut peers = identity.peers.clone();
-    peers.insert(1, "http://a\nretired".to_owned());
-    peers.insert(2, "x".repeat(PEER_URL_BYTES_MAX + 1));
+    peers.insert(MemberId(1), "http://a\nretired".to_owned());
+    peers.insert(MemberId(2), "x".repeat(PEER_URL_BYTES_MAX + 1));
     assert_eq!(identity.clone().with_peers(peers), identity);
 }
 

@@ -11,6 +11,7 @@
 use std::{collections::BTreeMap, io, ops::Range, sync::Arc};
 
 use bytes::Bytes;
+use quorate_ids::Index;
 use quorate_runtime::disk::{Disk, Offloaded};
 use tokio::sync::{mpsc, oneshot};
 
@@ -94,8 +95,8 @@ pub struct LogPosition {
 
 impl LogPosition {
     /// The index as used by the state machine and by clients, starting at 1.
-    pub fn entry_index(self) -> u64 {
-        self.index + 1
+    pub fn entry_index(self) -> Index {
+        Index(self.index + 1)
     }
 }
 

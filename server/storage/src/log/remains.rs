@@ -121,7 +121,7 @@ impl Remains {
     /// Committed entries come first, from whichever log has them. Then come those of the most advanced log,
     /// unless a later leader may have replaced them. That cannot happen if the state `has_one_voter`.
     pub fn after(&self, reached: Option<LogPosition>, has_one_voter: bool) -> &[LogEntry] {
-        let next = reached.map_or(0, LogPosition::entry_index);
+        let next = reached.map_or(0, |it| it.index + 1);
         let split = self.runs.iter().filter_map(|run| {
             let (before, rest) = run.split_at(run.partition_point(|entry| entry.index < next));
             (rest.first()?.index == next).then(|| (before.last(), rest))

@@ -10,6 +10,7 @@ use quorate_core::{
     request::{Op, PutRequest, TxnRequest},
 };
 use quorate_doctor::units::{bytes, counted};
+use quorate_ids::Index;
 use quorate_replication::raft::Consensus;
 use quorate_storage::LogPosition;
 
@@ -25,7 +26,10 @@ pub(super) async fn print(source: &Source, from: Option<u64>, limit: u64) -> Res
     };
     let mut member = StoppedMember::open(path).await?;
     let storage = member.storage().await?;
-    let last = storage.recovered.last.map_or(0, LogPosition::entry_index);
+    let last = storage
+        .recovered
+        .last
+        .map_or(0, |it| it.entry_index().get());
     say(format!("{:>10}  {:>6}  COMMAND", "INDEX", "TERM"));
     let mut left = limit;
     let mut visit = |position: LogPosition, entry: Option<Entry>| {
@@ -43,7 +47,7 @@ pub(super) async fn print(source: &Source, from: Option<u64>, limit: u64) -> Res
     };
     Consensus::visit_stored(
         &storage,
-        from.unwrap_or((last + 1).saturating_sub(limit)),
+        Index(from.unwrap_or((last + 1).saturating_sub(limit))),
         &mut visit,
     )
     .await?;

@@ -157,7 +157,7 @@ pub(super) async fn state(files: &StateFiles, storage: Option<&Storage>) -> Resu
 
 pub(super) fn describe_log(storage: &Storage) -> String {
     let found = &storage.recovered;
-    let index = |position: Option<LogPosition>| position.map_or(0, LogPosition::entry_index);
+    let index = |position: Option<LogPosition>| position.map_or(0, |it| it.entry_index().get());
     let (first, last, committed) = (
         index(found.purged) + 1,
         index(found.last),

@@ -161,7 +161,8 @@ impl Injector {
         let state = server::stored_state("".into(), Arc::new(member.disk().clone()), &[]).await;
         let (found, state, values) = state.expect("the directory has been read before");
         let state = with_all_values(&state, &values);
-        let (Some(flags), Some(_)) = (member.flags(), state.members().get(found.member_id)) else {
+        let (Some(flags), Some(_)) = (member.flags(), state.members().get(found.member_id.get()))
+        else {
             return false;
         };
         let promised = state.revision();

@@ -8,6 +8,7 @@ use madsim::{
     time::{TimeHandle, sleep},
 };
 use quorate_core::members::{MemberChange, Members, Rules};
+use quorate_ids::MemberId;
 
 use super::{Injector, POLL, numbers};
 use crate::{
@@ -155,7 +156,7 @@ impl Injector {
             let silences = server.consensus().silences();
             dead.all(|it| {
                 silences
-                    .get(&it.id)
+                    .get(&MemberId(it.id))
                     .is_none_or(|time| *time > 2 * self.election)
             })
         })

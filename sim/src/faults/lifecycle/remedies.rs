@@ -217,7 +217,7 @@ impl Injector {
             member.disk().power_on();
             let disk = Arc::new(member.disk().clone());
             if let Ok((found, state, _)) = server::stored_state("".into(), disk, &[]).await
-                && state.members().get(found.member_id).is_some()
+                && state.members().get(found.member_id.get()).is_some()
             {
                 survivors.push((found.last, number));
             }

@@ -92,11 +92,11 @@ impl<'a> Run<'a> {
             let mut founders = founded.members.iter();
             founders
                 .find(|it| it.name == format!("n{number}"))
-                .map_or(number, |it| it.id)
+                .map_or(number, |it| it.id.get())
         };
         let owner = |number| WalOwner {
             member_id: id(number),
-            cluster_id: founded.cluster_id,
+            cluster_id: founded.cluster_id.get(),
         };
         let owners: Vec<WalOwner> = (1..=takeover.machines()).map(owner).collect();
         let member = |number| Member {

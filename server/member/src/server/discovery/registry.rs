@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, str, sync::Arc, time::Duration};
 
 use quorate_client::{CallOptions, Client, Credentials, Rpc, prefix_range};
 use quorate_config::{ClusterError, Initial, Registry};
+use quorate_ids::MemberId;
 use quorate_net::{ChannelOptions, Endpoint, EndpointError};
 use quorate_proto::{
     etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest},
@@ -217,7 +218,7 @@ async fn insist<R: Rpc>(client: &Client, request: R) -> R::Response {
 }
 
 impl Keys {
-    fn new(token: &str, member_id: u64) -> Self {
+    fn new(token: &str, member_id: MemberId) -> Self {
         let cluster = format!("{PREFIX}/{}", token.trim_matches('/'));
         let members = format!("{cluster}/members/");
         Self {

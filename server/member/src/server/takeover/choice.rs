@@ -8,6 +8,7 @@ use quorate_core::{
     members::{MemberChange, Members, majority},
     probe,
 };
+use quorate_ids::{DirectoryId, MemberId};
 use quorate_node::Node;
 use quorate_replication::peers::Peers;
 use quorate_runtime::clock;
@@ -33,7 +34,7 @@ const UNDECIDED: Provenance = Provenance::Undecided(InitialData::Etcd);
 
 /// One member's part in the choice.
 pub(super) struct Choice {
-    member_id: u64,
+    member_id: MemberId,
     log: EtcdLog,
     survey: Survey,
     activity: Arc<Activity>,
@@ -52,7 +53,7 @@ struct Answers {
     /// Of members that take part in this takeover.
     own: Vec<Answer>,
     /// A member with the same cluster ID that does not.
-    stranger: Option<u64>,
+    stranger: Option<MemberId>,
     /// Whether the cluster does not list this member, or a member has gone on without the others.
     is_removed: bool,
 }
@@ -80,7 +81,7 @@ impl Answers {
 impl Choice {
     pub(super) fn new(
         config: &Config,
-        member_id: u64,
+        member_id: MemberId,
         log: EtcdLog,
         survey: Survey,
         activity: Arc<Activity>,
@@ -88,7 +89,7 @@ impl Choice {
         survey.ask_all(&log.before);
         survey.ask_all(&log.after);
         // A member that has just joined may not know any other yet.
-        if log.after.get(member_id).is_none() {
+        if log.after.get(member_id.get()).is_none() {
             for member in config.initial.cluster().iter().flat_map(|it| &it.members) {
                 let urls: Vec<String> = member.peer_urls.iter().map(ToString::to_string).collect();
                 survey.ask(&urls);
@@ -121,14 +122,14 @@ impl Choice {
     /// Waits until the choice is made, and stores it as the origin of the directory with this `instance`.
     pub(super) async fn choose(
         &self,
-        instance: u64,
+        instance: DirectoryId,
         peers: &Peers,
         admission: &Admission,
     ) -> Result<Chosen, StartError> {
         let data = InitialData::Etcd;
         let own_origin = Provenance::Known(Origin {
             data,
-            nonce: instance,
+            nonce: instance.get(),
         });
         let (mut waiting, mut round) = (Waiting::new(&self.activity), 0);
         loop {
@@ -149,7 +150,7 @@ impl Choice {
                 continue;
             } else if origin.is_none() && winner(&reports) == Some(self.member_id) {
                 let others = reports.keys().copied().filter(|id| *id != self.member_id);
-                let others: Vec<u64> = others.collect();
+                let others: Vec<MemberId> = others.collect();
                 origin = self
                     .propose(instance, &others, peers, admission, &mut round)
                     .await;
@@ -168,8 +169,8 @@ impl Choice {
     /// Makes one attempt to have this member's log chosen. Returns the origin that is chosen.
     async fn propose(
         &self,
-        instance: u64,
-        others: &[u64],
+        instance: DirectoryId,
+        others: &[MemberId],
         peers: &Peers,
         admission: &Admission,
         round: &mut u64,
@@ -182,9 +183,9 @@ impl Choice {
                 .ok()?,
         );
         let (data, started) = (InitialData::Etcd, clock::now());
-        let is_quorum = |ids: &[u64]| self.log.is_quorum(ids);
+        let is_quorum = |ids: &[MemberId]| self.log.is_quorum(ids);
         let nonce = admission
-            .agree(data, instance, others, is_quorum, round)
+            .agree(data, instance.get(), others, is_quorum, round)
             .await;
         if nonce.is_none() {
             // Another member that wins among other reports needs as long for its attempt.
@@ -198,7 +199,7 @@ impl Choice {
 
     /// Returns the last answers to a member with this provenance and directory, and asks the members that
     /// they list from now on.
-    fn answers(&self, provenance: Provenance, instance: Option<u64>) -> Answers {
+    fn answers(&self, provenance: Provenance, instance: Option<DirectoryId>) -> Answers {
         let belongs = |answer: &Answer| {
             let is_same = match answer.provenance {
                 Provenance::Known(origin) if provenance == UNDECIDED => {
@@ -215,7 +216,7 @@ impl Choice {
                 self.survey.ask_all(members);
             }
         }
-        let stranger = others.first().map(|answer| answer.owner.member_id);
+        let stranger = others.first().map(|answer| answer.member_id);
         let is_forced = |answer: &&Answer| {
             matches!(
                 answer.provenance,
@@ -227,7 +228,7 @@ impl Choice {
         };
         let deciding = own.iter().chain(others.iter().filter(is_forced));
         let mut lists = deciding.filter_map(|answer| answer.members.as_ref());
-        let is_removed = lists.any(|members| members.get(self.member_id).is_none());
+        let is_removed = lists.any(|members| members.get(self.member_id.get()).is_none());
         Answers {
             own,
             stranger,
@@ -240,9 +241,9 @@ impl Choice {
         &'a self,
         answers: &'a Answers,
         counts: impl Fn(&Answer) -> bool,
-    ) -> BTreeMap<u64, &'a EtcdLog> {
+    ) -> BTreeMap<MemberId, &'a EtcdLog> {
         let counted = answers.own.iter().filter(|answer| counts(answer));
-        let logs = counted.filter_map(|it| Some((it.owner.member_id, it.log.as_ref()?)));
+        let logs = counted.filter_map(|it| Some((it.member_id, it.log.as_ref()?)));
         logs.chain([(self.member_id, &self.log)]).collect()
     }
 
@@ -256,7 +257,7 @@ impl Choice {
 }
 
 /// Says which voters of the most advanced of these logs are missing.
-fn missing(logs: &BTreeMap<u64, &EtcdLog>, stranger: Option<u64>) -> String {
+fn missing(logs: &BTreeMap<MemberId, &EtcdLog>, stranger: Option<MemberId>) -> String {
     if let Some(id) = stranger {
         return format!(
             "member {id:x} has another history, or knows this member with another data directory; stop \
@@ -267,9 +268,14 @@ fn missing(logs: &BTreeMap<u64, &EtcdLog>, stranger: Option<u64>) -> String {
     let members = newest
         .iter()
         .flat_map(|log| log.before.iter().chain(log.after.iter()));
-    let absent = members.filter(|it| it.is_voter() && !logs.contains_key(&it.id));
-    let absent: BTreeMap<u64, String> = absent
-        .map(|it| (it.id, format!("{:?} ({})", it.name, it.peer_urls.join(","))))
+    let absent = members.filter(|it| it.is_voter() && !logs.contains_key(&MemberId(it.id)));
+    let absent: BTreeMap<MemberId, String> = absent
+        .map(|it| {
+            (
+                MemberId(it.id),
+                format!("{:?} ({})", it.name, it.peer_urls.join(",")),
+            )
+        })
         .collect();
     if absent.is_empty() {
         return "no log can be chosen, because etcd was stopped during a change of its members"
@@ -315,10 +321,10 @@ impl FirstElection {
         let Some(survey) = self.0 else {
             return;
         };
-        let voters: Vec<u64> = node.members().voters().collect();
+        let voters: Vec<MemberId> = node.members().voters().map(MemberId).collect();
         let term = node.term();
         while voters.len() > 1 && node.term() == term && !node.is_stopping() {
-            let can_vote = |it: &&Answer| it.takes_part && voters.contains(&it.owner.member_id);
+            let can_vote = |it: &&Answer| it.takes_part && voters.contains(&it.member_id);
             if 1 + survey.answers().iter().filter(can_vote).count() >= majority(voters.len()) {
                 return node.consensus().elect().await;
             }

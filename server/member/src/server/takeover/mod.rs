@@ -51,6 +51,7 @@ use quorate_core::{
     StateMachine,
     members::{MemberChange, Members},
 };
+use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_net::Services;
 use quorate_replication::{
     peers::Peers,
@@ -94,7 +95,7 @@ pub(super) struct Takeover {
     state: StateMachine,
     values: ImportedValues,
     /// The term before that of the first leader.
-    term: u64,
+    term: Term,
     way: Way,
     activity: Arc<Activity>,
     /// They stay locked until the takeover is over.
@@ -140,12 +141,12 @@ pub(super) async fn prepare(
         return Ok(None);
     };
     let owner = Owner {
-        member_id: source.owner.member_id,
-        cluster_id: source.owner.cluster_id,
+        member_id: MemberId(source.owner.member_id),
+        cluster_id: ClusterId(source.owner.cluster_id),
         name: config.name.clone(),
     };
-    let (log, mut term) = (source.log.clone(), source.term.saturating_add(1));
-    let survey = Survey::new(source.owner, tls.clone());
+    let (log, mut term) = (source.log.clone(), source.term.next());
+    let survey = Survey::new(owner.clone(), tls.clone());
     let way = if config.force_new_cluster {
         survey.check_that_none_runs(&log).await?;
         Way::Restore(source.hash().await?)
@@ -153,7 +154,7 @@ pub(super) async fn prepare(
         term = FOUNDING_TERM;
         Way::Restore(source.hash().await?)
     } else {
-        serve_peers(gates, Standing::Read(source.owner, log.clone()), &activity);
+        serve_peers(gates, Standing::Read(owner.clone(), log.clone()), &activity);
         let choice = Choice::new(config, owner.member_id, log, survey, activity.clone());
         if found == EtcdFiles::InPlace {
             choice.wait_for_a_majority().await?;
@@ -194,9 +195,9 @@ fn announce(activity: &Activity, step: &str) {
 }
 
 /// Returns the members of the cluster that continues this log.
-fn founders(config: &Config, id: u64, members: &Members) -> Result<Members, AdmissionError> {
+fn founders(config: &Config, id: MemberId, members: &Members) -> Result<Members, AdmissionError> {
     match config.force_new_cluster {
-        true => members.with(&MemberChange::RemoveOthers { id }),
+        true => members.with(&MemberChange::RemoveOthers { id: id.get() }),
         false => Ok(members.clone()),
     }
     .map_err(|_| AdmissionError::NothingToForce)
@@ -213,7 +214,7 @@ impl Takeover {
 
     /// Creates the identity, or opens that of an earlier start.
     pub(super) async fn claim(&self, disk: Arc<dyn Disk>) -> Result<Directory, StartError> {
-        let instance = random_id().map_err(StartError::System)?;
+        let instance = DirectoryId(random_id().map_err(StartError::System)?);
         let mut directory = Directory::claim(disk, &self.owner, instance).await?;
         let data = match (&self.way, directory.identity().provenance()) {
             (Way::Restore(hash), _) => InitialData::Restored(*hash),

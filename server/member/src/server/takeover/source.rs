@@ -5,6 +5,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use quorate_config::Config;
 use quorate_core::{StateMachine, probe};
+use quorate_ids::{MemberId, Term};
 use quorate_runtime::{
     disk::{Disk, DiskFile},
     task,
@@ -26,7 +27,7 @@ const MB: u64 = 1_000_000;
 /// A directory that can be taken over. The fields are those of [`EtcdDirectory`].
 pub(super) struct Source {
     pub(super) owner: WalOwner,
-    pub(super) term: u64,
+    pub(super) term: Term,
     pub(super) log: EtcdLog,
     pub(super) is_restored: bool,
     pub(super) files: Vec<Arc<dyn DiskFile>>,
@@ -98,7 +99,7 @@ fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source
             "etcd has keys of the v2 API; they are not taken over, and stay in its files"
         );
     }
-    let members = founders(config, read.owner.member_id, &read.log.after)?;
+    let members = founders(config, MemberId(read.owner.member_id), &read.log.after)?;
     let state = read.data.data.finish(members.iter().cloned().collect());
     let state = state.map_err(|error| {
         let (path, reason) = (root.path(""), format!("the database is invalid: {error}"));

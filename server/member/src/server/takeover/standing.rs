@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use quorate_admission::Admission;
 use quorate_core::members::Members;
+use quorate_ids::{ClusterId, DirectoryId, Index, MemberId};
 use quorate_net::GrpcServices;
 use quorate_node::{Changed, members_from_wire, members_to_wire};
 use quorate_proto::peer::{
@@ -11,8 +12,8 @@ use quorate_proto::peer::{
     takeover_server::{self, TakeoverServer},
 };
 use quorate_replication::peers::Claim;
-use quorate_snapshot::{WalOwner, WalPosition};
-use quorate_storage::{Identity, InitialData, Origin, Provenance};
+use quorate_snapshot::WalPosition;
+use quorate_storage::{Identity, InitialData, Origin, Owner, Provenance};
 use tonic::{Request, Response, Status};
 
 use crate::{import::EtcdLog, stage::Stage};
@@ -22,7 +23,7 @@ pub(in crate::server) enum Standing {
     /// It reads the data of etcd.
     Reading,
     /// It has read the log, which etcd may still change.
-    Read(WalOwner, EtcdLog),
+    Read(Owner, EtcdLog),
     /// It has an identity. The answers are reports, so etcd must refuse the directory.
     Identified {
         /// That of etcd, if the members choose one of their logs.
@@ -36,10 +37,11 @@ pub(in crate::server) enum Standing {
 /// The answer of another member.
 #[derive(Clone, Debug)]
 pub(super) struct Answer {
-    pub(super) owner: WalOwner,
+    pub(super) cluster_id: ClusterId,
+    pub(super) member_id: MemberId,
     pub(super) provenance: Provenance,
     /// The instance that it has recorded for the asking member.
-    pub(super) known_instance: Option<u64>,
+    pub(super) known_instance: Option<DirectoryId>,
     pub(super) log: Option<EtcdLog>,
     /// Whether etcd can no longer change that log.
     pub(super) is_report: bool,
@@ -54,13 +56,13 @@ impl Standing {
         GrpcServices::default().with(TakeoverServer::new(self))
     }
 
-    async fn answer(&self, caller_id: u64) -> Option<StandingResponse> {
+    async fn answer(&self, caller_id: Option<MemberId>) -> Option<StandingResponse> {
         let (log, identity, admission, node) = match self {
             Self::Reading => return None,
             Self::Read(owner, log) => {
                 return Some(StandingResponse {
-                    cluster_id: owner.cluster_id,
-                    member_id: owner.member_id,
+                    cluster_id: owner.cluster_id.get(),
+                    member_id: owner.member_id.get(),
                     origin: Provenance::Undecided(InitialData::Etcd).to_string(),
                     log: Some(log_to_wire(log)),
                     ..StandingResponse::default()
@@ -76,17 +78,21 @@ impl Standing {
         let provenance = admission.provenance();
         let own_origin = Origin {
             data: InitialData::Etcd,
-            nonce: identity.instance,
+            nonce: identity.instance.get(),
         };
         let chosen_log = log.filter(|_| provenance == Provenance::Known(own_origin));
         let members = node.map(|node| node.members()).filter(|it| !it.is_empty());
         let members = members.as_ref().or(chosen_log.map(|log| &log.after));
+        let known = match caller_id {
+            Some(id) => admission.instance_of(node, id).await,
+            None => None,
+        };
         Some(StandingResponse {
-            cluster_id: identity.owner.cluster_id,
-            member_id: identity.owner.member_id,
+            cluster_id: identity.owner.cluster_id.get(),
+            member_id: identity.owner.member_id.get(),
             origin: provenance.to_string(),
-            known_instance: admission.instance_of(node, caller_id).await.unwrap_or(0),
-            instance: identity.instance,
+            known_instance: DirectoryId::or_zero(known),
+            instance: identity.instance.get(),
             members: members.map(to_wire),
             takes_part: node.is_some(),
             log: log.map(log_to_wire),
@@ -100,7 +106,7 @@ impl takeover_server::Takeover for Standing {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
-        let caller_id = Claim::of(request.metadata()).member_id.unwrap_or(0);
+        let caller_id = Claim::of(request.metadata()).member_id;
         let answer = self.answer(caller_id).await.map(Response::new);
         answer.ok_or_else(|| Status::unavailable("this member is reading the data of etcd"))
     }
@@ -110,12 +116,10 @@ impl Answer {
     /// Returns `None` if the response is malformed.
     pub(super) fn from_wire(wire: StandingResponse) -> Option<Self> {
         Some(Self {
-            owner: WalOwner {
-                member_id: wire.member_id,
-                cluster_id: wire.cluster_id,
-            },
+            cluster_id: ClusterId(wire.cluster_id),
+            member_id: MemberId(wire.member_id),
             provenance: wire.origin.parse().ok()?,
-            known_instance: Some(wire.known_instance).filter(|it| *it != 0),
+            known_instance: DirectoryId::unless_zero(wire.known_instance),
             log: wire.log.and_then(log_from_wire),
             is_report: wire.instance != 0,
             members: wire.members.and_then(from_wire),
@@ -126,7 +130,13 @@ impl Answer {
 
 fn to_wire(members: &Members) -> peer::MembersResponse {
     let members = members.clone();
-    members_to_wire(0, &Changed { members, index: 0 })
+    members_to_wire(
+        None,
+        &Changed {
+            members,
+            index: Index(0),
+        },
+    )
 }
 
 fn from_wire(wire: peer::MembersResponse) -> Option<Members> {

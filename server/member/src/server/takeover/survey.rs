@@ -11,8 +11,7 @@ use quorate_core::members::Members;
 use quorate_proto::peer::StandingRequest;
 use quorate_replication::peers::{Peers, TakeoverRpc};
 use quorate_runtime::{clock, task};
-use quorate_snapshot::WalOwner;
-use quorate_storage::{InitialData, Provenance};
+use quorate_storage::{InitialData, Owner, Provenance};
 use quorate_tls::Tls;
 
 use super::standing::Answer;
@@ -29,7 +28,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Survey(Arc<Shared>);
 
 struct Shared {
-    owner: WalOwner,
+    owner: Owner,
     peers: Peers,
     contacts: Contacts,
     /// The result of the last call to each list of peer URLs.
@@ -43,13 +42,13 @@ enum Call {
 }
 
 impl Survey {
-    pub(super) fn new(owner: WalOwner, tls: Option<Arc<Tls>>) -> Self {
+    pub(super) fn new(owner: Owner, tls: Option<Arc<Tls>>) -> Self {
         let provenance = Provenance::Undecided(InitialData::Etcd);
         Self(Arc::new(Shared {
-            owner,
             peers: Peers::new(owner.cluster_id, owner.member_id, provenance, tls),
             contacts: Contacts::new(owner.member_id),
             calls: Mutex::default(),
+            owner,
         }))
     }
 
@@ -69,7 +68,9 @@ impl Survey {
 
     /// Asks these members from now on.
     pub(super) fn ask_all(&self, members: &Members) {
-        let others = members.iter().filter(|it| it.id != self.0.owner.member_id);
+        let others = members
+            .iter()
+            .filter(|it| it.id != self.0.owner.member_id.get());
         others.for_each(|member| self.ask(&member.peer_urls));
     }
 
@@ -96,7 +97,7 @@ impl Survey {
         }
         match self.answers().iter().find(|it| it.members.is_some()) {
             Some(running) => Err(AdmissionError::OthersAreRunning {
-                peer_id: running.owner.member_id,
+                peer_id: running.member_id,
             }),
             None => Ok(()),
         }
@@ -110,8 +111,8 @@ impl Shared {
 
     /// Whether another member of this cluster has answered.
     fn accepts(&self, answer: &Answer) -> bool {
-        let peer_id = answer.owner.member_id;
-        if answer.owner.cluster_id != self.owner.cluster_id {
+        let peer_id = answer.member_id;
+        if answer.cluster_id != self.owner.cluster_id {
             self.contacts.failed(peer_id, OTHER_CLUSTER);
             return false;
         }
@@ -119,7 +120,7 @@ impl Shared {
         if answer
             .members
             .as_ref()
-            .is_none_or(|it| it.get(own_id).is_some())
+            .is_none_or(|it| it.get(own_id.get()).is_some())
         {
             self.contacts.established(peer_id);
         }

@@ -10,6 +10,7 @@
 use std::io;
 
 use quorate_core::probe;
+use quorate_ids::Index;
 use quorate_storage::Unreadable;
 
 use super::{Applier, StoredSnapshot};
@@ -40,7 +41,7 @@ impl Applier {
              none has the value, stop all, and use `quorate export --salvage`"
         );
         loop {
-            if let Some(snapshot) = self.find_snapshot(index).await {
+            if let Some(snapshot) = self.find_snapshot(Index(index)).await {
                 probe!(EntriesSkipped);
                 self.replace_state(snapshot).await?;
                 self.follow_members();
@@ -60,7 +61,7 @@ impl Applier {
     }
 
     /// Returns a checkpoint that contains the entry with this index. The leader may have sent one.
-    async fn find_snapshot(&self, index: u64) -> Option<StoredSnapshot> {
+    async fn find_snapshot(&self, index: Index) -> Option<StoredSnapshot> {
         let latest = self.checkpoints.latest();
         if let Some(received) = latest.filter(|it| it.position.entry_index() >= index) {
             return StoredSnapshot::open(&self.checkpoints, received).await.ok();

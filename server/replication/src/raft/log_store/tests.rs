@@ -1,6 +1,7 @@
 //! Tests how a snapshot from the leader changes the log.
 
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
+use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_runtime::disk::memory::MemoryDisk;
 use quorate_storage::{
     Directory, LargeValues, LogOptions, Owner, Storage, StorageError, ValueOptions,
@@ -13,18 +14,18 @@ use crate::raft::types::Payload;
 async fn open() -> Storage {
     let disk = Arc::new(MemoryDisk::new(|_| 0));
     let owner = Owner {
-        member_id: 1,
-        cluster_id: 2,
+        member_id: MemberId(1),
+        cluster_id: ClusterId(2),
         name: "infra1".to_owned(),
     };
-    let directory = Directory::claim(disk, &owner, 7).await;
+    let directory = Directory::claim(disk, &owner, DirectoryId(7)).await;
     let mut directory = directory.expect("the directory can be claimed");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
     let opened = directory.open(LogOptions::new(5), ValueOptions::default(), on_fatal);
     opened.await.expect("storage opens")
 }
 
-fn blank(term: u64, index: u64) -> Entry {
+fn blank(term: Term, index: u64) -> Entry {
     Entry {
         log_id: convert::log_id(term, index),
         payload: Payload::default(),
@@ -37,8 +38,8 @@ fn blank(term: u64, index: u64) -> Entry {
 async fn a_snapshot_replaces_a_shorter_log_of_a_newer_term() {
     let storage = open().await;
     let mut store = LogStore::new(&storage).expect("a new log");
-    let tail = (0..=6).map(|index| blank(1, index));
-    let tail = tail.chain([blank(7, 7), blank(7, 8)]);
+    let tail = (0..=6).map(|index| blank(Term(1), index));
+    let tail = tail.chain([blank(Term(7), 7), blank(Term(7), 8)]);
     let appended = store.append(tail, IOFlushed::noop()).await;
     appended.expect("the entries are consecutive");
     // Usually the log is kept from the older of these checkpoints on.
@@ -50,11 +51,11 @@ async fn a_snapshot_replaces_a_shorter_log_of_a_newer_term() {
             .await;
         writer.expect("created").commit().await.expect("durable");
     }
-    let covered = convert::log_id(5, 10);
+    let covered = convert::log_id(Term(5), 10);
     store.purge(covered).await.expect("purged");
     let state = store.get_log_state().await.expect("known");
     let ends = (state.last_purged_log_id, state.last_log_id);
     assert_eq!(ends, (Some(covered), Some(covered)));
-    let next = store.append([blank(8, 11)], IOFlushed::noop()).await;
+    let next = store.append([blank(Term(8), 11)], IOFlushed::noop()).await;
     next.expect("the log continues after the snapshot");
 }

@@ -19,6 +19,7 @@ use openraft::{
     raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
 };
 use quorate_core::probe;
+use quorate_ids::{MemberId, Term};
 use quorate_proto::peer;
 use quorate_runtime::clock::{self, Instant};
 use quorate_storage::Progress;
@@ -105,7 +106,7 @@ impl Heartbeats {
 #[derive(Clone, Copy)]
 struct Request {
     sent_at: Instant,
-    term: u64,
+    term: Term,
     round: Round,
     is_heartbeat: bool,
 }
@@ -123,7 +124,7 @@ impl Unanswered {
     fn sent(&self, request: &Append, round: Round) {
         self.lock().push_back(Request {
             sent_at: clock::now(),
-            term: request.vote.leader_id.term,
+            term: Term(request.vote.leader_id.term),
             round,
             is_heartbeat: request.entries.is_empty(),
         });
@@ -201,7 +202,9 @@ impl Link {
             let term = request.vote.leader_id.term;
             sent.sent(&request, witnesses.round());
             let mut request = convert::append_to_wire(request);
-            request.leader_durable = log_store.durable_in(term).map(convert::log_id_to_wire);
+            request.leader_durable = log_store
+                .durable_in(Term(term))
+                .map(convert::log_id_to_wire);
             request.majority_sync_us = disks.majority_us();
             request.applied = replica.running_hash.latest().map(Into::into);
             metrics.sent(&request);
@@ -244,8 +247,8 @@ impl Link {
 }
 
 struct AppendAnswers<A> {
-    member_id: u64,
-    peer_id: u64,
+    member_id: MemberId,
+    peer_id: MemberId,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
     witnesses: Witnesses,

@@ -8,6 +8,7 @@ use std::io;
 use openraft::alias::SnapshotOf;
 use prost::Message as _;
 use quorate_core::StateMachine;
+use quorate_ids::Index;
 use quorate_proto::peer;
 use quorate_runtime::BoxFuture;
 use quorate_storage::{
@@ -83,7 +84,7 @@ impl StoredSnapshot {
     pub(super) fn meta(&self) -> io::Result<SnapshotMeta> {
         let position = self.reader.position();
         Ok(SnapshotMeta {
-            last_log_id: Some(convert::log_id(position.term, position.index)),
+            last_log_id: Some(convert::position_to_log_id(position)),
             last_membership: convert::stored_membership_from_wire(self.membership()?)?,
         })
     }
@@ -147,7 +148,7 @@ impl Fetcher {
     pub fn fetch<'a>(
         &'a self,
         peer: &'a PeerClient,
-        index: u64,
+        index: Index,
     ) -> BoxFuture<'a, Result<(), Status>> {
         Box::pin(async move { self.0.fetch(peer, index).await.map(drop) })
     }

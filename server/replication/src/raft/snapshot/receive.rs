@@ -11,6 +11,7 @@ use std::{
 
 use futures_util::{Stream, StreamExt as _, stream};
 use quorate_core::{StateMachine, probe};
+use quorate_ids::{Index, MemberId};
 use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
@@ -113,7 +114,7 @@ impl Receiver {
         let head = next_head(parts).await?;
         let sender_id = head.vote.as_ref().map_or(0, |vote| vote.voted_for);
         let (vote, offer) = (convert::vote_from_wire(head.vote)?, parse_head(head)?);
-        let sender = peers.of(sender_id);
+        let sender = peers.of(MemberId(sender_id));
         let (began, running) = (clock::now(), sender.snapshots_received.begin());
         // A snapshot contains only committed entries. So it may be stored even if Raft then refuses
         // it because its sender is no longer the leader.
@@ -135,7 +136,7 @@ impl Receiver {
     pub(in crate::raft) async fn fetch(
         &self,
         peer: &PeerClient,
-        index: u64,
+        index: Index,
     ) -> Result<StoredSnapshot, Status> {
         let (answers, mut queue) = mpsc::channel::<Answer>(ANSWERS_WAITING_MAX);
         let requests = stream::poll_fn(move |cx| queue.poll_recv(cx).map(|it| it?.ok()));

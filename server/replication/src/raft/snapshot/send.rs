@@ -11,6 +11,7 @@ use std::{
 };
 
 use futures_util::{Stream, StreamExt as _, stream};
+use quorate_ids::Index;
 use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
@@ -46,7 +47,7 @@ pub(in crate::raft) struct Transfers(Arc<Shared>);
 struct Shared {
     files: StateFiles,
     /// When a peer last accepted a part, and the log index of that snapshot.
-    moved: Mutex<Option<(Instant, u64)>>,
+    moved: Mutex<Option<(Instant, Index)>>,
     damaged: AtomicBool,
 }
 
@@ -59,13 +60,13 @@ impl Transfers {
         }))
     }
 
-    fn moved(&self) -> MutexGuard<'_, Option<(Instant, u64)>> {
+    fn moved(&self) -> MutexGuard<'_, Option<(Instant, Index)>> {
         self.0.moved.lock().expect("no holder of this lock panics")
     }
 
     /// Returns the log index of a snapshot that a peer is receiving, or was until recently and is likely
     /// to continue with.
-    pub(in crate::raft) fn going_on(&self) -> Option<u64> {
+    pub(in crate::raft) fn going_on(&self) -> Option<Index> {
         let (moved, index) = (*self.moved())?;
         (moved.elapsed() < GOING_ON).then_some(index)
     }
@@ -247,7 +248,7 @@ impl<A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin> Transfer<A> {
 struct Feed {
     parts: mpsc::Sender<SnapshotRequest>,
     /// The log index of the snapshot.
-    index: u64,
+    index: Index,
     transfers: Transfers,
     taken: Arc<AtomicU64>,
 }

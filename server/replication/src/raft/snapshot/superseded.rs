@@ -4,6 +4,7 @@
 //! no entry has a newer term. That can be false, because a later leader can commit entries of an earlier term.
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use quorate_ids::Term;
 use quorate_storage::LogPosition;
 
 use crate::raft::{applier::Raft, convert, log_store::LogStore, types::Vote};
@@ -15,7 +16,7 @@ pub(super) async fn truncate(raft: &Raft, log: &LogStore, leader: Vote, snapshot
     while let Some(last) = log.progress().last.filter(is_superseded) {
         let conflicting = AppendEntriesRequest {
             vote: leader,
-            prev_log_id: Some(convert::log_id(snapshot.term, last.index)),
+            prev_log_id: Some(convert::log_id(Term(snapshot.term), last.index)),
             entries: Vec::new(),
             leader_commit: None,
         };

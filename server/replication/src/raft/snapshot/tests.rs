@@ -11,6 +11,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, stream};
 use proptest::prelude::*;
+use quorate_ids::Term;
 use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
@@ -55,7 +56,7 @@ async fn member_on(disk: MemoryDisk) -> Member {
 impl Member {
     async fn begin(&self, index: u64) -> CheckpointWriter {
         let membership = peer::StoredMembership::default();
-        let last = Some(convert::log_id(2, index));
+        let last = Some(convert::log_id(Term(2), index));
         begin(
             &self.files.checkpoints,
             last,

@@ -7,6 +7,7 @@ use std::{
 };
 
 use quorate_core::probe;
+use quorate_ids::{MemberId, Term};
 use quorate_proto::peer::{AppendRequest, AppendResponse, append_response};
 
 use super::Tap;
@@ -59,8 +60,11 @@ pub enum Basis {
 
 impl Basis {
     /// The basis of a leader that no follower has asked.
-    pub fn leads(term: u64) -> Self {
-        Self::Leads { term, asker: None }
+    pub fn leads(term: Term) -> Self {
+        Self::Leads {
+            term: term.get(),
+            asker: None,
+        }
     }
 }
 
@@ -72,7 +76,7 @@ impl Audited {
     /// Replaces the initial voters, which came from Raft's metrics, with those in Raft's state. Metrics lag.
     pub(in crate::raft) fn begun_with(mut self, members: &Membership) -> Self {
         if let Some(confirmation) = &mut self.0 {
-            let voters: Vec<u64> = members.voter_ids().collect();
+            let voters: Vec<u64> = members.voter_ids().map(MemberId::get).collect();
             probe!(ReadWithNewVoters if voters != confirmation.voters[0]);
             confirmation.voters[0] = voters;
         }
@@ -81,6 +85,14 @@ impl Audited {
 }
 
 impl Consensus {
+    fn voter_numbers(&self) -> Vec<u64> {
+        self.leaders
+            .voters()
+            .into_iter()
+            .map(MemberId::get)
+            .collect()
+    }
+
     /// The present moment; 0 without an [`Audit`].
     pub fn moment(&self) -> Moment {
         self.tap.audit.as_ref().map_or(0, |audit| audit.moment())
@@ -90,9 +102,9 @@ impl Consensus {
     pub fn begin_audit(&self) -> Audited {
         Audited(self.tap.audit.as_ref().map(|audit| {
             Box::new(Confirmation {
-                member_id: self.member_id(),
+                member_id: self.member_id().get(),
                 began: audit.moment(),
-                voters: [self.leaders.voters(), Vec::new()],
+                voters: [self.voter_numbers(), Vec::new()],
             })
         }))
     }
@@ -100,7 +112,7 @@ impl Consensus {
     /// Call this when it has one.
     pub fn end_audit(&self, audited: Audited, basis: Basis) {
         if let (Some(audit), Some(mut confirmation)) = (&self.tap.audit, audited.0) {
-            confirmation.voters[1] = self.leaders.voters();
+            confirmation.voters[1] = self.voter_numbers();
             audit.confirmed(&confirmation, basis);
         }
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt as _, stream};
+use quorate_ids::MemberId;
 use quorate_proto::peer::{
     AppendRequest, AppendResponse, SnapshotHead, SnapshotRequest, SnapshotResponse,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -16,12 +17,12 @@ use crate::peers::{PeerClient, Peers};
 /// The connection to a peer, which traces Raft's messages.
 pub(in crate::raft) struct TracedPeer {
     peers: Arc<Peers>,
-    peer_id: u64,
+    peer_id: MemberId,
     tap: Tap,
 }
 
 impl TracedPeer {
-    pub(in crate::raft) fn new(peers: Arc<Peers>, peer_id: u64, tap: Tap) -> Self {
+    pub(in crate::raft) fn new(peers: Arc<Peers>, peer_id: MemberId, tap: Tap) -> Self {
         Self {
             peers,
             peer_id,
@@ -90,7 +91,7 @@ impl TracedPeer {
     {
         let client = self.client()?;
         let call = self.tap.call(client.name());
-        let audited = AuditedStream::new(&self.tap, self.peer_id);
+        let audited = AuditedStream::new(&self.tap, self.peer_id.get());
         let (sending, auditing) = (call.clone(), audited.clone());
         let requests = requests.inspect(move |request| {
             sending.sent(|| text::append(request));

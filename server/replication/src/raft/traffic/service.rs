@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use futures_util::{Stream, StreamExt as _};
+use quorate_ids::MemberId;
 use quorate_proto::peer::{
     AppendRequest, AppendResponse, SnapshotRequest, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -54,7 +55,9 @@ impl TracedService {
             if let Ok(request) = request {
                 arriving.arrived();
                 let id = request.vote.as_ref().map_or(0, |vote| vote.voted_for);
-                sender.get_or_init(|| peers.of(id)).received(request);
+                sender
+                    .get_or_init(|| peers.of(MemberId(id)))
+                    .received(request);
             }
         });
         self.service.append(requests).inspect(move |answer| {
