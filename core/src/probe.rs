@@ -280,7 +280,7 @@ points! {
     CheckpointForLogSize = "checkpoint-for-log-size",
 
     // The start of a member.
-    /// A member gets a call from one that has another history.
+    /// A member gets a call from one that has another lineage.
     CallerOfOtherHistory = "caller-of-other-history",
     /// The log waits for a second or more while the copy of the vote is created.
     VoteCopiedSlowly = "vote-copied-slowly",

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use quorate_ids::MemberId;
 use quorate_proto::peer::{self, AgreeRequest, AgreeResponse};
 use quorate_runtime::clock;
-use quorate_storage::{Ballot, InitialData, Pledge, Provenance};
+use quorate_storage::{Acceptor, Ballot, InitialData, OriginState};
 use tonic::Status;
 
 use super::{ANSWER_TIMEOUT, Admission};
@@ -27,27 +27,32 @@ impl Admission {
         round: &mut u64,
     ) -> Option<u64> {
         let own_id = self.member_id;
-        let promised = self.directory.lock().await.identity().pledge.promised;
+        let promised = self.directory.lock().await.identity().acceptor.promised;
         let ballot = Ballot {
             round: promised.round.max(*round).saturating_add(1),
-            instance: self.directory_id.get(),
+            directory_id: self.directory_id.get(),
         };
         let mut ask = async |nonce| {
             // The own promise comes first, so that this ballot is not used again after a crash.
-            let own = self.pledge(data, ballot, nonce).await.ok()?;
+            let own = self.answer_ballot(data, ballot, nonce).await.ok()?;
             let ask = async |id: MemberId| Some((id, self.ask_founder(id, ballot, nonce).await?));
             let answers = join_all(others.iter().copied().map(ask)).await;
             let answers = answers.into_iter().flatten();
-            let mut pledges: Vec<(MemberId, Pledge)> =
+            let mut acceptors: Vec<(MemberId, Acceptor)> =
                 iter::once((own_id, own)).chain(answers).collect();
-            let rounds = pledges.iter().map(|(_, pledge)| pledge.promised.round);
+            let rounds = acceptors
+                .iter()
+                .map(|(_, acceptor)| acceptor.promised.round);
             *round = rounds.fold(*round, u64::max);
-            pledges.retain(|(_, pledge)| pledge.promised == ballot);
-            let (ids, pledges): (Vec<MemberId>, Vec<Pledge>) = pledges.into_iter().unzip();
-            is_quorum(&ids).then_some(pledges)
+            acceptors.retain(|(_, acceptor)| acceptor.promised == ballot);
+            let (ids, acceptors): (Vec<MemberId>, Vec<Acceptor>) = acceptors.into_iter().unzip();
+            is_quorum(&ids).then_some(acceptors)
         };
         let promises = ask(None).await?;
-        let accepted = promises.iter().filter_map(|pledge| pledge.accepted).max();
+        let accepted = promises
+            .iter()
+            .filter_map(|acceptor| acceptor.accepted)
+            .max();
         let nonce = accepted.map_or(nonce, |(_, nonce)| nonce);
         ask(Some(nonce)).await.map(|_| nonce)
     }
@@ -57,7 +62,7 @@ impl Admission {
         id: MemberId,
         ballot: Ballot,
         nonce: Option<u64>,
-    ) -> Option<Pledge> {
+    ) -> Option<Acceptor> {
         let request = AgreeRequest {
             ballot: Some(to_wire(ballot)),
             nonce: nonce.unwrap_or(0),
@@ -65,7 +70,7 @@ impl Admission {
         let mut rpc = self.peers.get(id)?.rpc();
         let answer = clock::timeout(ANSWER_TIMEOUT, rpc.agree(request)).await;
         let answer = answer.ok()?.ok()?.into_inner();
-        Some(Pledge {
+        Some(Acceptor {
             promised: from_wire(answer.promised?),
             accepted: answer.accepted.map(|it| (from_wire(it), answer.nonce)),
         })
@@ -80,7 +85,7 @@ impl Admission {
         let ballot = request.ballot.map(from_wire);
         let ballot = ballot.ok_or_else(|| Status::invalid_argument("the ballot is missing"))?;
         let nonce = Some(request.nonce).filter(|nonce| *nonce != 0);
-        let Pledge { promised, accepted } = self.pledge(data, ballot, nonce).await?;
+        let Acceptor { promised, accepted } = self.answer_ballot(data, ballot, nonce).await?;
         Ok(AgreeResponse {
             promised: Some(to_wire(promised)),
             accepted: accepted.map(|(ballot, _)| to_wire(ballot)),
@@ -89,28 +94,44 @@ impl Admission {
     }
 
     /// Promises a ballot or accepts its nonce, unless a later one was promised. Returns what is durable.
-    async fn pledge(
+    async fn answer_ballot(
         &self,
         data: InitialData,
         ballot: Ballot,
         nonce: Option<u64>,
-    ) -> Result<Pledge, Status> {
+    ) -> Result<Acceptor, Status> {
         let mut directory = self.directory.lock().await;
-        if self.peers.provenance() != Provenance::Undecided(data) {
+        if self.peers.origin_state() != OriginState::Undecided(data) {
             let reason = "this member has other data, or an origin";
             return Err(Status::failed_precondition(reason));
         }
-        let pledge = directory.identity().pledge.after(ballot, nonce);
-        let recorded = directory.record_pledge(pledge).await;
+        let acceptor = directory.identity().acceptor.after(ballot, nonce);
+        let recorded = directory.record_acceptor(acceptor).await;
         recorded.map_err(|error| Status::unavailable(error.to_string()))?;
-        Ok(pledge)
+        Ok(acceptor)
     }
 }
 
-fn to_wire(Ballot { round, instance }: Ballot) -> peer::Ballot {
-    peer::Ballot { round, instance }
+fn to_wire(
+    Ballot {
+        round,
+        directory_id,
+    }: Ballot,
+) -> peer::Ballot {
+    peer::Ballot {
+        round,
+        instance: directory_id,
+    }
 }
 
-fn from_wire(peer::Ballot { round, instance }: peer::Ballot) -> Ballot {
-    Ballot { round, instance }
+fn from_wire(
+    peer::Ballot {
+        round,
+        instance: directory_id,
+    }: peer::Ballot,
+) -> Ballot {
+    Ballot {
+        round,
+        directory_id,
+    }
 }

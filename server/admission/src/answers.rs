@@ -7,16 +7,16 @@ use quorate_ids::{DirectoryId, MemberId};
 use quorate_node::Node;
 use quorate_proto::peer;
 use quorate_runtime::clock;
-use quorate_storage::{Progress, Provenance};
+use quorate_storage::{OriginState, Progress};
 use tonic::Status;
 
 use super::{Admission, Relation, origin};
 
-/// Time limit for recording an instance in the replicated state.
+/// Time limit for recording a directory ID in the replicated state.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Admission {
-    /// Answers a member that has the same history, or none. `node` is that of this member, if it had one
+    /// Answers a member that has the same lineage, or none. `node` is that of this member, if it had one
     /// when the call began.
     pub async fn answer(
         &self,
@@ -24,30 +24,30 @@ impl Admission {
         caller: Relation,
         mut request: peer::IntroduceRequest,
     ) -> Result<peer::IntroduceResponse, Status> {
-        let provenance = self.peers.provenance();
-        let had_joined = self.is_member && !matches!(provenance, Provenance::Undecided(_));
+        let origin_state = self.peers.origin_state();
+        let had_joined = self.is_member && !matches!(origin_state, OriginState::Undecided(_));
         // Without the node, the answer would be that of a founder.
         if node.is_none() && (had_joined || self.takes_part.is_raised()) {
             return Err(Status::unavailable("this member is starting"));
         }
         if let Relation::Newcomer(data) = caller {
-            request.note &= origin::may_join(data, provenance);
+            request.note &= origin::may_join(data, origin_state);
         }
         let member_id = MemberId(request.member_id);
         if caller == Relation::Same {
             self.contacts.established(member_id);
         }
-        let history = node.filter(|node| node.consensus().has_history());
+        let led = node.filter(|node| node.consensus().has_had_leader());
         let acknowledged = node.map_or(Progress::default(), |node| {
             node.consensus().acknowledged_by(member_id)
         });
-        let known = match history {
+        let known = match led {
             Some(node) => self.known_to_cluster(node, request).await?,
             None => self.known_to_founder(&request).await?,
         };
         Ok(peer::IntroduceResponse {
-            origin: provenance.to_string(),
-            is_founding: history.is_none(),
+            origin: origin_state.to_string(),
+            is_founding: led.is_none(),
             known_instance: DirectoryId::or_zero(known),
             term: acknowledged.term.get(),
             last_log_id: acknowledged.last.map(|last| peer::LogId {
@@ -66,7 +66,7 @@ impl Admission {
         if let Some(noted) = node.directory_id_of(member_id) {
             return Ok(Some(noted));
         }
-        // The instance may be in the identity file only: a founder with another directory may have
+        // The directory ID may be in the identity file only: a founder with another directory may have
         // stopped before there was a leader.
         let met = self.met(member_id).await;
         match met.filter(|met| *met != DirectoryId(request.instance)) {
@@ -80,19 +80,20 @@ impl Admission {
         &self,
         request: &peer::IntroduceRequest,
     ) -> Result<Option<DirectoryId>, Status> {
-        let (member_id, instance) = (MemberId(request.member_id), DirectoryId(request.instance));
+        let (member_id, directory_id) =
+            (MemberId(request.member_id), DirectoryId(request.instance));
         if !request.note {
             return Ok(self.met(member_id).await);
         }
         let mut directory = self.directory.lock().await;
-        let noted = directory.record_founder(member_id, instance).await;
+        let noted = directory.record_founder(member_id, directory_id).await;
         noted
             .map(Some)
             .map_err(|error| Status::unavailable(error.to_string()))
     }
 
-    /// Returns the instance that this member has recorded for another one.
-    pub async fn instance_of(
+    /// Returns the directory ID that this member has recorded for another one.
+    pub async fn directory_id_of(
         &self,
         node: Option<&Arc<Node>>,
         member_id: MemberId,
@@ -107,8 +108,8 @@ impl Admission {
     }
 }
 
-/// Records the instance in the replicated state, unless there is another one. Returns the recorded
-/// instance, or `None` if it cannot be determined now.
+/// Records the directory ID in the replicated state, unless there is another one. Returns the recorded
+/// directory ID, or `None` if it cannot be determined now.
 async fn note(
     node: &Arc<Node>,
     request: peer::IntroduceRequest,
@@ -120,7 +121,7 @@ async fn note(
     let noted = node.propose_attributes(attributes(request));
     let noted = clock::timeout(NOTE_TIMEOUT, noted).await;
     if let Ok(Err(error)) = noted {
-        tracing::debug!(member_id, %error, "cannot record the instance of a member");
+        tracing::debug!(member_id, %error, "cannot record the directory ID of a member");
     }
     Ok(node.directory_id_of(MemberId(member_id)))
 }

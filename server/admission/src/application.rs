@@ -1,11 +1,11 @@
-//! A member without a history asks its peers until they admit or refuse it.
+//! A member without a lineage asks its peers until they admit or refuse it.
 
 use std::time::Duration;
 
 use quorate_core::members::{Members, Role, majority};
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_runtime::clock;
-use quorate_storage::{InitialData, Origin, Provenance};
+use quorate_storage::{InitialData, Origin, OriginState};
 
 use super::{
     ANSWER_TIMEOUT, Admission, AdmissionError, Answer,
@@ -29,37 +29,42 @@ const NO_AGREEMENT: &str = "the founders have not agreed on the origin of the cl
 
 /// What stays the same in all rounds.
 struct Application {
-    instance: DirectoryId,
+    directory_id: DirectoryId,
     /// The other voters, if this member is a voter. Otherwise it has never voted, and the replicated
-    /// state alone knows its instance, so that one answer of the cluster is enough.
+    /// state alone knows its directory ID, so that one answer of the cluster is enough.
     voters: Vec<MemberId>,
     may_found: bool,
 }
 
 impl Application {
-    /// Returns the decision, and the provenance that the member gets if it is admitted.
-    fn decide(&self, own: Provenance, all: &[Answer]) -> (Decision, Provenance, Vec<Answer>) {
-        let (provenance, mut answers) = match origin::select(own, self.instance, all) {
+    /// Returns the decision, and the origin state that the member gets if it is admitted.
+    fn decide(&self, own: OriginState, all: &[Answer]) -> (Decision, OriginState, Vec<Answer>) {
+        let (origin_state, mut answers) = match origin::select(own, self.directory_id, all) {
             Ok(selected) => selected,
             Err(reason) => return (Decision::Wait(reason), own, Vec::new()),
         };
         let has_others = answers.len() < all.len();
         if !self.voters.is_empty() {
             // A member without a vote can refuse this one, but is no part of a majority.
-            let refuses = |it: &Answer| it.knows_another_than(self.instance);
+            let refuses = |it: &Answer| it.knows_another_than(self.directory_id);
             answers.retain(|it| self.voters.contains(&it.peer_id) || refuses(it));
         }
-        let decision = match decide(self.instance, self.voters.len(), self.may_found, &answers) {
+        let decision = match decide(
+            self.directory_id,
+            self.voters.len(),
+            self.may_found,
+            &answers,
+        ) {
             Decision::Wait(_) if has_others => Decision::Wait(OTHERS_DIFFER),
             decision => decision,
         };
-        (decision, provenance, answers)
+        (decision, origin_state, answers)
     }
 }
 
 impl Admission {
     /// Waits until this member may take part in the cluster of these `members`, and returns its
-    /// provenance there. If `may_found` is true, they can form a new cluster.
+    /// origin state there. If `may_found` is true, they can form a new cluster.
     ///
     /// # Errors
     /// The member had another data directory, or was removed.
@@ -67,13 +72,13 @@ impl Admission {
         &self,
         members: &Members,
         may_found: bool,
-    ) -> Result<Provenance, AdmissionError> {
+    ) -> Result<OriginState, AdmissionError> {
         let own_id = self.member_id;
         let votes = members
             .get(own_id.get())
             .is_some_and(|it| it.role == Role::Voter);
         let application = Application {
-            instance: self.directory_id,
+            directory_id: self.directory_id,
             voters: members
                 .voters()
                 .map(MemberId)
@@ -104,15 +109,15 @@ impl Admission {
         self.agree(data, nonce, others, is_majority, round).await
     }
 
-    async fn ask(&self, application: &Application) -> Result<Provenance, AdmissionError> {
+    async fn ask(&self, application: &Application) -> Result<OriginState, AdmissionError> {
         let mut request = self.introduction.clone();
-        let (others, own) = (self.others(), self.peers.provenance());
+        let (others, own) = (self.others(), self.peers.origin_state());
         let (mut said, mut round, mut attempts) = ("", 0, 0);
         loop {
             let mut pause = ASK_INTERVAL;
             let all = self.introduce(&others, &request, ANSWER_TIMEOUT).await;
             self.check_not_removed()?;
-            let (decision, provenance, answers) = application.decide(own, &all);
+            let (decision, origin_state, answers) = application.decide(own, &all);
             let reason = match decision {
                 Decision::Refused { peer_id } => {
                     return Err(AdmissionError::Replaced {
@@ -121,11 +126,11 @@ impl Admission {
                     });
                 }
                 Decision::LetIn => {
-                    let Provenance::Undecided(data) = provenance else {
-                        return Ok(provenance);
+                    let OriginState::Undecided(data) = origin_state else {
+                        return Ok(origin_state);
                     };
                     // Only founders that would refuse another directory of this member take part.
-                    let knowing = answers.iter().filter(|it| it.known_instance.is_some());
+                    let knowing = answers.iter().filter(|it| it.known_directory.is_some());
                     let knowing: Vec<MemberId> = knowing.map(|answer| answer.peer_id).collect();
                     attempts += 1;
                     let started = clock::now();
@@ -135,7 +140,7 @@ impl Admission {
                     // With slow disks, another founder's attempt takes as long as this one.
                     pause = pause.max(started.elapsed() * attempts.min(PAUSE_FACTOR_MAX));
                     match agreed {
-                        Some(nonce) => return Ok(Provenance::Known(Origin { data, nonce })),
+                        Some(nonce) => return Ok(OriginState::Known(Origin { data, nonce })),
                         None if attempts <= USUAL_ATTEMPTS_MAX => said,
                         None => NO_AGREEMENT,
                     }

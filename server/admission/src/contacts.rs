@@ -8,7 +8,7 @@ use quorate_ids::MemberId;
 /// Message of the error for callers of another cluster.
 pub const OTHER_CLUSTER: &str = "cluster ID mismatch";
 
-/// Message of the error for callers of another history.
+/// Message of the error for callers of another lineage.
 pub const OTHER_ORIGIN: &str = "origin mismatch";
 
 /// Limits the memory for callers that invent member IDs.

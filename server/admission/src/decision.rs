@@ -7,11 +7,11 @@ use super::Answer;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
-    /// The cluster, or a majority of its founders, has recorded this member's instance.
+    /// The cluster, or a majority of its founders, has recorded this member's directory ID.
     LetIn,
-    /// This peer has recorded another instance.
+    /// This peer has recorded another directory ID.
     Refused { peer_id: MemberId },
-    /// No peer has recorded another instance: ask the peers to record this one.
+    /// No peer has recorded another directory ID: ask the peers to record this one.
     Introduce,
     /// Ask again later, for this reason.
     Wait(&'static str),
@@ -20,26 +20,26 @@ pub(super) enum Decision {
 /// Reason for waiting if the cluster exists.
 pub(super) const NO_LEADER: &str = "the cluster has no leader that can admit it";
 
-/// Decides for a member with this instance. `peer_count` is the number of peers of which more than
+/// Decides for a member with this directory ID. `peer_count` is the number of peers of which more than
 /// half have to answer.
 pub(super) fn decide(
-    instance: DirectoryId,
+    directory_id: DirectoryId,
     peer_count: usize,
     may_found: bool,
     answers: &[Answer],
 ) -> Decision {
-    let knows_another = |answer: &&Answer| answer.knows_another_than(instance);
+    let knows_another = |answer: &&Answer| answer.knows_another_than(directory_id);
     if let Some(Answer { peer_id, .. }) = answers.iter().find(knows_another) {
         return Decision::Refused { peer_id: *peer_id };
     }
-    let knows = |answer: &&Answer| answer.known_instance == Some(instance);
+    let knows = |answer: &&Answer| answer.known_directory == Some(directory_id);
     let mut cluster = answers.iter().filter(|answer| !answer.is_founding);
     if cluster.clone().any(|answer| knows(&answer)) {
         return Decision::LetIn;
     }
     if cluster.next().is_some() {
         // More than half of the peers of a cluster with a leader include at least one that knows an
-        // earlier instance, if there is any.
+        // earlier directory ID, if there is any.
         return if answers.len() >= majority(peer_count) {
             Decision::Introduce
         } else {
@@ -62,18 +62,18 @@ pub(super) fn decide(
 
 #[cfg(test)]
 mod tests {
-    use quorate_storage::{Progress, Provenance};
+    use quorate_storage::{OriginState, Progress};
 
     use super::*;
 
     const OWN: DirectoryId = DirectoryId(7);
 
-    fn answer(peer_id: u64, is_founding: bool, known_instance: Option<DirectoryId>) -> Answer {
+    fn answer(peer_id: u64, is_founding: bool, known_directory: Option<DirectoryId>) -> Answer {
         Answer {
             peer_id: MemberId(peer_id),
-            provenance: Provenance::Missing,
+            origin_state: OriginState::Missing,
             is_founding,
-            known_instance,
+            known_directory,
             acknowledged: Progress::default(),
         }
     }
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn one_peer_with_another_instance_refuses_the_member() {
+    fn one_peer_with_another_directory_refuses_the_member() {
         for is_founding in [true, false] {
             let answers = [
                 answer(1, false, Some(OWN)),

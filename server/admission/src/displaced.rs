@@ -7,18 +7,18 @@ use std::sync::Arc;
 
 use quorate_config::ids;
 use quorate_node::Node;
-use quorate_storage::{InitialData, Origin, Provenance};
+use quorate_storage::{InitialData, Origin, OriginState};
 
 use super::{Admission, AdmissionError};
 
 impl Admission {
-    /// Handles a message from the leader of another history with the same cluster ID. Only a member
+    /// Handles a message from the leader of another lineage with the same cluster ID. Only a member
     /// that has founded its cluster alone and empty, and is still alone, gives way. So neither a
     /// restored cluster nor one with several members is ever stopped by a stranger.
     pub fn notice_other_leader(&self, node: &Node) {
         let began_empty = matches!(
-            self.peers.provenance(),
-            Provenance::Known(Origin {
+            self.peers.origin_state(),
+            OriginState::Known(Origin {
                 data: InitialData::Empty,
                 ..
             })

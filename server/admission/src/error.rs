@@ -31,7 +31,7 @@ pub enum AdmissionError {
          recommends"
     )]
     NothingToForce,
-    /// The member has left its history, but may not have removed the other members yet.
+    /// The member has left its lineage, but may not have removed the other members yet.
     #[error(
         "a start with --force-new-cluster was interrupted, and this member has already left its cluster; \
          start it with that flag again, or, if the other members go on, empty its directory and use \
@@ -72,7 +72,7 @@ pub enum AdmissionError {
     Replaced {
         /// The member that does not start.
         member_id: MemberId,
-        /// The peer with the recorded instance.
+        /// The peer with the recorded directory ID.
         peer_id: MemberId,
     },
     /// The data directory is older than what the member has acknowledged.

@@ -1,12 +1,12 @@
 //! `--force-new-cluster`: after the majority is lost, a member continues without the others.
-//! That begins a new history.
+//! That begins a new lineage.
 //!
 //! The flag may stay in the configuration of a service. It must not remove members that were added
 //! later, so it has an effect only once, until the member was started without it.
 
 use std::io;
 
-use quorate_storage::{InitialData, Origin, Provenance, StorageError};
+use quorate_storage::{InitialData, Origin, OriginState, StorageError};
 
 use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
 
@@ -15,17 +15,17 @@ use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
 ///
 /// # Errors
 /// The system provides no random numbers.
-fn forced_origin(previous: Provenance, has_others: bool) -> io::Result<Provenance> {
+fn forced_origin(previous: OriginState, has_others: bool) -> io::Result<OriginState> {
     let data = match previous {
-        Provenance::Known(Origin {
+        OriginState::Known(Origin {
             data: data @ InitialData::Forced(_),
             ..
         }) if !has_others => data,
-        Provenance::Known(origin) => InitialData::Forced(origin.nonce),
-        Provenance::Undecided(_) | Provenance::Missing => InitialData::Forced(0),
+        OriginState::Known(origin) => InitialData::Forced(origin.nonce),
+        OriginState::Undecided(_) | OriginState::Missing => InitialData::Forced(0),
     };
     let nonce = random_nonce()?;
-    Ok(Provenance::Known(Origin { data, nonce }))
+    Ok(OriginState::Known(Origin { data, nonce }))
 }
 
 impl Admission {
@@ -72,13 +72,13 @@ impl Admission {
     ///
     /// # Errors
     /// The system provides no random numbers, or the directory cannot be written.
-    pub async fn leave_history(&self, has_others: bool) -> io::Result<()> {
+    pub async fn leave_lineage(&self, has_others: bool) -> io::Result<()> {
         let mut directory = self.directory.lock().await;
         if !directory.identity().is_forcing {
-            let origin = forced_origin(self.provenance(), has_others)?;
+            let origin = forced_origin(self.origin_state(), has_others)?;
             let stored = directory.begin_forcing(origin).await;
             stored.map_err(io::Error::other)?;
-            self.peers.set_provenance(origin);
+            self.peers.set_origin_state(origin);
         }
         Ok(())
     }

@@ -5,26 +5,26 @@
 //! start, a member introduces itself to its peers before it votes, appends or serves. A member with
 //! data asks whether its data is complete: see [`restart_check`]. A member with an empty directory
 //! must be admitted ([`application`]), and so must a restored one. All of this happens within one
-//! history: [`origin`] keeps members of different ones apart. A member whose log is damaged first gets
+//! lineage: [`origin`] keeps members of different ones apart. A member whose log is damaged first gets
 //! back what it has acknowledged: see [`repair`]. One whose data contradicts that of its cluster stays out:
 //! see [`diverged`].
 //!
-//! Each data directory has a random number, its *instance*. A member takes part only after its
-//! instance has been recorded where every later directory of the same member will be compared with
+//! Each data directory has a random number, its *directory ID*. A member takes part only after its
+//! directory ID has been recorded where every later directory of the same member will be compared with
 //! it:
 //!
 //! * If the cluster has or had a leader: in the replicated state.
 //! * Otherwise: in the identity files of enough founders that they and this member are a majority.
 //!
-//! Only the first instance of a member is accepted. Before a new one is recorded, enough peers have
-//! to answer that at least one of them would know an earlier instance: more than half of the other
-//! voters, or a majority of the founders. If one of them knows an earlier instance, the member is refused.
+//! Only the first directory ID of a member is accepted. Before a new one is recorded, enough peers have
+//! to answer that at least one of them would know an earlier directory ID: more than half of the other
+//! voters, or a majority of the founders. If one of them knows an earlier directory ID, the member is refused.
 //! This is recorded in its directory, so it stays refused even if that peer is unreachable,
 //! restarted or no longer the leader at the next start.
 //!
 //! One case cannot be distinguished from a first start, as in etcd with
 //! `--initial-cluster-state=new`: a majority of members with empty directories that cannot reach
-//! any member with data. They found another history. If that majority is a single founder, it stops
+//! any member with data. They found another lineage. If that majority is a single founder, it stops
 //! when it learns of the real cluster: see [`displaced`].
 
 use std::{io, sync::Arc, time::Duration};
@@ -37,7 +37,7 @@ use quorate_proto::peer;
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{
-    Directory, InitialData, LogPosition, Origin, Progress, Provenance, StateFiles, StorageError,
+    Directory, InitialData, LogPosition, Origin, OriginState, Progress, StateFiles, StorageError,
     ValueOptions,
 };
 use tokio::sync::Mutex;
@@ -88,7 +88,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Creates the admission of the member with these `attributes`, which include the instance of
+    /// Creates the admission of the member with these `attributes`, which include the directory ID of
     /// its data directory.
     pub fn new(
         directory: Directory,
@@ -140,21 +140,21 @@ impl Admission {
         task::spawn(self.clone().save_regularly(node));
     }
 
-    /// What this member knows about the origin of its history.
-    pub fn provenance(&self) -> Provenance {
-        self.peers.provenance()
+    /// What this member knows about the origin of its lineage.
+    pub fn origin_state(&self) -> OriginState {
+        self.peers.origin_state()
     }
 
-    /// Compares the provenance of a caller with that of this member. After an upgrade, only members of
+    /// Compares the origin state of a caller with that of this member. After an upgrade, only members of
     /// this cluster may lack its origin, and only if their release is able to store it.
     pub fn relation(&self, node: Option<&Arc<Node>>, claim: Claim) -> Relation {
-        let own = self.provenance();
-        let caller = claim.provenance.unwrap_or(Provenance::Missing);
+        let own = self.origin_state();
+        let caller = claim.origin_state.unwrap_or(OriginState::Missing);
         let relation = origin::judge(own, caller);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
-        let is_excused = || claim.provenance.is_some() && Self::may_know(node, claim);
+        let is_excused = || claim.origin_state.is_some() && Self::may_know(node, claim);
         match (relation, own, caller) {
-            (Relation::Same, Provenance::Known(_), Provenance::Missing) if !is_excused() => {
+            (Relation::Same, OriginState::Known(_), OriginState::Missing) if !is_excused() => {
                 Relation::Stranger
             }
             _ => relation,
@@ -170,24 +170,24 @@ impl Admission {
         node.is_none_or(|node| node.with_state(|state| is_listed(state.members())))
     }
 
-    /// Stores the provenance of this member, and uses it from then on.
-    pub async fn record_provenance(&self, provenance: Provenance) -> Result<(), StorageError> {
+    /// Stores the origin state of this member, and uses it from then on.
+    pub async fn record_origin_state(&self, origin_state: OriginState) -> Result<(), StorageError> {
         let mut directory = self.directory.lock().await;
-        directory.record_provenance(provenance).await?;
-        self.peers.set_provenance(provenance);
+        directory.record_origin_state(origin_state).await?;
+        self.peers.set_origin_state(origin_state);
         Ok(())
     }
 
     /// Stores the origin that a cluster of an earlier release gets with its new cluster version.
     async fn follow_upgrade(self: Arc<Self>, node: Arc<Node>) {
-        while self.provenance() == Provenance::Missing && !node.is_stopping() {
+        while self.origin_state() == OriginState::Missing && !node.is_stopping() {
             clock::sleep(UPGRADE_INTERVAL).await;
             let Some(nonce) = node.with_state(|state| state.origin_nonce()) else {
                 continue;
             };
             let data = InitialData::Upgraded;
-            let origin = Provenance::Known(Origin { data, nonce });
-            match self.record_provenance(origin).await {
+            let origin = OriginState::Known(Origin { data, nonce });
+            match self.record_origin_state(origin).await {
                 Ok(()) => tracing::info!(%origin, "origin of the cluster stored"),
                 // The log of the storage reports the problem with the disk.
                 Err(error) => tracing::debug!(%error, "cannot store the origin yet"),
@@ -246,22 +246,23 @@ impl Admission {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Answer {
     peer_id: MemberId,
-    /// The origin of the peer's history.
-    provenance: Provenance,
+    /// The origin of the peer's lineage.
+    origin_state: OriginState,
     /// Whether the peer has not received anything from a leader, so that its answer is not that of
     /// a cluster.
     is_founding: bool,
-    /// The recorded instance of the asking member, unless there is none, or it cannot be
+    /// The recorded directory ID of the asking member, unless there is none, or it cannot be
     /// determined.
-    known_instance: Option<DirectoryId>,
+    known_directory: Option<DirectoryId>,
     /// The progress that the asking member has acknowledged to the peer.
     acknowledged: Progress,
 }
 
 impl Answer {
     /// Whether the peer has recorded another directory of the asking member.
-    fn knows_another_than(&self, instance: DirectoryId) -> bool {
-        self.known_instance.is_some_and(|known| known != instance)
+    fn knows_another_than(&self, directory_id: DirectoryId) -> bool {
+        self.known_directory
+            .is_some_and(|known| known != directory_id)
     }
 }
 
@@ -297,9 +298,9 @@ async fn introduce(
             let answer = answer.into_inner();
             Some(Answer {
                 peer_id,
-                provenance: answer.origin.parse().ok()?,
+                origin_state: answer.origin.parse().ok()?,
                 is_founding: answer.is_founding,
-                known_instance: DirectoryId::unless_zero(answer.known_instance),
+                known_directory: DirectoryId::unless_zero(answer.known_instance),
                 acknowledged: acknowledged(&answer),
             })
         }

@@ -1,18 +1,18 @@
-//! Keeps members with different histories apart. This is the one place that states the rule.
+//! Keeps members with different lineages apart. This is the one place that states the rule.
 //!
-//! Raft assumes that equal log IDs mean equal states. That holds only within one history. But IDs of
-//! clusters and members follow from flags, and every history begins with the same log ID, whether its
-//! state is empty or restored. So each history has an [`Origin`]: its initial data, and a nonce.
+//! Raft assumes that equal log IDs mean equal states. That holds only within one lineage. But IDs of
+//! clusters and members follow from flags, and every lineage begins with the same log ID, whether its
+//! state is empty or restored. So each lineage has an [`Origin`]: its initial data, and a nonce.
 //!
 //! # The rule
 //!
 //! 1. A member stores its origin before it starts Raft, and sends it with every call.
 //! 2. The receiver compares it with its own before it looks at anything else, including the term, and
-//!    refuses the call if they differ ([`judge`]). So no answer crosses between histories either.
+//!    refuses the call if they differ ([`judge`]). So no answer crosses between lineages either.
 //! 3. A member gets an origin in one of five ways:
-//!    * A majority of the founders, all with the same data and without a history, agree on a new
+//!    * A majority of the founders, all with the same data and without a lineage, agree on a new
 //!      nonce (`agreement`).
-//!    * A member without a history adopts that of its cluster ([`select`]). If it was restored, the
+//!    * A member without a lineage adopts that of its cluster ([`select`]). If it was restored, the
 //!      origin must have its data. If it is empty, it writes the founding entry only if the origin is
 //!      empty, too; otherwise its log stays empty until the leader sends it the state.
 //!    * `--force-new-cluster` makes a new one.
@@ -31,10 +31,10 @@
 //!
 //! # Exceptions and limits
 //!
-//! * Members without a history may introduce themselves to any cluster, to learn its origin.
+//! * Members without a lineage may introduce themselves to any cluster, to learn its origin.
 //! * A missing origin is accepted by members that have none, and by those that got theirs through an
 //!   upgrade if they list the caller, because a member that was down has not stored it yet. No other
-//!   history accepts it. So two histories that are older than origins and have the same members
+//!   lineage accepts it. So two lineages that are older than origins and have the same members
 //!   cannot be told apart until both have one.
 //! * Members that `--force-new-cluster` has removed are told so, and stop.
 //! * A founder that never had contact with a leader cannot know that another founder has lost its
@@ -42,41 +42,41 @@
 //!   majority and reach no other member, they continue the origin with an empty log.
 
 use quorate_ids::DirectoryId;
-use quorate_storage::{InitialData, Origin, Provenance};
+use quorate_storage::{InitialData, Origin, OriginState};
 
 use super::Answer;
 
-/// Reason for waiting if peers of several histories answer.
+/// Reason for waiting if peers of several lineages answer.
 const SEVERAL: &str =
-    "the other members belong to different histories; stop those of the old cluster";
+    "the other members belong to different lineages; stop those of the old cluster";
 
 /// Reason for waiting if this member is empty, and another founder has data.
 const OTHERS_RESTORED: &str = "another founder was restored, but this data directory is empty; restore \
                                a majority of the members from the same data";
 
-/// Reason for waiting if this member was restored, and its peers have other data or a history.
-pub(super) const OTHERS_DIFFER: &str = "other members have different data, or a history that this \
+/// Reason for waiting if this member was restored, and its peers have other data or a lineage.
+pub(super) const OTHERS_DIFFER: &str = "other members have different data, or a lineage that this \
      directory is not part of; stop the old cluster, and restore all members from the same data with the \
      same --initial-cluster, or empty this directory and use `quorate member replace`";
 
 /// What the caller of a request is to this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
-    /// Both have the same history.
+    /// Both have the same lineage.
     Same,
-    /// The caller has no history yet.
+    /// The caller has no lineage yet.
     Newcomer(InitialData),
-    /// The caller has a history, but this member has none yet.
+    /// The caller has a lineage, but this member has none yet.
     Elder,
     /// The caller belongs to the old cluster, which this member left with `--force-new-cluster`.
     Predecessor,
-    /// The caller has another history.
+    /// The caller has another lineage.
     Stranger,
 }
 
-/// Compares the provenance of a caller with that of this member.
-pub fn judge(own: Provenance, caller: Provenance) -> Relation {
-    use Provenance::{Known, Missing, Undecided};
+/// Compares the origin state of a caller with that of this member.
+pub fn judge(own: OriginState, caller: OriginState) -> Relation {
+    use OriginState::{Known, Missing, Undecided};
     let nonce = match caller {
         Undecided(data) => return Relation::Newcomer(data),
         Known(origin) => origin.nonce,
@@ -95,44 +95,46 @@ pub fn judge(own: Provenance, caller: Provenance) -> Relation {
     }
 }
 
-/// Whether a member that has this `data` and no history may become part of the cluster of `peer`.
-pub(super) fn may_join(data: InitialData, peer: Provenance) -> bool {
+/// Whether a member that has this `data` and no lineage may become part of the cluster of `peer`.
+pub(super) fn may_join(data: InitialData, peer: OriginState) -> bool {
     match peer {
-        Provenance::Undecided(other) => other == data,
-        Provenance::Known(Origin { data: other, .. }) => {
+        OriginState::Undecided(other) => other == data,
+        OriginState::Known(Origin { data: other, .. }) => {
             other == data || data == InitialData::Empty
         }
-        Provenance::Missing => data == InitialData::Empty,
+        OriginState::Missing => data == InitialData::Empty,
     }
 }
 
-/// Returns the provenance that a member gets if it is admitted, and the answers that count for that.
+/// Returns the origin state that a member gets if it is admitted, and the answers that count for that.
 /// If it is still undecided, the founders have to agree on a nonce.
 ///
 /// # Errors
 /// The reason why the member has to wait.
 pub(super) fn select(
-    own: Provenance,
-    instance: DirectoryId,
+    own: OriginState,
+    directory_id: DirectoryId,
     answers: &[Answer],
-) -> Result<(Provenance, Vec<Answer>), &'static str> {
-    let Provenance::Undecided(data) = own else {
+) -> Result<(OriginState, Vec<Answer>), &'static str> {
+    let OriginState::Undecided(data) = own else {
         // Peers with another origin have refused the call.
         return Ok((own, answers.to_vec()));
     };
     // If a peer knows this member with another directory, an empty one is refused. A restored one
     // belongs to a later restore of the same data.
     let is_earlier = |peer: &Answer| {
-        let mut knowing = answers.iter().filter(|it| it.knows_another_than(instance));
-        let is_undecided = peer.provenance == own;
+        let mut knowing = answers
+            .iter()
+            .filter(|it| it.knows_another_than(directory_id));
+        let is_undecided = peer.origin_state == own;
         data != InitialData::Empty
-            && knowing.any(|it| it == peer || it.provenance == peer.provenance && !is_undecided)
+            && knowing.any(|it| it == peer || it.origin_state == peer.origin_state && !is_undecided)
     };
-    let counts = |peer: &&Answer| may_join(data, peer.provenance) && !is_earlier(peer);
+    let counts = |peer: &&Answer| may_join(data, peer.origin_state) && !is_earlier(peer);
     let counted: Vec<Answer> = answers.iter().filter(counts).copied().collect();
-    let origins = counted.iter().map(|peer| peer.provenance);
-    let mut origins = origins.filter(|provenance| *provenance != own);
-    let is_known = |provenance: &Provenance| *provenance != Provenance::Missing;
+    let origins = counted.iter().map(|peer| peer.origin_state);
+    let mut origins = origins.filter(|origin_state| *origin_state != own);
+    let is_known = |origin_state: &OriginState| *origin_state != OriginState::Missing;
     match origins.clone().max_by_key(is_known) {
         Some(found) if origins.all(|other| judge(found, other) == Relation::Same) => {
             Ok((found, counted))
@@ -153,12 +155,12 @@ mod tests {
 
     const OWN: DirectoryId = DirectoryId(7);
 
-    fn provenance(text: &str) -> Provenance {
+    fn origin_state(text: &str) -> OriginState {
         text.parse().unwrap()
     }
 
     #[test]
-    fn only_equal_origins_and_upgrades_are_the_same_history() {
+    fn only_equal_origins_and_upgrades_are_the_same_lineage() {
         use Relation::{Elder, Newcomer, Predecessor, Same, Stranger};
         for (own, caller, expected) in [
             ("empty/1", "empty/1", Same),
@@ -180,23 +182,23 @@ mod tests {
             ("empty", "empty/1", Elder),
             ("restored:a", "none", Elder),
         ] {
-            let relation = judge(provenance(own), provenance(caller));
+            let relation = judge(origin_state(own), origin_state(caller));
             assert_eq!(relation, expected, "{caller} calls {own}");
         }
     }
 
-    /// A peer with a `!` knows another directory of the member. Returns the provenance and the numbers
+    /// A peer with a `!` knows another directory of the member. Returns the origin state and the numbers
     /// of the peers that count.
     fn selected(own: &str, peers: &[&str]) -> Result<(String, Vec<u64>), &'static str> {
         let answer = |(peer_id, text): (u64, &&str)| Answer {
             peer_id: MemberId(peer_id),
-            provenance: provenance(text.trim_end_matches('!')),
+            origin_state: origin_state(text.trim_end_matches('!')),
             is_founding: false,
-            known_instance: text.ends_with('!').then_some(DirectoryId(8)),
+            known_directory: text.ends_with('!').then_some(DirectoryId(8)),
             acknowledged: Progress::default(),
         };
         let answers: Vec<Answer> = (1..).zip(peers).map(answer).collect();
-        let (found, counted) = select(provenance(own), OWN, &answers)?;
+        let (found, counted) = select(origin_state(own), OWN, &answers)?;
         let counted = counted.iter().map(|answer| answer.peer_id.get());
         Ok((found.to_string().replace('0', ""), counted.collect()))
     }

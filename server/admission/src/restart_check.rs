@@ -51,7 +51,7 @@ impl Admission {
     /// longer than `patience`; [`Self::keep_checking`] asks the remaining peers.
     ///
     /// # Errors
-    /// A peer has received more from this member, or has recorded another instance.
+    /// A peer has received more from this member, or has recorded another directory ID.
     pub async fn check_return(
         &self,
         patience: Duration,

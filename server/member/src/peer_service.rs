@@ -1,5 +1,5 @@
 //! The service of the peer port. Checks that the caller belongs to the same cluster and has the
-//! same history, and passes each call to raft or to the node.
+//! same lineage, and passes each call to raft or to the node.
 
 use std::{
     pin::Pin,
@@ -22,7 +22,7 @@ use quorate_replication::{
     values,
 };
 use quorate_runtime::clock::{self, Instant};
-use quorate_storage::{InitialData, Provenance};
+use quorate_storage::{InitialData, OriginState};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::stage::Stage;
@@ -33,7 +33,7 @@ const MISMATCH_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// These warnings.
 const CLUSTER_ID_MISMATCH: &str = "request cluster ID mismatch: all members must be started with the \
                                    same initial cluster, or restored from the same data";
-const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another history, because it or \
+const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another lineage, because it or \
                                this member was restored, founded again or started with \
                                --force-new-cluster; stop the members of the cluster that is no longer \
                                wanted, and empty their data directories before they are added again";
@@ -71,7 +71,7 @@ pub(crate) fn service(
 }
 
 impl PeerService {
-    /// Checks that the caller of a request has the same history, or none. A removed member learns from
+    /// Checks that the caller of a request has the same lineage, or none. A removed member learns from
     /// the error that it must stop.
     fn relation<T>(&self, request: &Request<T>) -> Result<Relation, Status> {
         let claim = Claim::of(request.metadata());
@@ -99,7 +99,7 @@ impl PeerService {
             Relation::Elder => Err(Status::unavailable(NOT_JOINED)),
             Relation::Predecessor | Relation::Stranger => {
                 let warning = claim
-                    .provenance
+                    .origin_state
                     .map_or(EARLIER_RELEASE, |_| ORIGIN_MISMATCH);
                 self.warn_of_mismatch(claim, warning);
                 Err(Status::failed_precondition(OTHER_ORIGIN))
@@ -107,7 +107,7 @@ impl PeerService {
         }
     }
 
-    /// Checks that the caller of a request has the same history.
+    /// Checks that the caller of a request has the same lineage.
     fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
         match self.relation(request)? {
             Relation::Same => Ok(()),
@@ -126,8 +126,8 @@ impl PeerService {
             local_cluster_id = format!("{:x}", self.cluster_id),
             remote_cluster_id = claim.cluster_id.map(|id| format!("{id:x}")),
             remote_member_id = claim.member_id.map(|id| format!("{id:x}")),
-            local_origin = %self.admission.provenance(),
-            remote_origin = %claim.provenance.unwrap_or(Provenance::Missing),
+            local_origin = %self.admission.origin_state(),
+            remote_origin = %claim.origin_state.unwrap_or(OriginState::Missing),
             "{message}"
         );
     }
@@ -309,7 +309,7 @@ impl peer_server::Peer for PeerService {
         _request: Request<peer::MembersRequest>,
     ) -> Result<Response<peer::MembersResponse>, Status> {
         let members = self.stage.node()?.peer_calls().members().await?;
-        let origin = self.admission.provenance().to_string();
+        let origin = self.admission.origin_state().to_string();
         Ok(Response::new(peer::MembersResponse { origin, ..members }))
     }
 

@@ -32,7 +32,7 @@ mod takeover;
 
 pub use crate::metrics::Metrics;
 pub use error::StartError;
-pub use inspection::{Survivor, compare, inspect, is_same_history, stored_state};
+pub use inspection::{Survivor, compare, inspect, is_same_lineage, stored_state};
 pub use options::{Hooks, Tuning};
 pub use quorate_admission::AdmissionError;
 pub use restore::{RestoreError, RestoredMember};
@@ -133,7 +133,7 @@ async fn start_member(
         options: node_options(config, &tuning, &opened.identity.owner),
         state: opened.state,
         cluster: opened.cluster,
-        instance: DirectoryId(attributes.instance),
+        directory_id: DirectoryId(attributes.instance),
         peers: opened.peers,
         auth,
         certificates: certificates.ports(),

@@ -39,7 +39,7 @@ use quorate_replication::{
 };
 use quorate_runtime::{Signal, task};
 use quorate_snapshot::ReadValue;
-use quorate_storage::{Provenance, Values};
+use quorate_storage::{OriginState, Values};
 use tokio::sync::OwnedSemaphorePermit;
 
 use self::{
@@ -123,7 +123,7 @@ impl Node {
         first_request: u64,
         users: KnownUsers,
     ) -> Arc<Self> {
-        debug_assert!(!matches!(peers.provenance(), Provenance::Undecided(_)));
+        debug_assert!(!matches!(peers.origin_state(), OriginState::Undecided(_)));
         let setup = Setup {
             options,
             replica,

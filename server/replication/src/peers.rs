@@ -16,7 +16,7 @@ use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::peer::{peer_client, takeover_client::TakeoverClient};
 use quorate_runtime::Signal;
-use quorate_storage::Provenance;
+use quorate_storage::OriginState;
 use quorate_tls::Tls;
 use tonic::{Status, service::interceptor::InterceptedService};
 
@@ -73,10 +73,10 @@ impl Dialer {
     /// For a member that is not added yet. At first, it does not know its cluster either.
     pub fn of_applicant(
         cluster_id: Option<ClusterId>,
-        provenance: Provenance,
+        origin_state: OriginState,
         tls: Option<Arc<Tls>>,
     ) -> Self {
-        Self::new(Caller::new(cluster_id, None, provenance), tls)
+        Self::new(Caller::new(cluster_id, None, origin_state), tls)
     }
 
     fn new(caller: Caller, tls: Option<Arc<Tls>>) -> Self {
@@ -113,13 +113,13 @@ impl Peers {
     pub fn new(
         cluster_id: ClusterId,
         member_id: MemberId,
-        provenance: Provenance,
+        origin_state: OriginState,
         tls: Option<Arc<Tls>>,
     ) -> Self {
         Self {
             member_id,
             dialer: Dialer::new(
-                Caller::new(Some(cluster_id), Some(member_id), provenance),
+                Caller::new(Some(cluster_id), Some(member_id), origin_state),
                 tls,
             ),
             clients: Mutex::default(),
@@ -140,14 +140,14 @@ impl Peers {
         self.member_id
     }
 
-    /// What this member knows about the origin of its history.
-    pub fn provenance(&self) -> Provenance {
-        self.dialer.caller.provenance()
+    /// What this member knows about the origin of its lineage.
+    pub fn origin_state(&self) -> OriginState {
+        self.dialer.caller.origin_state()
     }
 
-    /// Sends another provenance with all further calls. It must be stored already.
-    pub fn set_provenance(&self, provenance: Provenance) {
-        self.dialer.caller.set_provenance(provenance);
+    /// Sends another origin state with all further calls. It must be stored already.
+    pub fn set_origin_state(&self, origin_state: OriginState) {
+        self.dialer.caller.set_origin_state(origin_state);
     }
 
     /// Updates the clients after a change of the members. Calls in progress continue with the

@@ -9,7 +9,7 @@ use quorate_runtime::disk::Disk;
 use super::{
     error::{Context, StorageError, check_format},
     file,
-    origin::{InitialData, Pledge, Provenance},
+    origin::{Acceptor, InitialData, OriginState},
 };
 
 /// A text file that operators can read.
@@ -34,7 +34,7 @@ const RETIRED: &str = "retired";
 /// Line for a member that was started with `--force-new-cluster`.
 const FORCED: &str = "forced";
 
-/// Line for a member that has left its history with this flag, but may not have removed the others yet.
+/// Line for a member that has left its lineage with this flag, but may not have removed the others yet.
 const FORCING: &str = "forcing";
 
 /// Line for a founder that has given way to the cluster that it was a member of.
@@ -69,7 +69,7 @@ pub struct Identity {
     pub owner: Owner,
     /// Random number of this directory, never 0. It differs from that of an earlier directory of
     /// the same member, which may have held votes that this one lacks.
-    pub instance: DirectoryId,
+    pub directory_id: DirectoryId,
     /// Whether the member has joined its cluster. Until then, it has not voted or stored any
     /// entries.
     pub is_member: bool,
@@ -84,10 +84,10 @@ pub struct Identity {
     pub was_forced: bool,
     /// Whether such a start has stored its origin, but has not finished.
     pub is_forcing: bool,
-    /// The `origin` line; see [`Self::provenance`].
-    pub(super) origin: Option<Provenance>,
+    /// The `origin` line; see [`Self::origin_state`].
+    pub(super) origin: Option<OriginState>,
     /// What the member has promised to other founders, until it has an origin.
-    pub pledge: Pledge,
+    pub acceptor: Acceptor,
     /// Whether the member has founded a second cluster, and has stopped for that reason.
     pub is_displaced: bool,
     /// How the member has noticed that it has other data than its cluster. It has stopped for that reason.
@@ -117,11 +117,11 @@ impl Identity {
         Self { peers, ..self }
     }
 
-    /// What the directory says about the origin of its history.
-    pub fn provenance(&self) -> Provenance {
+    /// What the directory says about the origin of its lineage.
+    pub fn origin_state(&self) -> OriginState {
         self.origin.unwrap_or(match self.is_member {
-            true => Provenance::Missing,
-            false => Provenance::Undecided(InitialData::Empty),
+            true => OriginState::Missing,
+            false => OriginState::Undecided(InitialData::Empty),
         })
     }
 
@@ -147,27 +147,27 @@ impl Identity {
         found.map(|found| found.check_not_refused(disk)).transpose()
     }
 
-    /// Claims the directory for `owner` with this instance number. An existing identity is kept if
+    /// Claims the directory for `owner` with this directory ID number. An existing identity is kept if
     /// it is that of `owner` or of a member that has joined its cluster; otherwise it is replaced.
     /// Fails if the directory was refused. Durable on return.
     pub(super) async fn claim(
         disk: &dyn Disk,
         owner: &Owner,
-        instance: DirectoryId,
+        directory_id: DirectoryId,
     ) -> Result<Self, StorageError> {
         let found = Self::load(disk).await?;
         if let Some(found) = found.filter(|found| found.is_member || found.is_of(owner)) {
             return found.check_not_refused(disk);
         }
-        let claimed = Self::new(owner.clone(), instance.max(DirectoryId(1)));
+        let claimed = Self::new(owner.clone(), directory_id.max(DirectoryId(1)));
         claimed.write(disk).await?;
         Ok(claimed)
     }
 
-    fn new(owner: Owner, instance: DirectoryId) -> Self {
+    fn new(owner: Owner, directory_id: DirectoryId) -> Self {
         Self {
             owner,
-            instance,
+            directory_id,
             is_member: false,
             founders: BTreeMap::new(),
             refused: None,
@@ -175,7 +175,7 @@ impl Identity {
             was_forced: false,
             is_forcing: false,
             origin: None,
-            pledge: Pledge::default(),
+            acceptor: Acceptor::default(),
             is_displaced: false,
             diverged: None,
             peers: BTreeMap::new(),
@@ -252,7 +252,7 @@ impl<'a> Lines<'a> {
     fn identity(mut self) -> Option<Identity> {
         let (member_id, cluster_id) = (self.number("member")?, self.number("cluster")?);
         let name = self.field("name")?.to_owned();
-        let instance = self.number("instance")?;
+        let directory_id = self.number("instance")?;
         let is_member = match self.field("standing")? {
             IS_MEMBER => true,
             IS_WAITING => false,
@@ -266,7 +266,7 @@ impl<'a> Lines<'a> {
                     cluster_id: ClusterId(cluster_id),
                     name,
                 },
-                DirectoryId(instance),
+                DirectoryId(directory_id),
             )
         };
         for line in self.0 {
@@ -285,13 +285,13 @@ impl<'a> Lines<'a> {
                 ("diverged", cause) => identity.diverged = Some(cause.to_owned()),
                 ("refused", reason) => identity.refused = Some(reason.to_owned()),
                 ("origin", origin) => identity.origin = Some(origin.parse().ok()?),
-                ("pledge", pledge) => identity.pledge = pledge.parse().ok()?,
+                ("pledge", acceptor) => identity.acceptor = acceptor.parse().ok()?,
                 ("founder", founder) => {
-                    let (id, instance) = founder.split_once(' ')?;
+                    let (id, directory_id) = founder.split_once(' ')?;
                     let number = |digits| u64::from_str_radix(digits, 16).ok();
                     identity
                         .founders
-                        .insert(MemberId(number(id)?), DirectoryId(number(instance)?));
+                        .insert(MemberId(number(id)?), DirectoryId(number(directory_id)?));
                 }
                 _ => return None,
             }
@@ -303,12 +303,12 @@ impl<'a> Lines<'a> {
 impl fmt::Display for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{TITLE}")?;
-        let has_pledge = self.pledge != Pledge::default();
+        let has_acceptor = self.acceptor != Acceptor::default();
         let format = if self.diverged.is_some() {
             FORMAT
         } else if !self.peers.is_empty() || self.repair.is_some() {
             FORMAT_WITHOUT_DIVERGENCE
-        } else if self.origin.is_some() || has_pledge {
+        } else if self.origin.is_some() || has_acceptor {
             FORMAT_WITHOUT_PEERS
         } else {
             FORMAT_WITHOUT_ORIGIN
@@ -318,7 +318,7 @@ impl fmt::Display for Identity {
         writeln!(out, "cluster {:016x}", self.owner.cluster_id)?;
         // Escaping keeps the name on one line.
         writeln!(out, "name {}", self.owner.name.escape_default())?;
-        writeln!(out, "instance {:016x}", self.instance)?;
+        writeln!(out, "instance {:016x}", self.directory_id)?;
         let standing = if self.is_member {
             IS_MEMBER
         } else {
@@ -328,11 +328,11 @@ impl fmt::Display for Identity {
         if let Some(origin) = self.origin {
             writeln!(out, "origin {origin}")?;
         }
-        if has_pledge {
-            writeln!(out, "pledge {}", self.pledge)?;
+        if has_acceptor {
+            writeln!(out, "pledge {}", self.acceptor)?;
         }
-        for (id, instance) in &self.founders {
-            writeln!(out, "founder {id:016x} {instance:016x}")?;
+        for (id, directory_id) in &self.founders {
+            writeln!(out, "founder {id:016x} {directory_id:016x}")?;
         }
         for (id, url) in &self.peers {
             writeln!(out, "peer {id:016x} {url}")?;

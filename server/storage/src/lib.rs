@@ -56,7 +56,7 @@ pub use log::{
     Tolerance, TruncatedTail,
 };
 pub use metrics::SyncMetrics;
-pub use origin::{Ballot, InitialData, NotAnOrigin, Origin, Pledge, Provenance};
+pub use origin::{Acceptor, Ballot, InitialData, NotAnOrigin, Origin, OriginState};
 pub use progress::{Acknowledgements, Progress};
 pub use repair::DAMAGED_PREFIX;
 pub use space::Space;
@@ -98,27 +98,27 @@ impl Directory {
         Box::pin(async move { Identity::load(&offloaded(&disk)?).await })
     }
 
-    /// Returns the instance number of a directory that was claimed.
-    pub fn instance(
+    /// Returns the directory ID number of a directory that was claimed.
+    pub fn directory_id(
         disk: Arc<dyn Disk>,
     ) -> BoxFuture<'static, Result<Option<DirectoryId>, StorageError>> {
         Box::pin(async move {
             let identity = Self::identity_of(disk).await?;
-            Ok(identity.map(|identity| identity.instance))
+            Ok(identity.map(|identity| identity.directory_id))
         })
     }
 
-    /// Claims the directory for `owner` with the random number `instance`. An existing identity is
+    /// Claims the directory for `owner` with the random number `directory_id`. An existing identity is
     /// kept if it is that of `owner` or of a member that has joined its cluster.
     pub fn claim(
         disk: Arc<dyn Disk>,
         owner: &Owner,
-        instance: DirectoryId,
+        directory_id: DirectoryId,
     ) -> BoxFuture<'_, Result<Self, StorageError>> {
         Box::pin(async move {
             let offloaded = offloaded(&disk)?;
             Ok(Self {
-                identity: Identity::claim(&offloaded, owner, instance).await?,
+                identity: Identity::claim(&offloaded, owner, directory_id).await?,
                 acknowledged: progress::load(&offloaded).await?,
                 disk,
             })
@@ -130,21 +130,21 @@ impl Directory {
         &self.identity
     }
 
-    /// Records the instance number of another founder's directory, unless one is recorded already.
+    /// Records the directory ID number of another founder's directory, unless one is recorded already.
     /// Returns the recorded number. Durable on return.
     pub fn record_founder(
         &mut self,
         member_id: MemberId,
-        instance: DirectoryId,
+        directory_id: DirectoryId,
     ) -> BoxFuture<'_, Result<DirectoryId, StorageError>> {
         Box::pin(async move {
             if let Some(&known) = self.identity.founders.get(&member_id) {
                 return Ok(known);
             }
             let mut identity = self.identity.clone();
-            identity.founders.insert(member_id, instance);
+            identity.founders.insert(member_id, directory_id);
             self.write(identity).await?;
-            Ok(instance)
+            Ok(directory_id)
         })
     }
 
@@ -170,10 +170,13 @@ impl Directory {
 
     /// Records the origin that `--force-new-cluster` has made, which ends a displacement or a divergence.
     /// [`Self::record_forced`] finishes this. Durable on return.
-    pub fn begin_forcing(&mut self, origin: Provenance) -> BoxFuture<'_, Result<(), StorageError>> {
+    pub fn begin_forcing(
+        &mut self,
+        origin: OriginState,
+    ) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
             origin: Some(origin),
-            pledge: Pledge::default(),
+            acceptor: Acceptor::default(),
             is_forcing: true,
             is_displaced: false,
             diverged: None,
@@ -193,23 +196,26 @@ impl Directory {
         })
     }
 
-    /// Records the origin of the member's history, which replaces what it has pledged. Durable on
+    /// Records the origin of the member's lineage, which replaces what it has promised. Durable on
     /// return.
-    pub fn record_provenance(
+    pub fn record_origin_state(
         &mut self,
-        provenance: Provenance,
+        origin_state: OriginState,
     ) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
-            origin: Some(provenance).filter(|it| *it != Provenance::Missing),
-            pledge: Pledge::default(),
+            origin: Some(origin_state).filter(|it| *it != OriginState::Missing),
+            acceptor: Acceptor::default(),
             ..self.identity.clone()
         }))
     }
 
     /// Records what the member has promised to other founders. Durable on return.
-    pub fn record_pledge(&mut self, pledge: Pledge) -> BoxFuture<'_, Result<(), StorageError>> {
+    pub fn record_acceptor(
+        &mut self,
+        acceptor: Acceptor,
+    ) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
-            pledge,
+            acceptor,
             ..self.identity.clone()
         }))
     }

@@ -1,18 +1,18 @@
-//! The origin of a cluster's history, as the identity file and the messages between members have it.
+//! The origin of a cluster's lineage, as the identity file and the messages between members have it.
 //! `server/admission/src/origin.rs` has the rules.
 
 use std::{fmt, str::FromStr};
 
-/// Identifies a history. Members with different origins never exchange messages.
+/// Identifies a lineage. Members with different origins never exchange messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Origin {
-    /// What the history began with.
+    /// What the lineage began with.
     pub data: InitialData,
-    /// A random number, which distinguishes histories that began with the same data. Never 0.
+    /// A random number, which distinguishes lineages that began with the same data. Never 0.
     pub nonce: u64,
 }
 
-/// What a history began with.
+/// What a lineage began with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InitialData {
     /// Nothing.
@@ -24,14 +24,14 @@ pub enum InitialData {
     Forced(u64),
     /// Unknown: an earlier release founded the cluster, and an upgrade added the origin.
     Upgraded,
-    /// The data of a cluster of etcd. The nonce is the instance of the member whose log was chosen.
+    /// The data of a cluster of etcd. The nonce is the directory ID of the member whose log was chosen.
     Etcd,
 }
 
-/// What a member knows about the origin of its history.
+/// What a member knows about the origin of its lineage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Provenance {
-    /// It has this data, but no history yet.
+pub enum OriginState {
+    /// It has this data, but no lineage yet.
     Undecided(InitialData),
     /// It has this origin.
     Known(Origin),
@@ -44,20 +44,20 @@ pub enum Provenance {
 pub struct Ballot {
     /// Higher than that of all earlier attempts that the founder knows; at least 1.
     pub round: u64,
-    /// The instance of its data directory, which makes the ballot unique.
-    pub instance: u64,
+    /// The ID of its data directory, which makes the ballot unique.
+    pub directory_id: u64,
 }
 
 /// What a founder has answered in these attempts: the state of an acceptor in Paxos.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Pledge {
+pub struct Acceptor {
     /// It accepts nothing from an earlier ballot.
     pub promised: Ballot,
     /// The last ballot that it has accepted, with its nonce.
     pub accepted: Option<(Ballot, u64)>,
 }
 
-impl Pledge {
+impl Acceptor {
     /// Returns the state after a request to promise `ballot`, or to accept its `nonce`. The request
     /// has succeeded if [`Self::promised`] is `ballot` afterwards.
     pub fn after(self, ballot: Ballot, nonce: Option<u64>) -> Self {
@@ -108,7 +108,7 @@ impl FromStr for InitialData {
 }
 
 /// `DATA/NONCE`, `DATA` while there is no nonce, or `none`.
-impl fmt::Display for Provenance {
+impl fmt::Display for OriginState {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Undecided(data) => data.fmt(out),
@@ -119,7 +119,7 @@ impl fmt::Display for Provenance {
 }
 
 /// Also accepts the empty text, which is what releases without origins send.
-impl FromStr for Provenance {
+impl FromStr for OriginState {
     type Err = NotAnOrigin;
 
     fn from_str(text: &str) -> Result<Self, NotAnOrigin> {
@@ -134,26 +134,38 @@ impl FromStr for Provenance {
     }
 }
 
-/// Round and instance of the promised ballot, and then those of the accepted one with its nonce.
-impl fmt::Display for Pledge {
+/// Round and directory ID of the promised ballot, and then those of the accepted one with its nonce.
+impl fmt::Display for Acceptor {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ballot { round, instance } = self.promised;
-        write!(out, "{round:x} {instance:016x}")?;
+        let Ballot {
+            round,
+            directory_id,
+        } = self.promised;
+        write!(out, "{round:x} {directory_id:016x}")?;
         match self.accepted {
-            Some((Ballot { round, instance }, nonce)) => {
-                write!(out, " {round:x} {instance:016x} {nonce:016x}")
+            Some((
+                Ballot {
+                    round,
+                    directory_id,
+                },
+                nonce,
+            )) => {
+                write!(out, " {round:x} {directory_id:016x} {nonce:016x}")
             }
             None => Ok(()),
         }
     }
 }
 
-impl FromStr for Pledge {
+impl FromStr for Acceptor {
     type Err = NotAnOrigin;
 
     fn from_str(text: &str) -> Result<Self, NotAnOrigin> {
         let numbers: Result<Vec<u64>, _> = text.split(' ').map(number).collect();
-        let ballot = |round, instance| Ballot { round, instance };
+        let ballot = |round, directory_id| Ballot {
+            round,
+            directory_id,
+        };
         let (promised, accepted) = match numbers?[..] {
             [a, b] => (ballot(a, b), None),
             [a, b, c, d, nonce] => (ballot(a, b), Some((ballot(c, d), nonce))),
@@ -180,7 +192,7 @@ mod tests {
             "etcd",
             "etcd/00000000000000b2",
         ] {
-            assert_eq!(text.parse::<Provenance>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<OriginState>().unwrap().to_string(), text);
         }
         for text in [
             "/",
@@ -191,21 +203,24 @@ mod tests {
             "empty/1/2",
             "ü",
         ] {
-            assert_eq!(text.parse::<Provenance>(), Err(NotAnOrigin), "{text}");
+            assert_eq!(text.parse::<OriginState>(), Err(NotAnOrigin), "{text}");
         }
     }
 
     #[test]
     fn a_promise_excludes_earlier_ballots_and_keeps_what_was_accepted() {
-        let ballot = |round, instance| Ballot { round, instance };
-        let promised = Pledge::default().after(ballot(1, 9), None);
+        let ballot = |round, directory_id| Ballot {
+            round,
+            directory_id,
+        };
+        let promised = Acceptor::default().after(ballot(1, 9), None);
         assert_eq!(promised.after(ballot(1, 8), Some(5)), promised);
         let accepted = promised.after(ballot(1, 9), Some(6));
         let later = accepted.after(ballot(2, 1), None);
         assert_eq!(later.promised, ballot(2, 1));
         assert_eq!(later.accepted, Some((ballot(1, 9), 6)));
-        for pledge in [promised, later] {
-            assert_eq!(pledge.to_string().parse(), Ok(pledge));
+        for acceptor in [promised, later] {
+            assert_eq!(acceptor.to_string().parse(), Ok(acceptor));
         }
     }
 }

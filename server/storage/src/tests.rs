@@ -171,7 +171,10 @@ fn refuses_a_member_directory_without_a_log() {
             .await
             .unwrap();
         assert_eq!(
-            (claimed.identity().instance, claimed.identity().is_member),
+            (
+                claimed.identity().directory_id,
+                claimed.identity().is_member
+            ),
             (DirectoryId(7), true)
         );
         let opened = claimed

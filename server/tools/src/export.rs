@@ -20,12 +20,12 @@ use quorate_core::StateMachine;
 use quorate_ids::{ClusterId, MemberId};
 use quorate_member::{
     import::{EtcdLog, winner},
-    server::{AnyValues, StartError, is_same_history, stored_state},
+    server::{AnyValues, StartError, is_same_lineage, stored_state},
 };
 use quorate_runtime::disk::{Overlay, RealDisk};
 use quorate_snapshot::{ReadValue, WalPosition};
 use quorate_storage::{
-    IDENTITY_FILE, InitialData, MEMBER_DIRECTORY, Provenance, Space, Unreadable, ValueOptions,
+    IDENTITY_FILE, InitialData, MEMBER_DIRECTORY, OriginState, Space, Unreadable, ValueOptions,
     Values,
 };
 
@@ -40,7 +40,7 @@ struct Stopped {
     directory: PathBuf,
     cluster_id: ClusterId,
     /// `None` if it has only the log of etcd.
-    provenance: Option<Provenance>,
+    origin_state: Option<OriginState>,
     /// In Quorate, a change of the members counts as soon as it is in the log.
     log: EtcdLog,
     /// Whether the end of its log is damaged.
@@ -145,10 +145,10 @@ async fn read(directory: &Path, values: &AnyValues) -> Result<(MemberId, Stopped
     if !directory.is_dir() {
         return Err(no_data().into());
     }
-    let stopped = |cluster_id, provenance, log| Stopped {
+    let stopped = |cluster_id, origin_state, log| Stopped {
         directory: directory.to_owned(),
         cluster_id,
-        provenance,
+        origin_state,
         log,
         has_lost_end: false,
         has_diverged: false,
@@ -173,7 +173,7 @@ async fn read(directory: &Path, values: &AnyValues) -> Result<(MemberId, Stopped
             let member = Stopped {
                 has_lost_end: found.has_lost_end,
                 has_diverged: found.has_diverged,
-                ..stopped(found.cluster_id, Some(found.provenance), log)
+                ..stopped(found.cluster_id, Some(found.origin_state), log)
             };
             Ok((found.member_id, member, (state, Arc::new(values.reader()))))
         }
@@ -212,9 +212,9 @@ fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stoppe
                            --allow-minority, and the others without it";
             return Err(at(&diverged.directory)(problem).into());
         }
-        let is_same = match (member.provenance, other.provenance) {
-            (Some(one), Some(other)) => is_same_history(one, other),
-            (Some(Provenance::Known(origin)), None) | (None, Some(Provenance::Known(origin))) => {
+        let is_same = match (member.origin_state, other.origin_state) {
+            (Some(one), Some(other)) => is_same_lineage(one, other),
+            (Some(OriginState::Known(origin)), None) | (None, Some(OriginState::Known(origin))) => {
                 origin.data == InitialData::Etcd
             }
             (one, other) => one == other,
@@ -222,7 +222,7 @@ fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stoppe
         let problem = if other.cluster_id != member.cluster_id {
             "belong to different clusters"
         } else if !is_same {
-            "have different histories"
+            "have different lineages"
         } else if *other_id == id {
             "belong to the same member"
         } else {
@@ -236,14 +236,14 @@ fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stoppe
 
 /// Returns the member with the most advanced log.
 fn choose(members: &BTreeMap<MemberId, Stopped>, allows_minority: bool) -> Result<MemberId> {
-    let rank = |(_, it): &(&MemberId, &Stopped)| (it.provenance.is_some(), it.log.last);
+    let rank = |(_, it): &(&MemberId, &Stopped)| (it.origin_state.is_some(), it.log.last);
     let (&id, newest) = members
         .iter()
         .max_by_key(rank)
         .ok_or("no directory was given")?;
     let intact = members.iter().filter(|(_, it)| !it.has_lost_end);
     let ids: Vec<MemberId> = intact.map(|(id, _)| *id).collect();
-    let chosen = match newest.provenance {
+    let chosen = match newest.origin_state {
         Some(_) => newest.log.is_quorum(&ids).then_some(id),
         None => winner(&members.iter().map(|(id, it)| (*id, &it.log)).collect()),
     };

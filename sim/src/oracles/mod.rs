@@ -73,7 +73,7 @@ pub const ORACLES: [Oracle; 28] = [
     },
     Oracle {
         name: "lineages",
-        promise: "Members of different histories refuse each other, and a restored cluster has the \
+        promise: "Members of different lineages refuse each other, and a restored cluster has the \
                   data and the abilities of the original.",
         check: Check::All(lineages::check),
     },

@@ -9,7 +9,7 @@ use quorate_ids::{ClusterId, Index, MemberId};
 use quorate_replication::raft::Consensus;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{
-    Directory, Layout, LogOptions, LogPosition, Provenance, StorageError, ValueOptions, Values,
+    Directory, Layout, LogOptions, LogPosition, OriginState, StorageError, ValueOptions, Values,
 };
 
 use super::{StartError, recovery};
@@ -25,8 +25,8 @@ pub struct Survivor {
     pub member_id: MemberId,
     /// ID of its cluster.
     pub cluster_id: ClusterId,
-    /// The origin of its history.
-    pub provenance: Provenance,
+    /// The origin of its lineage.
+    pub origin_state: OriginState,
     /// The last entry of its log, if there is one.
     pub last: Option<LogPosition>,
     /// The revision after all entries of its log.
@@ -75,7 +75,7 @@ pub async fn stored_state(
         name: owner.name.clone(),
         member_id: owner.member_id,
         cluster_id: owner.cluster_id,
-        provenance: data.identity().provenance(),
+        origin_state: data.identity().origin_state(),
         last: storage.recovered.last,
         revision: state.revision(),
         has_lost_end: data.has_lost_end(),
@@ -84,8 +84,8 @@ pub async fn stored_state(
     Ok((survivor, state, storage.values))
 }
 
-/// Whether members with these provenances have the same history, so that their logs can be compared.
-pub fn is_same_history(one: Provenance, other: Provenance) -> bool {
+/// Whether members with these origin states have the same lineage, so that their logs can be compared.
+pub fn is_same_lineage(one: OriginState, other: OriginState) -> bool {
     one == other || judge_origin(one, other) == Relation::Same
 }
 
@@ -150,7 +150,7 @@ mod tests {
             name: name.to_owned(),
             member_id: MemberId(1),
             cluster_id: ClusterId(2),
-            provenance: Provenance::Missing,
+            origin_state: OriginState::Missing,
             last: Some(LogPosition { term, index }),
             revision: 3,
             has_lost_end: name == "c",

@@ -14,7 +14,7 @@ use quorate_node::{Changed, NodeError, member_request, member_result, members_fr
 use quorate_proto::peer::MembersRequest;
 use quorate_replication::peers::Dialer;
 use quorate_runtime::clock;
-use quorate_storage::Provenance;
+use quorate_storage::OriginState;
 use quorate_tls::Tls;
 use tonic::Code;
 
@@ -42,7 +42,7 @@ const IS_RUNNING: Error = Error::Member(MemberError::IsRunning);
 #[derive(Debug)]
 pub(super) struct Joined {
     pub(super) cluster_id: ClusterId,
-    pub(super) provenance: Provenance,
+    pub(super) origin_state: OriginState,
     /// ID of the new member.
     pub(super) member_id: MemberId,
     pub(super) members: Members,
@@ -52,7 +52,7 @@ pub(super) struct Joined {
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Asked {
     cluster_id: ClusterId,
-    provenance: Provenance,
+    origin_state: OriginState,
 }
 
 /// Why a member cannot join. The messages begin with those of etcd.
@@ -78,12 +78,12 @@ pub enum JoinError {
         /// The cluster of this member.
         cluster_id: ClusterId,
     },
-    /// The data directory belongs to another history.
+    /// The data directory belongs to another lineage.
     #[error(
-        "the members in --initial-cluster or --join have another history than this data directory, which \
+        "the members in --initial-cluster or --join have another lineage than this data directory, which \
          has no data yet; correct the flag, or empty the directory and add the member again"
     )]
-    OtherHistory,
+    OtherLineage,
     /// The flag and the cluster have different numbers of members.
     #[error(
         "error validating peerURLs {{{members}}}: member count is unequal; add this member with \
@@ -146,12 +146,12 @@ impl From<NodeError> for JoinError {
     }
 }
 
-/// Adds this member to a running cluster, possibly in place of a failed member. `instance` identifies
+/// Adds this member to a running cluster, possibly in place of a failed member. `directory_id` identifies
 /// its data directory.
 pub(super) async fn join(
     join: &JoinConfig,
     own_urls: &[Url],
-    instance: DirectoryId,
+    directory_id: DirectoryId,
     tls: Option<Arc<Tls>>,
 ) -> Result<Joined, JoinError> {
     let (asked, mut found) = ask(&join.urls, tls.clone()).await?;
@@ -163,11 +163,11 @@ pub(super) async fn join(
     let is_added = |members: &Members| {
         let own = members.iter().find(is_own);
         own.is_some_and(|own| {
-            join.replaced.is_none() || [0, instance.get()].contains(&own.instance)
+            join.replaced.is_none() || [0, directory_id.get()].contains(&own.instance)
         })
     };
     if !is_added(&found.members) {
-        let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.provenance, tls.clone());
+        let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.origin_state, tls.clone());
         let id = ids::member_id(own_urls, &found.index.to_string()).get();
         let peer_urls = own_texts.clone();
         let add = match &join.replaced {
@@ -194,7 +194,7 @@ pub(super) async fn join(
     let own = found.members.iter().find(is_own);
     Ok(Joined {
         cluster_id: asked.cluster_id,
-        provenance: asked.provenance,
+        origin_state: asked.origin_state,
         member_id: MemberId(own.expect("it was found or added").id),
         members: found.members,
     })
@@ -274,7 +274,7 @@ pub(super) async fn find(
 pub(super) async fn members(
     urls: &[Url],
     cluster_id: ClusterId,
-    provenance: Provenance,
+    origin_state: OriginState,
     tls: Option<Arc<Tls>>,
 ) -> Result<Members, JoinError> {
     let (asked, found) = ask(urls, tls).await?;
@@ -284,15 +284,15 @@ pub(super) async fn members(
             cluster_id,
         });
     }
-    match judge_origin(provenance, asked.provenance) {
+    match judge_origin(origin_state, asked.origin_state) {
         Relation::Same => Ok(found.members),
-        _ => Err(JoinError::OtherHistory),
+        _ => Err(JoinError::OtherLineage),
     }
 }
 
 /// Returns the first answer.
 async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(Asked, Changed), JoinError> {
-    let dialer = Dialer::of_applicant(None, Provenance::Missing, tls);
+    let dialer = Dialer::of_applicant(None, OriginState::Missing, tls);
     let mut reason = "it lists no other member".to_owned();
     for url in urls {
         let mut rpc = dialer.dial("", &[url.to_string()]).rpc();
@@ -302,11 +302,11 @@ async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(Asked, Changed), Jo
                 let answer = answer.into_inner();
                 let (cluster_id, origin) = (ClusterId(answer.cluster_id), answer.origin.parse());
                 match (members_from_wire(answer), origin) {
-                    (Ok(found), Ok(provenance)) => {
+                    (Ok(found), Ok(origin_state)) => {
                         return Ok((
                             Asked {
                                 cluster_id,
-                                provenance,
+                                origin_state,
                             },
                             found,
                         ));
@@ -349,7 +349,7 @@ fn compare(listed: &InitialCluster, asked: Asked, members: Members) -> Result<Jo
     match member_id {
         Some(member_id) => Ok(Joined {
             cluster_id: asked.cluster_id,
-            provenance: asked.provenance,
+            origin_state: asked.origin_state,
             member_id,
             members,
         }),
@@ -382,7 +382,7 @@ mod tests {
 
     const ASKED: Asked = Asked {
         cluster_id: ClusterId(7),
-        provenance: Provenance::Missing,
+        origin_state: OriginState::Missing,
     };
 
     fn listed(urls: &[&str]) -> InitialCluster {

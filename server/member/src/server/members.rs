@@ -13,7 +13,7 @@ use quorate_core::{
 use quorate_ids::DirectoryId;
 use quorate_replication::{peers::Peers, raft::Consensus};
 use quorate_runtime::disk::Disk;
-use quorate_storage::{Directory, Identity, InitialData, Owner, Provenance, Storage};
+use quorate_storage::{Directory, Identity, InitialData, OriginState, Owner, Storage};
 use quorate_tls::Tls;
 
 use super::{
@@ -34,7 +34,7 @@ pub(super) enum Source {
     /// The flags list them as the founders of a cluster.
     Founded,
     /// A running cluster with this origin has listed them. This member has no data yet.
-    Joined(Provenance),
+    Joined(OriginState),
     /// They are those of the cluster of etcd that was taken over. This member has no data yet.
     TakenOver,
     /// They are in the data directory.
@@ -44,30 +44,30 @@ pub(super) enum Source {
 }
 
 impl KnownCluster {
-    fn joined(members: Members, provenance: Provenance) -> Self {
+    fn joined(members: Members, origin_state: OriginState) -> Self {
         Self {
             members,
-            source: Source::Joined(provenance),
+            source: Source::Joined(origin_state),
         }
     }
 
-    /// Waits until a member without a history may take part in this cluster, and stores its origin.
+    /// Waits until a member without a lineage may take part in this cluster, and stores its origin.
     pub(super) async fn admit(
         &self,
         peers: &Peers,
         admission: &Admission,
     ) -> Result<(), StartError> {
         peers.follow(&self.members);
-        if let Source::Joined(provenance) = self.source {
-            admission.record_provenance(provenance).await?;
+        if let Source::Joined(origin_state) = self.source {
+            admission.record_origin_state(origin_state).await?;
         }
         let votes = self
             .members
             .voters()
             .any(|id| id == peers.member_id().get());
         let may_found = votes && !matches!(self.source, Source::Joined(_));
-        let provenance = admission.wait_for_admission(&self.members, may_found);
-        Ok(admission.record_provenance(provenance.await?).await?)
+        let origin_state = admission.wait_for_admission(&self.members, may_found);
+        Ok(admission.record_origin_state(origin_state.await?).await?)
     }
 
     /// Prepares the connections to the other members. With `--force-new-cluster`, they are removed
@@ -89,13 +89,13 @@ impl KnownCluster {
             admission.record_forced(false).await?;
         }
         admission.check_not_displaced().await?;
-        if matches!(peers.provenance(), Provenance::Undecided(_)) {
+        if matches!(peers.origin_state(), OriginState::Undecided(_)) {
             self.admit(peers, admission).await?;
         }
         Ok(self)
     }
 
-    /// Begins a new history in which this member is the only one.
+    /// Begins a new lineage in which this member is the only one.
     async fn force(&mut self, peers: &Peers, admission: &Admission) -> Result<(), StartError> {
         let id = peers.member_id().get();
         let alone = self.members.with(&MemberChange::RemoveOthers { id });
@@ -103,8 +103,8 @@ impl KnownCluster {
             return Err(AdmissionError::NothingToForce.into());
         };
         let has_others = self.members.len() > 1;
-        // The origin comes first: the entry that removes the others must never be in the old history.
-        let left = admission.leave_history(has_others).await;
+        // The origin comes first: the entry that removes the others must never be in the old lineage.
+        let left = admission.leave_lineage(has_others).await;
         left.map_err(StartError::System)?;
         if has_others {
             tracing::warn!(
@@ -118,13 +118,13 @@ impl KnownCluster {
         Ok(())
     }
 
-    /// The members of the founding entry, if a member with this provenance and an empty log is to write
-    /// it. In a history that may have begun with data, the same log ID stands for that data.
-    pub(super) fn founders(&self, provenance: Provenance) -> Vec<Member> {
-        let began_empty = match provenance {
-            Provenance::Known(origin) => origin.data == InitialData::Empty,
-            Provenance::Missing => self.members.len() == 1,
-            Provenance::Undecided(_) => false,
+    /// The members of the founding entry, if a member with this origin state and an empty log is to write
+    /// it. In a lineage that may have begun with data, the same log ID stands for that data.
+    pub(super) fn founders(&self, origin_state: OriginState) -> Vec<Member> {
+        let began_empty = match origin_state {
+            OriginState::Known(origin) => origin.data == InitialData::Empty,
+            OriginState::Missing => self.members.len() == 1,
+            OriginState::Undecided(_) => false,
         };
         match self.source == Source::Founded && began_empty {
             true => self.members.iter().cloned().collect(),
@@ -154,22 +154,24 @@ pub(super) async fn claim(
         }
         return Ok((directory, None));
     }
-    let instance = DirectoryId(random_id().map_err(StartError::System)?);
+    let directory_id = DirectoryId(random_id().map_err(StartError::System)?);
     // After an interrupted start, the cluster may know it already.
-    let instance = Directory::instance(disk.clone()).await?.unwrap_or(instance);
-    let (owner, initial) = first_start(config, instance, tls).await?;
-    let directory = Directory::claim(disk, &owner, instance).await?;
+    let directory_id = Directory::directory_id(disk.clone())
+        .await?
+        .unwrap_or(directory_id);
+    let (owner, initial) = first_start(config, directory_id, tls).await?;
+    let directory = Directory::claim(disk, &owner, directory_id).await?;
     Ok((directory, Some(initial)))
 }
 
 /// Returns the cluster of a member that has no data yet.
 async fn first_start(
     config: &Config,
-    instance: DirectoryId,
+    directory_id: DirectoryId,
     tls: Option<Arc<Tls>>,
 ) -> Result<(Owner, KnownCluster), StartError> {
     if let Some(join) = &config.join {
-        let joined = joining::join(join, config.initial.advertised(), instance, tls).await?;
+        let joined = joining::join(join, config.initial.advertised(), directory_id, tls).await?;
         return Ok(known(config, joined));
     }
     let cluster = discovery::cluster(&config.initial).await?;
@@ -189,7 +191,7 @@ async fn first_start(
 async fn start_again(
     config: &Config,
     owner: &Owner,
-    provenance: Provenance,
+    origin_state: OriginState,
     tls: Option<Arc<Tls>>,
 ) -> Result<KnownCluster, StartError> {
     let urls = match &config.join {
@@ -205,15 +207,15 @@ async fn start_again(
             others.flat_map(|member| member.peer_urls).collect()
         }
     };
-    let members = joining::members(&urls, owner.cluster_id, provenance, tls).await?;
-    Ok(KnownCluster::joined(members, provenance))
+    let members = joining::members(&urls, owner.cluster_id, origin_state, tls).await?;
+    Ok(KnownCluster::joined(members, origin_state))
 }
 
 /// Returns the members of the cluster according to the data directory, or to the first start.
 pub(super) async fn recover(
     config: &Config,
     owner: &Owner,
-    provenance: Provenance,
+    origin_state: OriginState,
     storage: &Storage,
     state: &StateMachine,
     initial: Option<KnownCluster>,
@@ -227,7 +229,7 @@ pub(super) async fn recover(
     }
     match initial {
         Some(initial) => Ok(initial),
-        None => start_again(config, owner, provenance, tls).await,
+        None => start_again(config, owner, origin_state, tls).await,
     }
 }
 
@@ -239,7 +241,7 @@ fn known(config: &Config, joined: Joined) -> (Owner, KnownCluster) {
     };
     (
         owner,
-        KnownCluster::joined(joined.members, joined.provenance),
+        KnownCluster::joined(joined.members, joined.origin_state),
     )
 }
 
@@ -275,6 +277,6 @@ pub(super) fn attributes(config: &Config, identity: &Identity) -> MemberAttribut
             .iter()
             .map(ToString::to_string)
             .collect(),
-        instance: identity.instance.get(),
+        instance: identity.directory_id.get(),
     }
 }

@@ -52,8 +52,8 @@ pub(super) async fn open(
         None => members::claim(config, layout.clone(), tls.clone()).await?,
     };
     let identity = directory.identity().clone();
-    let (owner, provenance) = (&identity.owner, identity.provenance());
-    let peers = Peers::new(owner.cluster_id, owner.member_id, provenance, tls.clone());
+    let (owner, origin_state) = (&identity.owner, identity.origin_state());
+    let peers = Peers::new(owner.cluster_id, owner.member_id, origin_state, tls.clone());
     let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
     let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
     let peer_services = PeerServices {
@@ -95,7 +95,7 @@ pub(super) async fn open(
         None => (recovery::restore(&storage).await?, None),
     };
     peers.check_removal(state.members());
-    let cluster = members::recover(config, owner, provenance, &storage, &state, initial, tls);
+    let cluster = members::recover(config, owner, origin_state, &storage, &state, initial, tls);
     let cluster = cluster.await?.connect(config, &peers, &admission).await?;
     Ok(Opened {
         layout,

@@ -40,8 +40,8 @@ pub(super) struct Recovered {
     pub(super) options: NodeOptions,
     pub(super) state: StateMachine,
     pub(super) cluster: KnownCluster,
-    /// The instance of the data directory.
-    pub(super) instance: DirectoryId,
+    /// The ID of the data directory.
+    pub(super) directory_id: DirectoryId,
     pub(super) peers: Arc<Peers>,
     pub(super) auth: Auth,
     /// The TLS configuration of each port that has one.
@@ -59,7 +59,7 @@ pub(super) async fn start_node(
         options: node_options,
         state,
         cluster,
-        instance,
+        directory_id,
         peers,
         auth,
         certificates,
@@ -90,13 +90,13 @@ pub(super) async fn start_node(
         catchup_entries: tuning.catchup_entries.unwrap_or(config.catchup_entries),
         append_entries_max: tuning.append_entries_max,
         checkpoint_chunk_bytes: tuning.checkpoint_chunk_bytes,
-        founders: cluster.founders(peers.provenance()),
+        founders: cluster.founders(peers.origin_state()),
         remove_others: cluster.source == Source::Forced,
         version: tuning.version,
     };
     let tap = Tap::new(hooks.traffic.clone(), hooks.audit.clone());
     let consensus = Consensus::start(options, storage, replica.clone(), peers.clone(), tap).await?;
-    let users = known_users(&replica, &consensus, instance).await?;
+    let users = known_users(&replica, &consensus, directory_id).await?;
     let node = Node::start(
         node_options,
         replica,
@@ -128,17 +128,17 @@ fn surroundings(
 async fn known_users(
     replica: &Replica,
     consensus: &Consensus,
-    instance: DirectoryId,
+    directory_id: DirectoryId,
 ) -> io::Result<KnownUsers> {
-    // The instance is registered after the first start, so a state that has it is newer than that.
-    let (applied_index, has_instance) = replica.with_state(|state| {
+    // The directory ID is registered after the first start, so a state that has it is newer than that.
+    let (applied_index, has_directory_id) = replica.with_state(|state| {
         let own = state.members().get(consensus.member_id().get());
         (
             Index(state.applied_index()),
-            own.is_some_and(|own| own.instance == instance.get()),
+            own.is_some_and(|own| own.instance == directory_id.get()),
         )
     });
-    if !has_instance {
+    if !has_directory_id {
         return Ok(KnownUsers::NotReceived);
     }
     Ok(match consensus.may_change_auth(applied_index).await? {

@@ -9,7 +9,7 @@ use quorate_replication::raft::{self, FOUNDING_TERM};
 use quorate_runtime::{BoxFuture, disk::Disk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{
-    Directory, InitialData, Layout, LogOptions, Owner, Provenance, StorageError, ValueOptions,
+    Directory, InitialData, Layout, LogOptions, OriginState, Owner, StorageError, ValueOptions,
 };
 
 use super::{members::founded, random_id};
@@ -97,7 +97,7 @@ impl RestoredMember {
                 Directory::claim(layout, &self.owner, DirectoryId(random_id()?)).await?;
             let data = InitialData::Restored(self.hash);
             directory
-                .record_provenance(Provenance::Undecided(data))
+                .record_origin_state(OriginState::Undecided(data))
                 .await?;
             let files = directory.state_files(self.options).await?;
             raft::found_with(&files, FOUNDING_TERM, self.state.clone(), &*self.values).await?;

@@ -26,7 +26,7 @@ use quorate_storage::{
     Unreadable, ValueOptions, Values, newest_checkpoint,
 };
 
-use super::is_same_history;
+use super::is_same_lineage;
 
 /// What could be read.
 pub struct Salvaged {
@@ -184,7 +184,7 @@ impl Source {
     }
 }
 
-/// Entries and values of different histories must not be mixed.
+/// Entries and values of different lineages must not be mixed.
 fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
     let first = sources.iter().find_map(|it| it.identity.as_ref());
     for source in sources.iter().filter(|_| sources.len() > 1) {
@@ -194,8 +194,8 @@ fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
             Some((own, first)) if own.owner.cluster_id != first.owner.cluster_id => {
                 "belongs to another cluster"
             }
-            Some((own, first)) if !is_same_history(own.provenance(), first.provenance()) => {
-                "has another history"
+            Some((own, first)) if !is_same_lineage(own.origin_state(), first.origin_state()) => {
+                "has another lineage"
             }
             Some(_) => continue,
         };

@@ -15,7 +15,7 @@ use quorate_runtime::{
 };
 use quorate_storage::Identity;
 
-use super::{StartError, certificates::Bound, options::Tuning, takeover::Standing};
+use super::{StartError, certificates::Bound, options::Tuning, takeover::TakeoverStatus};
 use crate::{
     dns::NameServer, http, import::EtcdLog, metrics::Metrics, peer_service,
     request_times::RequestTimes, stage::Stage, traces::Traces,
@@ -212,7 +212,7 @@ pub(super) struct PeerServices {
 
 impl PeerServices {
     pub(super) fn at(&self, stage: Stage) -> Services {
-        let standing = Standing::Identified {
+        let status = TakeoverStatus::Identified {
             log: self.etcd_log.clone(),
             identity: Box::new(self.identity.clone()),
             admission: self.admission.clone(),
@@ -221,7 +221,7 @@ impl PeerServices {
         let (cluster_id, admission) = (self.identity.owner.cluster_id, self.admission.clone());
         let service = peer_service::service(cluster_id, self.version, admission, stage.clone());
         Services::new(
-            Arc::new(standing.services().with(service)),
+            Arc::new(status.services().with(service)),
             http::peer_pages(stage),
         )
     }

@@ -13,7 +13,7 @@ pub(super) async fn invalid_commands_are_not_written_to_the_log(member: Member) 
     let peers = Peers::new(
         node.cluster_id(),
         MemberId(1),
-        node.peers().provenance(),
+        node.peers().origin_state(),
         None,
     );
     let mut rpc = peers

@@ -23,8 +23,8 @@ use crate::server::{self, Hooks, Server, Tuning};
 /// Time limit for a scenario.
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The instance of the data directory.
-const INSTANCE: u64 = 1;
+/// The ID of the data directory.
+const DIRECTORY_ID: u64 = 1;
 
 /// The member under test.
 pub(super) struct Member {
@@ -104,7 +104,7 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
         cluster_id: cluster.cluster_id,
         name: config.name.clone(),
     };
-    let mut directory = Directory::claim(disk, &owner, DirectoryId(INSTANCE))
+    let mut directory = Directory::claim(disk, &owner, DirectoryId(DIRECTORY_ID))
         .await
         .expect("a new directory");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
@@ -120,7 +120,7 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
             peer_urls: member.peer_urls.iter().map(ToString::to_string).collect(),
             name: member.name.clone(),
             client_urls: Vec::new(),
-            instance: INSTANCE,
+            instance: DIRECTORY_ID,
         };
         let members = cluster.members.iter().map(member).collect();
         let state = Import::of(&StateMachine::new()).finish(members);

@@ -3,7 +3,7 @@
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use quorate_ids::{ClusterId, MemberId};
-use quorate_storage::{InitialData, Provenance};
+use quorate_storage::{InitialData, OriginState};
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataMap, MetadataValue},
@@ -20,7 +20,7 @@ const HAS_ORIGIN: &str = "+";
 /// Metadata key with the caller's member ID, in hexadecimal.
 const MEMBER_ID_KEY: &str = "x-quorate-member-id";
 
-/// Metadata key with the caller's [`Provenance`].
+/// Metadata key with the caller's [`OriginState`].
 const ORIGIN_KEY: &str = "x-quorate-origin";
 
 /// Adds the identity of this member to each call. Clones share it.
@@ -32,7 +32,7 @@ pub struct Caller {
 }
 
 struct Current {
-    provenance: Provenance,
+    origin_state: OriginState,
     metadata: [(&'static str, MetadataValue<Ascii>); 3],
 }
 
@@ -45,8 +45,8 @@ pub struct Claim {
     pub member_id: Option<MemberId>,
     /// Whether it has no ID yet, and asks to be added.
     pub is_applicant: bool,
-    /// The origin of its history. Releases without origins send none.
-    pub provenance: Option<Provenance>,
+    /// The origin of its lineage. Releases without origins send none.
+    pub origin_state: Option<OriginState>,
 }
 
 impl Claim {
@@ -61,7 +61,7 @@ impl Claim {
                 .and_then(ClusterId::unless_zero),
             member_id: member_id.and_then(MemberId::unless_zero),
             is_applicant: member_id == Some(0),
-            provenance: text(ORIGIN_KEY).and_then(|it| it.parse().ok()),
+            origin_state: text(ORIGIN_KEY).and_then(|it| it.parse().ok()),
         }
     }
 }
@@ -70,22 +70,22 @@ impl Current {
     fn new(
         cluster_id: Option<ClusterId>,
         member_id: Option<MemberId>,
-        provenance: Provenance,
+        origin_state: OriginState,
     ) -> Self {
         let (cluster_id, member_id) =
             (ClusterId::or_zero(cluster_id), MemberId::or_zero(member_id));
-        let mark = match provenance {
-            Provenance::Undecided(InitialData::Empty) | Provenance::Missing => "",
-            Provenance::Known(_) | Provenance::Undecided(_) => HAS_ORIGIN,
+        let mark = match origin_state {
+            OriginState::Undecided(InitialData::Empty) | OriginState::Missing => "",
+            OriginState::Known(_) | OriginState::Undecided(_) => HAS_ORIGIN,
         };
         let texts = [
             (CLUSTER_ID_KEY, format!("{cluster_id:x}{mark}")),
             (MEMBER_ID_KEY, format!("{member_id:x}")),
-            (ORIGIN_KEY, provenance.to_string()),
+            (ORIGIN_KEY, origin_state.to_string()),
         ];
         let metadata = texts.map(|(key, text)| (key, text.parse().expect("the text is ASCII")));
         Self {
-            provenance,
+            origin_state,
             metadata,
         }
     }
@@ -95,9 +95,9 @@ impl Caller {
     pub(super) fn new(
         cluster_id: Option<ClusterId>,
         member_id: Option<MemberId>,
-        provenance: Provenance,
+        origin_state: OriginState,
     ) -> Self {
-        let current = Current::new(cluster_id, member_id, provenance);
+        let current = Current::new(cluster_id, member_id, origin_state);
         Self {
             cluster_id,
             member_id,
@@ -105,12 +105,12 @@ impl Caller {
         }
     }
 
-    pub(super) fn provenance(&self) -> Provenance {
-        self.current().provenance
+    pub(super) fn origin_state(&self) -> OriginState {
+        self.current().origin_state
     }
 
-    pub(super) fn set_provenance(&self, provenance: Provenance) {
-        let current = Current::new(self.cluster_id, self.member_id, provenance);
+    pub(super) fn set_origin_state(&self, origin_state: OriginState) {
+        let current = Current::new(self.cluster_id, self.member_id, origin_state);
         *self.current.write().expect("no holder of this lock panics") = current;
     }
 

@@ -420,7 +420,7 @@ impl Consensus {
 
     /// Whether this member has ever had a leader or been one. If not, its log contains at most the
     /// initial entry of a founding member.
-    pub fn has_history(&self) -> bool {
+    pub fn has_had_leader(&self) -> bool {
         let last = self.log_store.progress().last;
         last.is_some_and(|last| last.index > 0)
     }

@@ -42,9 +42,9 @@ fn only_a_file_with_an_origin_has_the_new_format() {
     run(async {
         let disk = disk(1);
         let mut identity = join(&disk).await;
-        assert_eq!(identity.provenance(), Provenance::Missing);
+        assert_eq!(identity.origin_state(), OriginState::Missing);
         identity.origin = Some("restored:a1".parse().unwrap());
-        identity.pledge = "2 52 1 51 b2".parse().unwrap();
+        identity.acceptor = "2 52 1 51 b2".parse().unwrap();
         identity.is_displaced = true;
         identity.write(&disk).await.unwrap();
         let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
@@ -84,7 +84,10 @@ fn waiting_member_keeps_its_instance_and_can_be_replaced() {
         let first = Identity::claim(&disk, &infra1(), DirectoryId(0))
             .await
             .unwrap();
-        assert_eq!((first.instance, first.is_member), (DirectoryId(1), false));
+        assert_eq!(
+            (first.directory_id, first.is_member),
+            (DirectoryId(1), false)
+        );
         assert_eq!(Identity::open_joined(&disk).await.unwrap(), None);
         disk.crash();
         assert_eq!(
@@ -100,7 +103,10 @@ fn waiting_member_keeps_its_instance_and_can_be_replaced() {
         let theirs = Identity::claim(&disk, &other, DirectoryId(5))
             .await
             .unwrap();
-        assert_eq!((&theirs.owner, theirs.instance), (&other, DirectoryId(5)));
+        assert_eq!(
+            (&theirs.owner, theirs.directory_id),
+            (&other, DirectoryId(5))
+        );
     });
 }
 

@@ -81,7 +81,7 @@ impl AfterGap {
         }
     }
 
-    /// Whether the log has all entries after the checkpoint. It must also be of the same history: a checkpoint
+    /// Whether the log has all entries after the checkpoint. It must also be of the same lineage: a checkpoint
     /// from the leader is durable before the entries that conflict with it are removed.
     pub(super) fn continues_checkpoint(&self, state: &LogState) -> bool {
         let known = [state.committed, state.purged].map(|it| it.map(|it| it.index));

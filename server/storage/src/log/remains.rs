@@ -14,7 +14,7 @@ use super::{
 };
 use crate::error::{Context as _, StorageError};
 
-/// The readable entries of one or more members with the same history.
+/// The readable entries of one or more members with the same lineage.
 #[derive(Debug, Default)]
 pub struct Remains {
     /// The entries of each run have followed each other in one log.

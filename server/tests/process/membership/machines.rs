@@ -4,7 +4,7 @@ use std::{fs, sync::Arc, time::Duration};
 
 use quorate_proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, MemberUpdateRequest};
 use quorate_runtime::{clock, disk::RealDisk};
-use quorate_storage::{Directory, Provenance};
+use quorate_storage::{Directory, OriginState};
 
 use crate::harness::{Client, Cluster, FAST, Member, Port, QUORATE, eventually, put, run};
 
@@ -148,7 +148,7 @@ fn an_interrupted_forced_start_must_be_finished() {
         let disk = Arc::new(RealDisk::open(&member.files()).expect("not in use"));
         let opened = Directory::open_joined(disk).await.expect("readable");
         let mut data = opened.expect("a member");
-        let Provenance::Known(previous) = data.identity().provenance() else {
+        let OriginState::Known(previous) = data.identity().origin_state() else {
             panic!("no origin");
         };
         let origin = format!("forced:{:x}/1", previous.nonce).parse();

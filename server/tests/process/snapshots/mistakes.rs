@@ -131,7 +131,7 @@ fn a_member_that_is_restored_alone_keeps_serving_beside_the_old_ones() {
 }
 
 #[test]
-fn a_second_restore_of_the_same_file_is_another_history() {
+fn a_second_restore_of_the_same_file_is_another_lineage() {
     run(async |directory| {
         let mut cluster = two_of_three(&directory).await;
         let (file, flags) = (directory.join("snapshot.db"), ["--bump-revision=0"]);

@@ -12,10 +12,10 @@ use quorate_ids::{DirectoryId, MemberId};
 use quorate_node::Node;
 use quorate_replication::peers::Peers;
 use quorate_runtime::clock;
-use quorate_storage::{InitialData, Origin, Provenance};
+use quorate_storage::{InitialData, Origin, OriginState};
 
 use super::{
-    standing::Answer,
+    status::Answer,
     survey::{ASK_INTERVAL, Survey},
 };
 use crate::{
@@ -30,7 +30,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// A reason for waiting is logged when it has lasted this long.
 const WARNING_DELAY: Duration = Duration::from_millis(500);
 
-const UNDECIDED: Provenance = Provenance::Undecided(InitialData::Etcd);
+const UNDECIDED: OriginState = OriginState::Undecided(InitialData::Etcd);
 
 /// One member's part in the choice.
 pub(super) struct Choice {
@@ -67,9 +67,9 @@ impl Answers {
     }
 
     /// The origin, if a member knows the choice.
-    fn origin(&self) -> Option<Provenance> {
-        let mut all = self.own.iter().map(|answer| answer.provenance);
-        all.find(|provenance| *provenance != UNDECIDED)
+    fn origin(&self) -> Option<OriginState> {
+        let mut all = self.own.iter().map(|answer| answer.origin_state);
+        all.find(|origin_state| *origin_state != UNDECIDED)
     }
 
     /// The members of the cluster, if one with its state has answered.
@@ -119,28 +119,28 @@ impl Choice {
         }
     }
 
-    /// Waits until the choice is made, and stores it as the origin of the directory with this `instance`.
+    /// Waits until the choice is made, and stores it as the origin of the directory with this `directory_id`.
     pub(super) async fn choose(
         &self,
-        instance: DirectoryId,
+        directory_id: DirectoryId,
         peers: &Peers,
         admission: &Admission,
     ) -> Result<Chosen, StartError> {
         let data = InitialData::Etcd;
-        let own_origin = Provenance::Known(Origin {
+        let own_origin = OriginState::Known(Origin {
             data,
-            nonce: instance.get(),
+            nonce: directory_id.get(),
         });
         let (mut waiting, mut round) = (Waiting::new(&self.activity), 0);
         loop {
-            let provenance = admission.provenance();
-            let answers = self.answers(provenance, Some(instance));
+            let origin_state = admission.origin_state();
+            let answers = self.answers(origin_state, Some(directory_id));
             answers.check_not_removed()?;
             let reports = self.logs(&answers, |answer| answer.is_report);
             let mut origin = answers.origin();
-            if provenance == own_origin {
+            if origin_state == own_origin {
                 return Ok(Chosen::Own);
-            } else if provenance != UNDECIDED {
+            } else if origin_state != UNDECIDED {
                 if let Some(members) = answers.members() {
                     return Ok(Chosen::Another(members.clone()));
                 }
@@ -152,12 +152,12 @@ impl Choice {
                 let others = reports.keys().copied().filter(|id| *id != self.member_id);
                 let others: Vec<MemberId> = others.collect();
                 origin = self
-                    .propose(instance, &others, peers, admission, &mut round)
+                    .propose(directory_id, &others, peers, admission, &mut round)
                     .await;
             }
             match origin {
                 Some(origin) => {
-                    admission.record_provenance(origin).await?;
+                    admission.record_origin_state(origin).await?;
                     probe!(EtcdLogChosen);
                 }
                 None if winner(&reports).is_some() => waiting.pause("choosing a log").await,
@@ -169,12 +169,12 @@ impl Choice {
     /// Makes one attempt to have this member's log chosen. Returns the origin that is chosen.
     async fn propose(
         &self,
-        instance: DirectoryId,
+        directory_id: DirectoryId,
         others: &[MemberId],
         peers: &Peers,
         admission: &Admission,
         round: &mut u64,
-    ) -> Option<Provenance> {
+    ) -> Option<OriginState> {
         let all = self.log.before.iter().chain(self.log.after.iter());
         let members = all.cloned().collect();
         peers.follow(
@@ -185,29 +185,29 @@ impl Choice {
         let (data, started) = (InitialData::Etcd, clock::now());
         let is_quorum = |ids: &[MemberId]| self.log.is_quorum(ids);
         let nonce = admission
-            .agree(data, instance.get(), others, is_quorum, round)
+            .agree(data, directory_id.get(), others, is_quorum, round)
             .await;
         if nonce.is_none() {
             // Another member that wins among other reports needs as long for its attempt.
             clock::sleep(with_jitter(ASK_INTERVAL + 2 * started.elapsed())).await;
         }
-        Some(Provenance::Known(Origin {
+        Some(OriginState::Known(Origin {
             data,
             nonce: nonce?,
         }))
     }
 
-    /// Returns the last answers to a member with this provenance and directory, and asks the members that
+    /// Returns the last answers to a member with this origin state and directory, and asks the members that
     /// they list from now on.
-    fn answers(&self, provenance: Provenance, instance: Option<DirectoryId>) -> Answers {
+    fn answers(&self, origin_state: OriginState, directory_id: Option<DirectoryId>) -> Answers {
         let belongs = |answer: &Answer| {
-            let is_same = match answer.provenance {
-                Provenance::Known(origin) if provenance == UNDECIDED => {
+            let is_same = match answer.origin_state {
+                OriginState::Known(origin) if origin_state == UNDECIDED => {
                     origin.data == InitialData::Etcd
                 }
-                other => other == UNDECIDED || other == provenance,
+                other => other == UNDECIDED || other == origin_state,
             };
-            is_same && (answer.known_instance.is_none() || answer.known_instance == instance)
+            is_same && (answer.known_directory.is_none() || answer.known_directory == directory_id)
         };
         let (own, others): (Vec<_>, Vec<_>) = self.survey.answers().into_iter().partition(belongs);
         for answer in &own {
@@ -219,8 +219,8 @@ impl Choice {
         let stranger = others.first().map(|answer| answer.member_id);
         let is_forced = |answer: &&Answer| {
             matches!(
-                answer.provenance,
-                Provenance::Known(Origin {
+                answer.origin_state,
+                OriginState::Known(Origin {
                     data: InitialData::Forced(_),
                     ..
                 })
@@ -260,7 +260,7 @@ impl Choice {
 fn missing(logs: &BTreeMap<MemberId, &EtcdLog>, stranger: Option<MemberId>) -> String {
     if let Some(id) = stranger {
         return format!(
-            "member {id:x} has another history, or knows this member with another data directory; stop \
+            "member {id:x} has another lineage, or knows this member with another data directory; stop \
              the cluster that is no longer wanted, or empty this directory and use `quorate member replace`"
         );
     }

@@ -7,10 +7,10 @@
 //! 2. It waits, without changing anything, until it and the other members that run Quorate could
 //!    [elect](crate::import::winner) a log, or have done so.
 //! 3. It syncs etcd's log, and makes etcd refuse the directory. Only when that is durable does it create
-//!    its identity. The instance in it turns its answers to other members into a *report* of its log.
-//! 4. The member whose log wins among the reports proposes its instance as the nonce of the origin
+//!    its identity. The directory ID in it turns its answers to other members into a *report* of its log.
+//! 4. The member whose log wins among the reports proposes its directory ID as the nonce of the origin
 //!    `etcd`. The founders agree on one nonce as for any other origin, but with the majorities of that log.
-//! 5. The member with that instance stores its data as the first checkpoint, in a term above its term in
+//! 5. The member with that directory ID stores its data as the first checkpoint, in a term above its term in
 //!    etcd. The others begin with an empty log, and get the state as a snapshot. So do later ones.
 //!
 //! A directory that was restored and has never had a leader, and one that is started with
@@ -30,7 +30,7 @@
 //! # No second cluster arises
 //!
 //! Different members can win among different reports. But the supporters of any two winners overlap, so
-//! the agreement chooses one nonce, and its pledges are durable. Raft begins with one state, which only
+//! the agreement chooses one nonce, and its promises are durable. Raft begins with one state, which only
 //! the chosen member has. No member takes part before it is [admitted](quorate_admission).
 //!
 //! # Limits
@@ -59,7 +59,7 @@ use quorate_replication::{
 };
 use quorate_runtime::disk::{Disk, DiskFile};
 use quorate_storage::{
-    Directory, EtcdFiles, Identity, InitialData, Layout, Owner, Provenance, ValueOptions,
+    Directory, EtcdFiles, Identity, InitialData, Layout, OriginState, Owner, ValueOptions,
 };
 use quorate_tls::Tls;
 
@@ -78,12 +78,12 @@ mod choice;
 mod error;
 mod leftover;
 mod source;
-mod standing;
+mod status;
 mod survey;
 
 pub(super) use choice::FirstElection;
 pub use error::TakeoverError;
-pub(super) use standing::Standing;
+pub(super) use status::TakeoverStatus;
 
 use choice::{Choice, Chosen};
 use survey::Survey;
@@ -154,7 +154,11 @@ pub(super) async fn prepare(
         term = FOUNDING_TERM;
         Way::Restore(source.hash().await?)
     } else {
-        serve_peers(gates, Standing::Read(owner.clone(), log.clone()), &activity);
+        serve_peers(
+            gates,
+            TakeoverStatus::Read(owner.clone(), log.clone()),
+            &activity,
+        );
         let choice = Choice::new(config, owner.member_id, log, survey, activity.clone());
         if found == EtcdFiles::InPlace {
             choice.wait_for_a_majority().await?;
@@ -178,12 +182,12 @@ fn serve_meanwhile(gates: &mut Gates, activity: &Arc<Activity>) {
     for gate in [&mut gates.clients, &mut gates.monitoring] {
         gate.serve_meanwhile(Services::new(Arc::default(), pages()));
     }
-    serve_peers(gates, Standing::Reading, activity);
+    serve_peers(gates, TakeoverStatus::Reading, activity);
 }
 
-fn serve_peers(gates: &mut Gates, standing: Standing, activity: &Arc<Activity>) {
+fn serve_peers(gates: &mut Gates, status: TakeoverStatus, activity: &Arc<Activity>) {
     let pages = http::starting_pages(activity.clone());
-    let services = Services::new(Arc::new(standing.services()), pages);
+    let services = Services::new(Arc::new(status.services()), pages);
     gates.peers.serve_meanwhile(services);
 }
 
@@ -214,18 +218,18 @@ impl Takeover {
 
     /// Creates the identity, or opens that of an earlier start.
     pub(super) async fn claim(&self, disk: Arc<dyn Disk>) -> Result<Directory, StartError> {
-        let instance = DirectoryId(random_id().map_err(StartError::System)?);
-        let mut directory = Directory::claim(disk, &self.owner, instance).await?;
-        let data = match (&self.way, directory.identity().provenance()) {
+        let directory_id = DirectoryId(random_id().map_err(StartError::System)?);
+        let mut directory = Directory::claim(disk, &self.owner, directory_id).await?;
+        let data = match (&self.way, directory.identity().origin_state()) {
             (Way::Restore(hash), _) => InitialData::Restored(*hash),
-            (Way::Choice(_), Provenance::Undecided(InitialData::Empty)) => InitialData::Etcd,
-            (Way::Choice(_), Provenance::Undecided(InitialData::Restored(_))) => {
+            (Way::Choice(_), OriginState::Undecided(InitialData::Empty)) => InitialData::Etcd,
+            (Way::Choice(_), OriginState::Undecided(InitialData::Restored(_))) => {
                 return Err(AdmissionError::ForceInterrupted.into());
             }
             (Way::Choice(_), _) => return Ok(directory),
         };
         directory
-            .record_provenance(Provenance::Undecided(data))
+            .record_origin_state(OriginState::Undecided(data))
             .await?;
         Ok(directory)
     }
@@ -244,7 +248,9 @@ impl Takeover {
         };
         let mut election = FirstElection::default();
         if let Way::Choice(choice) = self.way {
-            let chosen = choice.choose(identity.instance, peers, admission).await?;
+            let chosen = choice
+                .choose(identity.directory_id, peers, admission)
+                .await?;
             if let Chosen::Another(members) = &chosen {
                 cluster.members = members.clone();
             }

@@ -11,10 +11,10 @@ use quorate_core::members::Members;
 use quorate_proto::peer::StandingRequest;
 use quorate_replication::peers::{Peers, TakeoverRpc};
 use quorate_runtime::{clock, task};
-use quorate_storage::{InitialData, Owner, Provenance};
+use quorate_storage::{InitialData, OriginState, Owner};
 use quorate_tls::Tls;
 
-use super::standing::Answer;
+use super::status::Answer;
 use crate::import::EtcdLog;
 
 /// Pause between two calls to a member. Writes have stopped when the last member of a majority starts, so
@@ -43,9 +43,9 @@ enum Call {
 
 impl Survey {
     pub(super) fn new(owner: Owner, tls: Option<Arc<Tls>>) -> Self {
-        let provenance = Provenance::Undecided(InitialData::Etcd);
+        let origin_state = OriginState::Undecided(InitialData::Etcd);
         Self(Arc::new(Shared {
-            peers: Peers::new(owner.cluster_id, owner.member_id, provenance, tls),
+            peers: Peers::new(owner.cluster_id, owner.member_id, origin_state, tls),
             contacts: Contacts::new(owner.member_id),
             calls: Mutex::default(),
             owner,

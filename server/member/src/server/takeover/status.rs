@@ -13,13 +13,13 @@ use quorate_proto::peer::{
 };
 use quorate_replication::peers::Claim;
 use quorate_snapshot::WalPosition;
-use quorate_storage::{Identity, InitialData, Origin, Owner, Provenance};
+use quorate_storage::{Identity, InitialData, Origin, OriginState, Owner};
 use tonic::{Request, Response, Status};
 
 use crate::{import::EtcdLog, stage::Stage};
 
 /// How far this member is. Every member answers, because others may be switched much later.
-pub(in crate::server) enum Standing {
+pub(in crate::server) enum TakeoverStatus {
     /// It reads the data of etcd.
     Reading,
     /// It has read the log, which etcd may still change.
@@ -39,9 +39,9 @@ pub(in crate::server) enum Standing {
 pub(super) struct Answer {
     pub(super) cluster_id: ClusterId,
     pub(super) member_id: MemberId,
-    pub(super) provenance: Provenance,
-    /// The instance that it has recorded for the asking member.
-    pub(super) known_instance: Option<DirectoryId>,
+    pub(super) origin_state: OriginState,
+    /// The directory ID that it has recorded for the asking member.
+    pub(super) known_directory: Option<DirectoryId>,
     pub(super) log: Option<EtcdLog>,
     /// Whether etcd can no longer change that log.
     pub(super) is_report: bool,
@@ -50,7 +50,7 @@ pub(super) struct Answer {
     pub(super) takes_part: bool,
 }
 
-impl Standing {
+impl TakeoverStatus {
     /// The service of the peer port.
     pub(in crate::server) fn services(self) -> GrpcServices {
         GrpcServices::default().with(TakeoverServer::new(self))
@@ -63,7 +63,7 @@ impl Standing {
                 return Some(StandingResponse {
                     cluster_id: owner.cluster_id.get(),
                     member_id: owner.member_id.get(),
-                    origin: Provenance::Undecided(InitialData::Etcd).to_string(),
+                    origin: OriginState::Undecided(InitialData::Etcd).to_string(),
                     log: Some(log_to_wire(log)),
                     ..StandingResponse::default()
                 });
@@ -75,24 +75,24 @@ impl Standing {
                 stage,
             } => (log.as_ref(), identity, admission, stage.any_node()),
         };
-        let provenance = admission.provenance();
+        let origin_state = admission.origin_state();
         let own_origin = Origin {
             data: InitialData::Etcd,
-            nonce: identity.instance.get(),
+            nonce: identity.directory_id.get(),
         };
-        let chosen_log = log.filter(|_| provenance == Provenance::Known(own_origin));
+        let chosen_log = log.filter(|_| origin_state == OriginState::Known(own_origin));
         let members = node.map(|node| node.members()).filter(|it| !it.is_empty());
         let members = members.as_ref().or(chosen_log.map(|log| &log.after));
         let known = match caller_id {
-            Some(id) => admission.instance_of(node, id).await,
+            Some(id) => admission.directory_id_of(node, id).await,
             None => None,
         };
         Some(StandingResponse {
             cluster_id: identity.owner.cluster_id.get(),
             member_id: identity.owner.member_id.get(),
-            origin: provenance.to_string(),
+            origin: origin_state.to_string(),
             known_instance: DirectoryId::or_zero(known),
-            instance: identity.instance.get(),
+            instance: identity.directory_id.get(),
             members: members.map(to_wire),
             takes_part: node.is_some(),
             log: log.map(log_to_wire),
@@ -101,7 +101,7 @@ impl Standing {
 }
 
 #[tonic::async_trait]
-impl takeover_server::Takeover for Standing {
+impl takeover_server::Takeover for TakeoverStatus {
     async fn standing(
         &self,
         request: Request<StandingRequest>,
@@ -118,8 +118,8 @@ impl Answer {
         Some(Self {
             cluster_id: ClusterId(wire.cluster_id),
             member_id: MemberId(wire.member_id),
-            provenance: wire.origin.parse().ok()?,
-            known_instance: DirectoryId::unless_zero(wire.known_instance),
+            origin_state: wire.origin.parse().ok()?,
+            known_directory: DirectoryId::unless_zero(wire.known_instance),
             log: wire.log.and_then(log_from_wire),
             is_report: wire.instance != 0,
             members: wire.members.and_then(from_wire),
