@@ -1,6 +1,6 @@
 //! The state that all services share.
 
-use std::sync::Arc;
+use std::{borrow::Borrow, ops::Deref, sync::Arc};
 
 use quorate_auth::{SimpleToken, SimpleTokens, Tokens};
 use quorate_core::{
@@ -21,12 +21,26 @@ use super::{caller::Caller, errors::ApiError};
 /// The node, and the signal that ends streams. Clones share both.
 #[derive(Clone)]
 pub(super) struct Context {
-    pub(super) node: Arc<Node>,
+    pub(super) node: SharedNode,
     pub(super) stop: Signal,
+}
+
+/// The node behind a trait object. Otherwise rustc proves again for each handler that every part of the
+/// node may be shared between threads, which triples the time of this crate's type check.
+#[derive(Clone)]
+pub(super) struct SharedNode(Arc<dyn Borrow<Arc<Node>> + Send + Sync>);
+
+impl Deref for SharedNode {
+    type Target = Arc<Node>;
+
+    fn deref(&self) -> &Arc<Node> {
+        (*self.0).borrow()
+    }
 }
 
 impl Context {
     pub(super) fn new(node: Arc<Node>, stop: Signal) -> Self {
+        let node = SharedNode(Arc::new(node));
         Self { node, stop }
     }
 

@@ -22,8 +22,8 @@ const WITH_SWITCH: &[&str] = &[
 /// them, because both share a target directory. They run thousands of seeds, so they are optimized.
 const MANIFEST: &str = "Cargo.toml";
 const PROFILE: [&str; 2] = [
-    r#"opt-level = 1, debug = "line-tables-only","#,
-    "opt-level = 2, debug = false,",
+    "opt-level = 1, debug-assertions",
+    "opt-level = 2, debug-assertions",
 ];
 
 /// Selects the active bug by an environment variable.
