@@ -86,6 +86,25 @@ struct Setup {
     metrics: Arc<NodeMetrics>,
 }
 
+impl Setup {
+    fn new(
+        options: NodeOptions,
+        replica: Arc<Replica>,
+        consensus: Consensus,
+        peers: Arc<Peers>,
+    ) -> Self {
+        debug_assert!(!matches!(peers.origin_state(), OriginState::Undecided(_)));
+        Self {
+            options,
+            replica,
+            consensus,
+            peers,
+            stopping: Signal::new(),
+            metrics: Arc::default(),
+        }
+    }
+}
+
 /// A cluster member: proposes commands, serves reads, watches and leases.
 pub struct Node {
     options: NodeOptions,
@@ -123,15 +142,7 @@ impl Node {
         first_request: u64,
         users: KnownUsers,
     ) -> Arc<Self> {
-        debug_assert!(!matches!(peers.origin_state(), OriginState::Undecided(_)));
-        let setup = Setup {
-            options,
-            replica,
-            consensus,
-            peers,
-            stopping: Signal::new(),
-            metrics: Arc::default(),
-        };
+        let setup = Setup::new(options, replica, consensus, peers);
         let log = Arc::new(LeaderLog::new(&setup, first_request));
         let proposer = Arc::new(Proposer::new(&setup, log.clone()));
         let reads = Arc::new(Reads::new(&setup));

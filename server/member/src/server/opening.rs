@@ -74,15 +74,8 @@ pub(super) async fn open(
     } else if let Some(initial) = &initial {
         initial.admit(&peers, &admission).await?;
     }
-    let on_fatal = hooks.on_fatal.clone();
-    let log_failed = Arc::new(move |error: &StorageError| on_fatal(error.to_string()));
-    let opening = Opening {
-        log: tuning.log.clone(),
-        values: tuning.values,
-        on_fatal: log_failed,
-        election_timeout: config.election_timeout,
-        is_forced: admission.is_forced(config.force_new_cluster).await,
-    };
+    let is_forced = admission.is_forced(config.force_new_cluster).await;
+    let opening = opening(config, tuning, hooks, is_forced);
     let storage = admission.open(&opening).await?;
     let open = Stage::Open(storage.values.clone());
     gates.peers.serve_meanwhile(peer_services.at(open));
@@ -108,4 +101,15 @@ pub(super) async fn open(
         election,
         peer_services,
     })
+}
+
+fn opening(config: &Config, tuning: &Tuning, hooks: &Hooks, is_forced: bool) -> Opening {
+    let on_fatal = hooks.on_fatal.clone();
+    Opening {
+        log: tuning.log.clone(),
+        values: tuning.values,
+        on_fatal: Arc::new(move |error: &StorageError| on_fatal(error.to_string())),
+        election_timeout: config.election_timeout,
+        is_forced,
+    }
 }
