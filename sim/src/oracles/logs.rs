@@ -489,3 +489,26 @@ fn enables_auth(what: &What) -> bool {
         } | What::Inherits(AuthRequest::Enable)
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    /// Otherwise only a rare seed would show that a module has moved.
+    #[test]
+    fn each_expected_message_is_of_a_module_that_exists() {
+        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../server");
+        for Expected { target, .. } in EXPECTED {
+            let path = target.strip_prefix("quorate_").unwrap();
+            let (name, module) = path.split_once("::").unwrap_or((path, "lib"));
+            let module = server
+                .join(name)
+                .join("src")
+                .join(module.replace("::", "/"));
+            let files = [module.with_extension("rs"), module.join("mod.rs")];
+            assert!(files.iter().any(|it| it.exists()), "{target}");
+        }
+    }
+}
