@@ -40,7 +40,13 @@ this test needs a build with `--cfg madsim`. Add this to .cargo/config.toml, and
 RUSTFLAGS:
 
 [alias]
-simulate = \"test --release --target-dir target/sim --config build.rustflags=['--cfg','madsim']\"
+simulate = \"test --profile simulate --target-dir target/sim --config build.rustflags=['--cfg','madsim']\"
+
+[profile.simulate]
+inherits = \"release\"
+debug-assertions = true
+overflow-checks = true
+package.\"*\" = { debug-assertions = false, overflow-checks = false }
 
 To leave the test out of other builds, mark it with #[cfg_attr(not(madsim), ignore)].";
 
