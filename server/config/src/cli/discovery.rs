@@ -29,7 +29,7 @@ pub struct DiscoveryFlags {
     /// Time limit for requests to --discovery-endpoints; they are repeated
     #[arg(long, value_name = "TIME", help_heading = CLUSTERING, default_value = "5s")]
     pub discovery_request_timeout: GoDuration,
-    /// Idle time before --discovery-endpoints are pinged; at least 10s
+    /// Idle time before --discovery-endpoints are pinged; a time below 10s counts as 10s
     #[arg(long, value_name = "TIME", help_heading = CLUSTERING, default_value = "2s")]
     pub discovery_keepalive_time: GoDuration,
     /// Time to wait for the response to a ping
