@@ -96,8 +96,8 @@ impl Admission {
         peers: Arc<Peers>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            member_id: MemberId(attributes.member_id),
-            directory_id: DirectoryId(attributes.instance),
+            member_id: directory.identity().owner.member_id,
+            directory_id: directory.identity().directory_id,
             is_member: directory.identity().is_member,
             directory: Mutex::new(directory),
             introduction: peer::IntroduceRequest {

@@ -6,7 +6,6 @@ use quorate_admission::{Admission, PendingPeers};
 use quorate_auth::Auth;
 use quorate_config::Config;
 use quorate_core::command::MemberAttributes;
-use quorate_ids::DirectoryId;
 use quorate_net::url::ListenAddr;
 use quorate_node::Node;
 use quorate_replication::raft::Consensus;
@@ -133,7 +132,7 @@ async fn start_member(
         options: node_options(config, &tuning, &opened.identity.owner),
         state: opened.state,
         cluster: opened.cluster,
-        directory_id: DirectoryId(attributes.instance),
+        directory_id: opened.identity.directory_id,
         peers: opened.peers,
         auth,
         certificates: certificates.ports(),

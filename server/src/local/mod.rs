@@ -33,6 +33,7 @@ use std::{
 };
 
 use quorate_client::{CallOptions, Client};
+use quorate_core::members::majority;
 use quorate_net::ChannelOptions;
 use quorate_runtime::clock;
 use tempfile::TempDir;
@@ -157,7 +158,7 @@ impl LocalCluster {
             let connected: Vec<_> = connected
                 .filter_map(|(number, it)| Some((number, it.serving()?)))
                 .collect();
-            if 2 * connected.len() <= self.members.len() || clock::now() >= deadline {
+            if connected.len() < majority(self.members.len()) || clock::now() >= deadline {
                 return Err(Error::NoLeader);
             }
             let leads = |id| {

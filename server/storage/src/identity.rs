@@ -147,7 +147,7 @@ impl Identity {
         found.map(|found| found.check_not_refused(disk)).transpose()
     }
 
-    /// Claims the directory for `owner` with this directory ID number. An existing identity is kept if
+    /// Claims the directory for `owner` with this directory ID. An existing identity is kept if
     /// it is that of `owner` or of a member that has joined its cluster; otherwise it is replaced.
     /// Fails if the directory was refused. Durable on return.
     pub(super) async fn claim(

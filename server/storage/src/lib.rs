@@ -98,7 +98,7 @@ impl Directory {
         Box::pin(async move { Identity::load(&offloaded(&disk)?).await })
     }
 
-    /// Returns the directory ID number of a directory that was claimed.
+    /// Returns the ID of a directory that was claimed.
     pub fn directory_id(
         disk: Arc<dyn Disk>,
     ) -> BoxFuture<'static, Result<Option<DirectoryId>, StorageError>> {
@@ -130,7 +130,7 @@ impl Directory {
         &self.identity
     }
 
-    /// Records the directory ID number of another founder's directory, unless one is recorded already.
+    /// Records the ID of another founder's directory, unless one is recorded already.
     /// Returns the recorded number. Durable on return.
     pub fn record_founder(
         &mut self,

@@ -88,10 +88,11 @@ impl RaftService {
             let (verdict, log) = (&service.verdict, &service.log_store);
             verdict.check_leader(log, &request.vote, ids).ok()?;
             let leader = request.vote.leader_id;
-            let open = open.unwrap_or_else(|| service.contact.open(Term(leader.term)));
-            service.contact.heard(Term(leader.term));
+            let term = convert::term_of_vote(&request.vote);
+            let open = open.unwrap_or_else(|| service.contact.open(term));
+            service.contact.heard(term);
             let progress = Progress {
-                term: Term(leader.term),
+                term,
                 last: durable.as_ref().map(convert::log_position),
             };
             service.acknowledged.note(leader.voted_for, progress);

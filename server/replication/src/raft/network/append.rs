@@ -124,7 +124,7 @@ impl Unanswered {
     fn sent(&self, request: &Append, round: Round) {
         self.lock().push_back(Request {
             sent_at: clock::now(),
-            term: Term(request.vote.leader_id.term),
+            term: convert::term_of_vote(&request.vote),
             round,
             is_heartbeat: request.entries.is_empty(),
         });
