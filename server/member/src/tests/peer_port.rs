@@ -23,7 +23,7 @@ pub(super) async fn invalid_commands_are_not_written_to_the_log(member: Member) 
         let proposal = Proposal {
             request_id: 7,
             command: command.into(),
-            term: node.term(),
+            term: node.term().get(),
         };
         let answers = rpc.propose(stream::iter([proposal])).await;
         let answer = answers.expect("a stream").into_inner().message().await;
