@@ -88,7 +88,7 @@ fn a_browser_draws_the_pages_without_an_error() {
     assert_eq!(oracles::judge(&long(100)), []);
     let exists = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
     let Some(browser) = BROWSERS.iter().find(exists) else {
-        // The test harness captures the printing macros, and `ci/test` must see this line.
+        // Not `println!`: the test harness hides its output, and `ci/test` must see this line.
         let _ = io::stderr().write_all(b"\nskipped: the page of a report: no Chromium\n");
         return;
     };

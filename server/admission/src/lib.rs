@@ -24,8 +24,8 @@
 //!
 //! One case cannot be distinguished from a first start, as in etcd with
 //! `--initial-cluster-state=new`: a majority of members with empty directories that cannot reach
-//! any member with data. They found another lineage. If that majority is a single founder, it stops
-//! when it learns of the real cluster: see [`displaced`].
+//! any member with data. They create a second cluster. If that majority is a single founder, it
+//! stops when it learns of the real cluster: see [`displaced`].
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -88,7 +88,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Creates the admission of the member with these `attributes`, which include the directory ID of
+    /// Creates the admission of the member with these `attributes`, which include the ID of
     /// its data directory.
     pub fn new(
         directory: Directory,
@@ -145,8 +145,9 @@ impl Admission {
         self.peers.origin_state()
     }
 
-    /// Compares the origin state of a caller with that of this member. After an upgrade, only members of
-    /// this cluster may lack its origin, and only if their release is able to store it.
+    /// Decides whether a caller belongs to the same lineage as this member. A cluster of an earlier release
+    /// gets its origin in an upgrade. A caller that has no origin yet is then accepted only if it is or was
+    /// a member, or asks to be added, and if its release can store an origin.
     pub fn relation(&self, node: Option<&Arc<Node>>, claim: Claim) -> Relation {
         let own = self.origin_state();
         let caller = claim.origin_state.unwrap_or(OriginState::Missing);
@@ -251,8 +252,8 @@ struct Answer {
     /// Whether the peer has not received anything from a leader, so that its answer is not that of
     /// a cluster.
     is_founding: bool,
-    /// The recorded directory ID of the asking member, unless there is none, or it cannot be
-    /// determined.
+    /// The directory ID that the peer has recorded for the asking member. `None` if it has none, or cannot
+    /// tell.
     known_directory: Option<DirectoryId>,
     /// The progress that the asking member has acknowledged to the peer.
     acknowledged: Progress,

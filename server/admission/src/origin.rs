@@ -74,7 +74,7 @@ pub enum Relation {
     Stranger,
 }
 
-/// Compares the origin state of a caller with that of this member.
+/// Decides from their origins whether a caller and this member belong to the same lineage.
 pub fn judge(own: OriginState, caller: OriginState) -> Relation {
     use OriginState::{Known, Missing, Undecided};
     let nonce = match caller {

@@ -51,7 +51,8 @@ impl Admission {
     /// longer than `patience`; [`Self::keep_checking`] asks the remaining peers.
     ///
     /// # Errors
-    /// A peer has received more from this member, or has recorded another directory ID.
+    /// The data directory is an older copy: it lacks a vote or entries that this member has acknowledged to
+    /// a peer. Or a peer knows this member with another data directory.
     pub async fn check_return(
         &self,
         patience: Duration,

@@ -26,7 +26,7 @@ pub(super) struct Context {
 }
 
 /// The node behind a trait object. Otherwise rustc proves again for each handler that every part of the
-/// node may be shared between threads, which triples the time of this crate's type check.
+/// node may be shared between threads, which slows down this crate's type check.
 #[derive(Clone)]
 pub(super) struct SharedNode(Arc<dyn Borrow<Arc<Node>> + Send + Sync>);
 

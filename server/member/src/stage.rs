@@ -7,7 +7,7 @@ use quorate_node::Node;
 use quorate_storage::Values;
 use tonic::Status;
 
-/// What a member has for the calls of other members.
+/// What a member can use so far to answer other members.
 #[derive(Clone)]
 pub(crate) enum Stage {
     /// It has only its identity.

@@ -200,7 +200,7 @@ pub(super) fn monitoring_services(metrics: Arc<Metrics>) -> Services {
     Services::new(Arc::default(), http::monitoring_pages(metrics))
 }
 
-/// What the services of the peer port are made of, besides the stage.
+/// Creates the services of the peer port for each stage of the start.
 pub(super) struct PeerServices {
     pub(super) identity: Identity,
     /// The log of etcd that this member reports.

@@ -67,7 +67,7 @@ async fn connects_although_the_first_address_does_not_answer() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let good = listener.local_addr().expect("it is bound");
     let Ok(_dead) = dead_port(good.port()).await else {
-        // The test harness captures the printing macros, and `ci/test` must see this line.
+        // Not `println!`: the test harness hides its output, and `ci/test` must see this line.
         let line = "\nskipped: a dead first address: IPv6 is missing, or the port is in use\n";
         let _ = io::Write::write_all(&mut io::stderr(), line.as_bytes());
         return;
