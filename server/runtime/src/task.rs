@@ -2,7 +2,7 @@
 //! blocking work has separate threads. In the simulator, everything is a task of a single
 //! deterministic scheduler.
 
-use std::{fmt, future::Future, io, num::NonZeroUsize, time::Duration};
+use std::{fmt, future::Future, io, num::NonZeroUsize, pin::Pin, time::Duration};
 
 pub use tokio::task::JoinHandle;
 
@@ -37,6 +37,8 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    // Boxed, so that the executor is compiled once for each type of output, and not for each future.
+    let future: Pin<Box<dyn Future<Output = F::Output> + Send>> = Box::pin(future);
     spawn_for_request(Vital::new(future))
 }
 

@@ -75,6 +75,9 @@ mod sim {
             T: Future + OptionalSend + 'static,
             T::Output: OptionalSend + 'static,
         {
+            // Boxed for the same reason as in `quorate_runtime::task::spawn`.
+            let future: std::pin::Pin<Box<dyn Future<Output = T::Output> + Send>> =
+                Box::pin(future);
             madsim::task::spawn(future)
         }
 
