@@ -58,11 +58,14 @@ impl Injector {
     }
 
     /// Returns the members that cannot clear a NOSPACE alarm themselves: those that the plan loses at its
-    /// end, and those whose machines have failed with a raised alarm.
+    /// end, and those whose machines have failed with a raised alarm, unless they were removed. The leader
+    /// must clear those.
     pub fn lost_members(&self, plan: &Plan) -> Vec<u64> {
         let view = self.newest_server().map(|server| server.view());
         let has_alarm = |member: &Member| {
-            let mut alarms = view.iter().flat_map(|it| it.alarms());
+            let is_removed = |id| view.as_ref().is_some_and(|it| it.members().is_removed(id));
+            let alarms = view.iter().flat_map(|it| it.alarms());
+            let mut alarms = alarms.filter(|it| !is_removed(it.member_id));
             alarms
                 .any(|it| it.kind == AlarmKind::NoSpace && Some(it.member_id) == member.member_id())
         };
