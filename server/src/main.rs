@@ -19,7 +19,7 @@ use std::{
 
 use quorate_config::{
     Config, LogLevel,
-    cli::{self, ConfigCommand, Invocation, MemberCommand, Sources, Subcommand},
+    cli::{self, ConfigCommand, DoctorCommand, Invocation, MemberCommand, Sources, Subcommand},
     version,
 };
 
@@ -47,7 +47,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Config(command) => configuration(command),
         Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
         Subcommand::Dev(command) => finish(tools::run(dev::run(command))),
-        Subcommand::Doctor(command) => exit(tools::run(tools::doctor::run(*command))),
+        Subcommand::Doctor(command) => doctor(*command),
         Subcommand::Export(command) => exit(tools::run(tools::export::run(command))),
         Subcommand::Gateway(command) => {
             logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
@@ -119,6 +119,21 @@ fn log_start(config: &Config, warnings: &[String]) {
         data_dir = %config.data_dir.display(),
         "starting"
     );
+}
+
+fn doctor(mut command: DoctorCommand) -> ExitCode {
+    let Some(flags) = command.before_takeover.take() else {
+        return exit(tools::run(tools::doctor::run(command)));
+    };
+    let arguments = iter::once("quorate".into()).chain(flags);
+    let config = match with_sources(|sources| cli::parse::<OsString>(arguments, sources)) {
+        Ok(Invocation::Run { options, warnings }) => Config::new(*options)
+            .map(|it| (it, warnings))
+            .map_err(|it| it.to_string()),
+        Ok(Invocation::Print(text)) => return success(text),
+        Err(error) => Err(error.to_string()),
+    };
+    exit(tools::run(tools::doctor::before_takeover(command, config)))
 }
 
 /// Runs `quorate config show` or `quorate config check`.

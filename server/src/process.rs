@@ -26,7 +26,7 @@ use quorate_runtime::{
     task,
 };
 use quorate_storage::ValueOptions;
-use quorate_tools::StopSignals;
+use quorate_tools::{StopSignals, placement};
 use quorate_tools::{
     backup_store,
     tcp_proxy::{ProxyError, TcpProxy},
@@ -213,16 +213,25 @@ pub(crate) fn run_gateway(command: &GatewayCommand) -> Result<(), ProxyError> {
 pub(crate) fn compare(directories: &[PathBuf]) -> Result<String, StartError> {
     let runtime = task::main_thread().map_err(StartError::System)?;
     let compared = runtime.block_on(async {
-        let mut found = Vec::new();
+        let (mut found, mut without_data) = (Vec::new(), Vec::new());
         for directory in directories {
             // Opening it would create it.
             if !directory.is_dir() {
                 return Err(StartError::NoData(directory.clone()));
             }
             let disk = Arc::new(RealDisk::open(directory)?);
-            found.push(server::inspect(directory.clone(), disk).await?);
+            match server::inspect(directory.clone(), disk).await {
+                Err(no_data @ StartError::NoData(_)) => without_data.push(no_data),
+                inspected => found.push(inspected?),
+            }
         }
-        Ok(server::compare(&found))
+        if found.is_empty() && !without_data.is_empty() {
+            return Err(without_data.remove(0));
+        }
+        let notes = without_data.iter().map(|it| {
+            format!("\nNot compared: {it}. If it has that of etcd, `quorate export` reads it.\n")
+        });
+        Ok(server::compare(&found) + &notes.collect::<String>())
     });
     runtime.shutdown_background();
     compared
@@ -251,6 +260,7 @@ async fn run_member(
     let store = store.transpose().map_err(StartError::BackupStore)?;
     // This may have to wait for another process or for other members.
     let start = async {
+        placement::check_not_nested(config)?;
         let disk = Arc::new(open_disk(&config.data_dir).await?);
         server::start(config, disk, tuning, hooks).await
     };
@@ -262,6 +272,7 @@ async fn run_member(
         }
         started = start => started?,
     };
+    placement::mark_as_used(&config.data_dir);
     if let Some((backup, store)) = backup.zip(store) {
         server
             .schedule_backups(backup, store)

@@ -1,17 +1,22 @@
-//! A member without a lineage asks its peers until they admit or refuse it.
+//! Carries out the [application](quorate_founding::application) of a member that has never taken part.
 
 use std::time::Duration;
 
-use quorate_core::members::{Members, Role, majority};
-use quorate_ids::{DirectoryId, MemberId};
+use futures_util::future::join_all;
+use quorate_core::members::Members;
+use quorate_founding::{
+    Origin, OriginState,
+    application::{Application, Holding, Refusal, Step},
+    introduction::Answer,
+};
+use quorate_ids::MemberId;
+use quorate_proto::peer::{IntroduceRequest, StandingRequest};
 use quorate_runtime::clock;
-use quorate_storage::{InitialData, Origin, OriginState};
+use tonic::Status;
 
 use super::{
-    ANSWER_TIMEOUT, Admission, AdmissionError, Answer,
-    decision::{Decision, NO_LEADER, decide},
-    origin::{self, OTHERS_DIFFER},
-    random_nonce,
+    ANSWER_TIMEOUT, Admission, AdmissionError, OTHER_CLUSTER, random_nonce, runs_etcd_with_data,
+    status::{READING, status_from_wire},
 };
 
 /// Pause between two rounds of requests to the peers.
@@ -27,134 +32,76 @@ const USUAL_ATTEMPTS_MAX: u32 = 5;
 /// Reason for waiting after that.
 const NO_AGREEMENT: &str = "the founders have not agreed on the origin of the cluster yet";
 
-/// What stays the same in all rounds.
-struct Application {
-    directory_id: DirectoryId,
-    /// The other voters, if this member is a voter. Otherwise it has never voted, and the replicated
-    /// state alone knows its directory ID, so that one answer of the cluster is enough.
-    voters: Vec<MemberId>,
-    may_found: bool,
-}
-
-impl Application {
-    /// Returns the decision, and the origin state that the member gets if it is admitted.
-    fn decide(&self, own: OriginState, all: &[Answer]) -> (Decision, OriginState, Vec<Answer>) {
-        let (origin_state, mut answers) = match origin::select(own, self.directory_id, all) {
-            Ok(selected) => selected,
-            Err(reason) => return (Decision::Wait(reason), own, Vec::new()),
-        };
-        let has_others = answers.len() < all.len();
-        if !self.voters.is_empty() {
-            // A member without a vote can refuse this one, but is no part of a majority.
-            let refuses = |it: &Answer| it.knows_another_than(self.directory_id);
-            answers.retain(|it| self.voters.contains(&it.peer_id) || refuses(it));
-        }
-        let decision = match decide(
-            self.directory_id,
-            self.voters.len(),
-            self.may_found,
-            &answers,
-        ) {
-            Decision::Wait(_) if has_others => Decision::Wait(OTHERS_DIFFER),
-            decision => decision,
-        };
-        (decision, origin_state, answers)
-    }
+/// How a member comes to its cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entrance {
+    /// It may form a new cluster.
+    Founding,
+    /// A running cluster has listed it.
+    Joining,
+    /// It has the data of etcd, and an origin.
+    TakingOver,
 }
 
 impl Admission {
     /// Waits until this member may take part in the cluster of these `members`, and returns its
-    /// origin state there. If `may_found` is true, they can form a new cluster.
+    /// origin state there.
     ///
     /// # Errors
     /// The member had another data directory, or was removed.
     pub async fn wait_for_admission(
         &self,
         members: &Members,
-        may_found: bool,
+        entrance: Entrance,
     ) -> Result<OriginState, AdmissionError> {
-        let own_id = self.member_id;
-        let votes = members
-            .get(own_id.get())
-            .is_some_and(|it| it.role == Role::Voter);
-        let application = Application {
-            directory_id: self.directory_id,
-            voters: members
-                .voters()
-                .map(MemberId)
-                .filter(|id| votes && *id != own_id)
-                .collect(),
-            may_found,
-        };
-        let asked = self.ask(&application).await;
+        let asked = self.ask(members, entrance).await;
         if let Err(refused) = &asked {
             self.remember(refused).await;
         }
         asked
     }
 
-    /// Makes one attempt to agree on a random nonce with a majority of the founders.
-    async fn draw_nonce(
+    async fn ask(
         &self,
-        data: InitialData,
-        others: &[MemberId],
-        founders_count: usize,
-        round: &mut u64,
-    ) -> Option<u64> {
-        let nonce = random_nonce().ok()?;
-        if founders_count == 1 {
-            return Some(nonce);
-        }
-        let is_majority = |ids: &[MemberId]| ids.len() >= majority(founders_count);
-        self.agree(data, nonce, others, is_majority, round).await
-    }
-
-    async fn ask(&self, application: &Application) -> Result<OriginState, AdmissionError> {
-        let mut request = self.introduction.clone();
-        let (others, own) = (self.others(), self.peers.origin_state());
-        let (mut said, mut round, mut attempts) = ("", 0, 0);
+        members: &Members,
+        entrance: Entrance,
+    ) -> Result<OriginState, AdmissionError> {
+        let (member_id, own) = (self.member_id, self.origin_state());
+        let is_founder = entrance != Entrance::Joining;
+        let mut application =
+            Application::new(member_id, self.directory_id, own, members, is_founder);
+        let (mut said, mut round, mut attempts) = (String::new(), 0, 0);
         loop {
             let mut pause = ASK_INTERVAL;
-            let all = self.introduce(&others, &request, ANSWER_TIMEOUT).await;
+            let (answers, holdings) = self.ask_all(&application, members, entrance).await;
             self.check_not_removed()?;
-            let (decision, origin_state, answers) = application.decide(own, &all);
-            let reason = match decision {
-                Decision::Refused { peer_id } => {
-                    return Err(AdmissionError::Replaced {
-                        member_id: self.member_id,
-                        peer_id,
-                    });
-                }
-                Decision::LetIn => {
-                    let OriginState::Undecided(data) = origin_state else {
-                        return Ok(origin_state);
-                    };
-                    // Only founders that would refuse another directory of this member take part.
-                    let knowing = answers.iter().filter(|it| it.known_directory.is_some());
-                    let knowing: Vec<MemberId> = knowing.map(|answer| answer.peer_id).collect();
-                    attempts += 1;
+            let reason = match application.answered(&answers, &holdings) {
+                Step::AskAgain => continue,
+                Step::Wait(waiting) => waiting.to_string(),
+                Step::Admitted(origin_state) => return Ok(origin_state),
+                Step::Refused(refusal) => return Err(self.refused(refusal, members)),
+                Step::FoundAlone(data) => match random_nonce() {
+                    Ok(nonce) => return Ok(OriginState::Known(Origin { data, nonce })),
+                    Err(error) => error.to_string(),
+                },
+                Step::Agree(agreement) => {
                     let started = clock::now();
-                    let founders_count = application.voters.len() + 1;
-                    let agreed = self.draw_nonce(data, &knowing, founders_count, &mut round);
-                    let agreed = agreed.await;
+                    if let Ok(nonce) = random_nonce()
+                        && let Some(origin) = self.agree(agreement, nonce, &mut round).await
+                    {
+                        return Ok(origin);
+                    }
+                    attempts += 1;
                     // With slow disks, another founder's attempt takes as long as this one.
                     pause = pause.max(started.elapsed() * attempts.min(PAUSE_FACTOR_MAX));
-                    match agreed {
-                        Some(nonce) => return Ok(OriginState::Known(Origin { data, nonce })),
-                        None if attempts <= USUAL_ATTEMPTS_MAX => said,
-                        None => NO_AGREEMENT,
+                    match attempts <= USUAL_ATTEMPTS_MAX {
+                        true => said.clone(),
+                        false => NO_AGREEMENT.to_owned(),
                     }
                 }
-                Decision::Introduce if !request.note => {
-                    request.note = true;
-                    continue;
-                }
-                Decision::Introduce => NO_LEADER,
-                Decision::Wait(reason) => reason,
             };
-            request.note = false;
             if reason != said {
-                let (answered, of) = (all.len(), others.len());
+                let (answered, of) = (answers.len(), self.others().len());
                 tracing::warn!(
                     answered,
                     of,
@@ -164,6 +111,74 @@ impl Admission {
             }
             // With a random part, founders do not interrupt each other's attempts again and again.
             clock::sleep(with_jitter(pause)).await;
+        }
+    }
+
+    /// Makes one round of calls.
+    async fn ask_all(
+        &self,
+        application: &Application,
+        members: &Members,
+        entrance: Entrance,
+    ) -> (Vec<Answer>, Vec<(MemberId, Holding)>) {
+        let request = IntroduceRequest {
+            note: application.wants_note(),
+            has_etcd_data: entrance == Entrance::TakingOver,
+            ..self.introduction.clone()
+        };
+        let ask = async |peer_id| match self.introduce_to(peer_id, &request, ANSWER_TIMEOUT).await {
+            Some(Ok((answer, _))) => (Some(answer), None),
+            Some(Err(failure)) if application.needs_holdings() => {
+                let holding = self.holding(peer_id, &failure, members).await;
+                (None, holding.map(|it| (peer_id, it)))
+            }
+            Some(Err(_)) | None => (None, None),
+        };
+        let results = join_all(self.others().into_iter().map(ask)).await;
+        let answers = results.iter().filter_map(|it| it.0).collect();
+        (answers, results.iter().filter_map(|it| it.1).collect())
+    }
+
+    /// Asks a peer that has answered the introduction with this `failure`: as Quorate, and then as etcd.
+    async fn holding(
+        &self,
+        peer_id: MemberId,
+        failure: &Status,
+        members: &Members,
+    ) -> Option<Holding> {
+        let peer = self.peers.get(peer_id).filter(|it| !it.is_down())?;
+        let mut rpc = peer.takeover_rpc();
+        match clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {}))
+            .await
+            .ok()?
+        {
+            Ok(status) => {
+                let own = members.get(self.member_id.get())?;
+                status_from_wire(status.into_inner(), self.member_id)?
+                    .holding(self.cluster_id, &own.peer_urls)
+            }
+            Err(error) if error.message() == READING => Some(Holding::OtherData),
+            // A release without that call, whose list of members looks like that of etcd.
+            Err(_) if failure.message() == OTHER_CLUSTER => None,
+            Err(_) => {
+                let has_data = runs_etcd_with_data(&peer).await.ok()?;
+                has_data.then_some(Holding::EtcdData)
+            }
+        }
+    }
+
+    fn refused(&self, refusal: Refusal, members: &Members) -> AdmissionError {
+        let member_id = self.member_id;
+        match refusal {
+            Refusal::Replaced(peer_id) => AdmissionError::Replaced { member_id, peer_id },
+            Refusal::Bootstrapped(peer_id) => {
+                let peer_urls = members.get(peer_id.get()).map(|it| it.peer_urls.join(","));
+                let peer_urls = peer_urls.unwrap_or_default();
+                AdmissionError::Bootstrapped {
+                    member_id,
+                    peer_urls,
+                }
+            }
         }
     }
 }

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use quorate_config::ids;
+use quorate_founding::InitialData;
 use quorate_node::Node;
-use quorate_storage::{InitialData, Origin, OriginState};
 
 use super::{Admission, AdmissionError};
 
@@ -16,13 +16,7 @@ impl Admission {
     /// that has founded its cluster alone and empty, and is still alone, gives way. So neither a
     /// restored cluster nor one with several members is ever stopped by a stranger.
     pub fn notice_other_leader(&self, node: &Node) {
-        let began_empty = matches!(
-            self.peers.origin_state(),
-            OriginState::Known(Origin {
-                data: InitialData::Empty,
-                ..
-            })
-        );
+        let began_empty = self.origin_state().data() == Some(InitialData::Empty);
         let began_alone = node.cluster_id() == ids::cluster_id([node.member_id()]);
         if began_empty && began_alone && node.members().len() == 1 {
             self.displaced.raise();

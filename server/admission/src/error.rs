@@ -75,6 +75,19 @@ pub enum AdmissionError {
         /// The peer with the recorded directory ID.
         peer_id: MemberId,
     },
+    /// The data directory is empty, but the cluster exists in etcd.
+    #[error(
+        "member {member_id:x} has already been bootstrapped: its data directory is empty, but {peer_urls} has \
+         the data of etcd; give the --data-dir that etcd has used; if that is lost, take over the other \
+         members first, then empty this directory and use `quorate member replace`; for a new, empty cluster, \
+         stop that member and empty this directory"
+    )]
+    Bootstrapped {
+        /// The member that does not start.
+        member_id: MemberId,
+        /// The peer with the data.
+        peer_urls: String,
+    },
     /// The data directory is older than what the member has acknowledged.
     #[error(
         "the data directory of this member, {member_id:x}, is outdated or incomplete: it is at {}, \

@@ -6,27 +6,10 @@
 
 use std::io;
 
-use quorate_storage::{InitialData, Origin, OriginState, StorageError};
+use quorate_founding::lineage;
+use quorate_storage::StorageError;
 
 use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
-
-/// Returns the origin that follows `previous`. If the member has no others to remove, it keeps the
-/// predecessor that it has, whose members are still told that they were removed.
-///
-/// # Errors
-/// The system provides no random numbers.
-fn forced_origin(previous: OriginState, has_others: bool) -> io::Result<OriginState> {
-    let data = match previous {
-        OriginState::Known(Origin {
-            data: data @ InitialData::Forced(_),
-            ..
-        }) if !has_others => data,
-        OriginState::Known(origin) => InitialData::Forced(origin.nonce),
-        OriginState::Undecided(_) | OriginState::Missing => InitialData::Forced(0),
-    };
-    let nonce = random_nonce()?;
-    Ok(OriginState::Known(Origin { data, nonce }))
-}
 
 impl Admission {
     /// Whether the flag has an effect at this start. A start without it gives it its effect back, even if
@@ -61,7 +44,7 @@ impl Admission {
         let answers = self.introduce(&others, introduction, ANSWER_TIMEOUT).await;
         self.check_not_removed()?;
         match answers.first() {
-            Some(answer) => Err(AdmissionError::OthersAreRunning {
+            Some((answer, _)) => Err(AdmissionError::OthersAreRunning {
                 peer_id: answer.peer_id,
             }),
             None => Ok(true),
@@ -75,7 +58,7 @@ impl Admission {
     pub async fn leave_lineage(&self, has_others: bool) -> io::Result<()> {
         let mut directory = self.directory.lock().await;
         if !directory.identity().is_forcing {
-            let origin = forced_origin(self.origin_state(), has_others)?;
+            let origin = lineage::forced(self.origin_state(), has_others, random_nonce()?);
             let stored = directory.begin_forcing(origin).await;
             stored.map_err(io::Error::other)?;
             self.peers.set_origin_state(origin);

@@ -1,66 +1,62 @@
-//! Decides whether a member may take part in its cluster with its data directory.
+//! Lets a member take part in its cluster with its data directory, or keeps it out.
 //!
 //! A member that has voted or acknowledged entries must not come back without this data: it could
 //! vote twice, and entries that were stored by a majority would have fewer copies. So at each
-//! start, a member introduces itself to its peers before it votes, appends or serves. A member with
-//! data asks whether its data is complete: see [`restart_check`]. A member with an empty directory
-//! must be admitted ([`application`]), and so must a restored one. All of this happens within one
-//! lineage: [`origin`] keeps members of different ones apart. A member whose log is damaged first gets
-//! back what it has acknowledged: see [`repair`]. One whose data contradicts that of its cluster stays out:
-//! see [`diverged`].
+//! start, a member introduces itself to its peers before it votes, appends or serves.
 //!
-//! Each data directory has a random number, its *directory ID*. A member takes part only after its
-//! directory ID has been recorded where every later directory of the same member will be compared with
-//! it:
-//!
-//! * If the cluster has or had a leader: in the replicated state.
-//! * Otherwise: in the identity files of enough founders that they and this member are a majority.
-//!
-//! Only the first directory ID of a member is accepted. Before a new one is recorded, enough peers have
-//! to answer that at least one of them would know an earlier directory ID: more than half of the other
-//! voters, or a majority of the founders. If one of them knows an earlier directory ID, the member is refused.
-//! This is recorded in its directory, so it stays refused even if that peer is unreachable,
-//! restarted or no longer the leader at the next start.
-//!
-//! One case cannot be distinguished from a first start, as in etcd with
-//! `--initial-cluster-state=new`: a majority of members with empty directories that cannot reach
-//! any member with data. They create a second cluster. If that majority is a single founder, it
-//! stops when it learns of the real cluster: see [`displaced`].
+//! * A member that has never taken part must be admitted. [`quorate_founding`] decides that; this crate makes
+//!   the calls, and stores the results.
+//! * A member with data asks whether its data is complete: see [`restart_check`].
+//! * A member whose log is damaged first gets back what it has acknowledged: see [`repair`].
+//! * One whose data contradicts that of its cluster stays out ([`diverged`]), and so does a single founder
+//!   that has begun a second cluster ([`displaced`]).
 
-use std::{io, sync::Arc, time::Duration};
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use futures_util::future::join_all;
 use quorate_core::{command::MemberAttributes, members::Members, probe};
-use quorate_ids::{DirectoryId, MemberId, Term};
+use quorate_founding::{
+    InitialData, Origin, OriginState,
+    introduction::Answer,
+    lineage::{self, Relation},
+    takeover::Mark,
+};
+use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_node::Node;
 use quorate_proto::peer;
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
-use quorate_storage::{
-    Directory, InitialData, LogPosition, Origin, OriginState, Progress, StateFiles, StorageError,
-    ValueOptions,
-};
+use quorate_storage::{Directory, LogPosition, Progress, StateFiles, StorageError, ValueOptions};
 use tokio::sync::Mutex;
+use tonic::Status;
 
 mod agreement;
 mod answers;
 mod application;
 mod contacts;
-mod decision;
 mod displaced;
 mod diverged;
 mod error;
+mod etcd_peer;
 mod forced;
-mod origin;
 mod repair;
 mod restart_check;
+mod status;
 
-pub use application::with_jitter;
+pub use application::{Entrance, with_jitter};
 pub use contacts::{Contacts, OTHER_CLUSTER, OTHER_ORIGIN};
 pub use error::AdmissionError;
-pub use origin::{Relation, judge as judge_origin};
+pub use etcd_peer::{QUORATE_HEADER, runs_etcd_with_data};
 pub use repair::{OpenError, Opening};
 pub use restart_check::PendingPeers;
+pub use status::{READING, status_from_wire, status_to_wire};
 
 /// Message of the error for calls to a member that does not take part yet.
 pub const NOT_JOINED: &str = "this member has not joined the cluster yet";
@@ -73,6 +69,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Admits this member to the cluster, and answers the introductions of others.
 pub struct Admission {
+    cluster_id: ClusterId,
     member_id: MemberId,
     directory_id: DirectoryId,
     directory: Mutex<Directory>,
@@ -81,6 +78,8 @@ pub struct Admission {
     introduction: peer::IntroduceRequest,
     peers: Arc<Peers>,
     contacts: Contacts,
+    /// Whether a call has arrived since this was last cleared.
+    was_called: AtomicBool,
     /// Raised when the member has a node, and takes part.
     takes_part: Signal,
     /// Raised when this member has to give way to another cluster.
@@ -96,6 +95,7 @@ impl Admission {
         peers: Arc<Peers>,
     ) -> Arc<Self> {
         Arc::new(Self {
+            cluster_id: directory.identity().owner.cluster_id,
             member_id: directory.identity().owner.member_id,
             directory_id: directory.identity().directory_id,
             is_member: directory.identity().is_member,
@@ -106,9 +106,11 @@ impl Admission {
                 name: attributes.name.clone(),
                 client_urls: attributes.client_urls.clone(),
                 note: false,
+                has_etcd_data: false,
             },
             peers,
             contacts: Contacts::new(MemberId(attributes.member_id)),
+            was_called: AtomicBool::new(false),
             takes_part: Signal::new(),
             displaced: Signal::new(),
         })
@@ -136,7 +138,7 @@ impl Admission {
         task::spawn(self.clone().stop_diverged(node.clone(), on_fatal.clone()));
         task::spawn(self.clone().follow_upgrade(node.clone()));
         task::spawn(self.clone().keep_checking(unheard, node.clone(), on_fatal));
-        task::spawn(self.clone().notice_removal(node.clone()));
+        task::spawn(self.clone().ask_while_leaderless(node.clone()));
         task::spawn(self.clone().save_regularly(node));
     }
 
@@ -145,21 +147,13 @@ impl Admission {
         self.peers.origin_state()
     }
 
-    /// Decides whether a caller belongs to the same lineage as this member. A cluster of an earlier release
-    /// gets its origin in an upgrade. A caller that has no origin yet is then accepted only if it is or was
-    /// a member, or asks to be added, and if its release can store an origin.
+    /// Returns what a caller is to this member.
     pub fn relation(&self, node: Option<&Arc<Node>>, claim: Claim) -> Relation {
-        let own = self.origin_state();
-        let caller = claim.origin_state.unwrap_or(OriginState::Missing);
-        let relation = origin::judge(own, caller);
+        self.was_called.store(true, Relaxed);
+        let is_listed = || Self::may_know(node, claim);
+        let relation = lineage::judge_call(self.origin_state(), claim.origin_state, is_listed);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
-        let is_excused = || claim.origin_state.is_some() && Self::may_know(node, claim);
-        match (relation, own, caller) {
-            (Relation::Same, OriginState::Known(_), OriginState::Missing) if !is_excused() => {
-                Relation::Stranger
-            }
-            _ => relation,
-        }
+        relation
     }
 
     /// Whether the caller can be a present or former member, or asks to be added.
@@ -177,6 +171,11 @@ impl Admission {
         directory.record_origin_state(origin_state).await?;
         self.peers.set_origin_state(origin_state);
         Ok(())
+    }
+
+    /// Stores the end of etcd's log that the cluster continues.
+    pub async fn record_chosen(&self, chosen: Mark) -> Result<(), StorageError> {
+        self.directory.lock().await.record_chosen(chosen).await
     }
 
     /// Stores the origin that a cluster of an earlier release gets with its new cluster version.
@@ -201,17 +200,54 @@ impl Admission {
         self.directory.lock().await.state_files(options).await
     }
 
-    /// Returns the answers that arrive within `patience`.
+    /// Returns the answers that arrive within `patience`, with what this member has acknowledged to each peer.
     async fn introduce(
         &self,
         others: &[MemberId],
         request: &peer::IntroduceRequest,
         patience: Duration,
-    ) -> Vec<Answer> {
+    ) -> Vec<(Answer, Progress)> {
         let asked = others
             .iter()
-            .map(|id| introduce(self, *id, request, patience));
-        join_all(asked).await.into_iter().flatten().collect()
+            .map(|id| self.introduce_to(*id, request, patience));
+        join_all(asked)
+            .await
+            .into_iter()
+            .flatten()
+            .flatten()
+            .collect()
+    }
+
+    /// Returns `None` if the peer is silent.
+    async fn introduce_to(
+        &self,
+        peer_id: MemberId,
+        request: &peer::IntroduceRequest,
+        patience: Duration,
+    ) -> Option<Result<(Answer, Progress), Status>> {
+        let mut rpc = self.peers.get(peer_id)?.rpc();
+        match clock::timeout(patience, rpc.introduce(request.clone()))
+            .await
+            .ok()?
+        {
+            Ok(response) => {
+                self.contacts.established(peer_id);
+                let response = response.into_inner();
+                let answer = Answer {
+                    peer_id,
+                    origin_state: response.origin.parse().ok()?,
+                    is_founding: response.is_founding,
+                    known_directory: DirectoryId::unless_zero(response.known_instance),
+                };
+                Some(Ok((answer, acknowledged(&response))))
+            }
+            Err(status) => {
+                self.peers.failed(&status);
+                self.contacts.failed(peer_id, status.message());
+                tracing::debug!(peer_id = peer_id.get(), %status, "cannot introduce this member to a peer");
+                Some(Err(status))
+            }
+        }
     }
 
     fn check_not_removed(&self) -> Result<(), AdmissionError> {
@@ -243,30 +279,6 @@ impl Admission {
     }
 }
 
-/// The answer of a peer to an introduction.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Answer {
-    peer_id: MemberId,
-    /// The origin of the peer's lineage.
-    origin_state: OriginState,
-    /// Whether the peer has not received anything from a leader, so that its answer is not that of
-    /// a cluster.
-    is_founding: bool,
-    /// The directory ID that the peer has recorded for the asking member. `None` if it has none, or cannot
-    /// tell.
-    known_directory: Option<DirectoryId>,
-    /// The progress that the asking member has acknowledged to the peer.
-    acknowledged: Progress,
-}
-
-impl Answer {
-    /// Whether the peer has recorded another directory of the asking member.
-    fn knows_another_than(&self, directory_id: DirectoryId) -> bool {
-        self.known_directory
-            .is_some_and(|known| known != directory_id)
-    }
-}
-
 /// Returns the progress that the asking member has acknowledged to the answering one.
 fn acknowledged(answer: &peer::IntroduceResponse) -> Progress {
     let last = answer.last_log_id.map(|last| LogPosition {
@@ -280,36 +292,4 @@ fn acknowledged(answer: &peer::IntroduceResponse) -> Progress {
 /// Returns the random part of a new origin.
 fn random_nonce() -> io::Result<u64> {
     Ok(getrandom::u64().map_err(io::Error::other)?.max(1))
-}
-
-async fn introduce(
-    admission: &Admission,
-    peer_id: MemberId,
-    request: &peer::IntroduceRequest,
-    patience: Duration,
-) -> Option<Answer> {
-    let Admission {
-        peers, contacts, ..
-    } = admission;
-    let mut rpc = peers.get(peer_id)?.rpc();
-    let answer = clock::timeout(patience, rpc.introduce(request.clone())).await;
-    match answer.ok()? {
-        Ok(answer) => {
-            contacts.established(peer_id);
-            let answer = answer.into_inner();
-            Some(Answer {
-                peer_id,
-                origin_state: answer.origin.parse().ok()?,
-                is_founding: answer.is_founding,
-                known_directory: DirectoryId::unless_zero(answer.known_instance),
-                acknowledged: acknowledged(&answer),
-            })
-        }
-        Err(status) => {
-            peers.failed(&status);
-            contacts.failed(peer_id, status.message());
-            tracing::debug!(peer_id = peer_id.get(), %status, "cannot introduce this member to a peer");
-            None
-        }
-    }
 }

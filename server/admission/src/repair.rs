@@ -121,8 +121,7 @@ impl Admission {
     async fn helpers(&self) -> Vec<PeerClient> {
         let directory = self.directory.lock().await;
         let urls = directory.identity().peers.values();
-        urls.map(|url| self.peers.dial("", std::slice::from_ref(url)))
-            .collect()
+        urls.map(|urls| self.peers.dial("", urls)).collect()
     }
 
     /// Returns an error if a log that could be opened has lost its end, and records that.
@@ -272,13 +271,12 @@ impl Admission {
     }
 }
 
-/// Returns a URL of each other member, if the cluster version allows repairs.
-fn peer_urls(state: &StateMachine, own_id: MemberId) -> Option<BTreeMap<MemberId, String>> {
+/// Returns the URLs of each other member, if the cluster version allows repairs.
+fn peer_urls(state: &StateMachine, own_id: MemberId) -> Option<BTreeMap<MemberId, Vec<String>>> {
     let others = state
         .members()
         .iter()
         .filter(|member| member.id != own_id.get());
-    let urls =
-        others.filter_map(|member| Some((MemberId(member.id), member.peer_urls.first()?.clone())));
+    let urls = others.map(|member| (MemberId(member.id), member.peer_urls.clone()));
     (state.cluster_version() >= Some(Version::LOG_REPAIR)).then(|| urls.collect())
 }

@@ -20,14 +20,18 @@
 //! older copy. A crashed peer loses what it has received since it last saved its information, up to
 //! [`SAVE_INTERVAL`]. An older copy of the only member of a cluster is not detected.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
+use quorate_founding::introduction::Answer;
 use quorate_ids::MemberId;
 use quorate_node::Node;
 use quorate_runtime::clock;
 use quorate_storage::Progress;
 
-use super::{Admission, AdmissionError, Answer};
+use super::{Admission, AdmissionError};
 
 /// Pause between two rounds of requests to peers that have not answered yet.
 const ASK_AGAIN_INTERVAL: Duration = Duration::from_millis(200);
@@ -38,6 +42,9 @@ const LATE_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How often a member without a leader asks whether it was removed.
 const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// After this many of those rounds with answers but without calls, it reports that it is unreachable.
+const ONE_WAY_ROUNDS_MAX: u64 = 5;
 
 /// How often the acknowledgements of other members are saved, if they have changed. Each time takes
 /// a few syncs.
@@ -86,13 +93,29 @@ impl Admission {
     }
 
     /// Asks the other members whether this one was removed while it has no leader. The answers to
-    /// votes tell this, too, but a learner does not ask for votes.
-    pub(super) async fn notice_removal(self: Arc<Self>, node: Arc<Node>) {
+    /// votes tell this, too, but a learner does not ask for votes. Also notices if they cannot call this one: with
+    /// a leader or without, they would.
+    pub(super) async fn ask_while_leaderless(self: Arc<Self>, node: Arc<Node>) {
+        let mut one_way_rounds = 0;
         while !node.is_stopping() {
             clock::sleep(LEADERLESS_INTERVAL).await;
-            if node.leader().is_none() {
-                self.introduce(&self.others(), &self.introduction, LATE_ANSWER_TIMEOUT)
-                    .await;
+            let is_answered = node.leader().is_none()
+                && !self
+                    .introduce(&self.others(), &self.introduction, LATE_ANSWER_TIMEOUT)
+                    .await
+                    .is_empty();
+            let was_called = self.was_called.swap(false, Relaxed);
+            one_way_rounds = if is_answered && !was_called {
+                one_way_rounds + 1
+            } else {
+                0
+            };
+            if self
+                .peers
+                .set_unreachable(one_way_rounds >= ONE_WAY_ROUNDS_MAX)
+                && let Some(advice) = self.peers.unreachability()
+            {
+                tracing::warn!("{advice}");
             }
         }
     }
@@ -129,8 +152,8 @@ impl Admission {
             self.remember(&removed).await;
             return Err(removed);
         }
-        for answer in &answers {
-            if let Err(refused) = self.judge(answer, progress()) {
+        for (answer, acknowledged) in &answers {
+            if let Err(refused) = self.judge(answer, *acknowledged, progress()) {
                 self.remember(&refused).await;
                 return Err(refused);
             }
@@ -139,17 +162,22 @@ impl Admission {
         Ok(())
     }
 
-    fn judge(&self, answer: &Answer, found: Progress) -> Result<(), AdmissionError> {
+    fn judge(
+        &self,
+        answer: &Answer,
+        acknowledged: Progress,
+        found: Progress,
+    ) -> Result<(), AdmissionError> {
         let (member_id, peer_id) = (self.member_id, answer.peer_id);
         if answer.knows_another_than(self.directory_id) {
             return Err(AdmissionError::Replaced { member_id, peer_id });
         }
-        if found < answer.acknowledged {
+        if found < acknowledged {
             return Err(AdmissionError::OutOfDate {
                 member_id,
                 peer_id,
                 found,
-                acknowledged: answer.acknowledged,
+                acknowledged,
             });
         }
         Ok(())

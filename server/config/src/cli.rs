@@ -83,6 +83,11 @@ pub struct Options {
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub take_over_etcd: bool,
+    /// Found an empty cluster in --data-dir although a subdirectory has the data of a member
+    #[arg(long, value_name = "BOOL", help_heading = MEMBER, default_value_t = false,
+          action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    pub allow_nested_data: bool,
     /// Directory with the log of etcd, which a takeover reads; Quorate's own log is in --data-dir
     #[arg(long, value_name = "DIR", help_heading = MEMBER)]
     pub wal_dir: Option<String>,
@@ -119,7 +124,7 @@ pub struct Options {
     #[arg(long, value_name = "ENTRIES", help_heading = MEMBER)]
     pub snapshot_count: Option<u64>,
 
-    /// URLs announced to other members [default: http://localhost:2380]
+    /// URLs announced to other members [default: http://localhost:2380, or the default route's address if --listen-peer-urls has 0.0.0.0]
     #[arg(long, value_name = "URLS", help_heading = CLUSTERING, value_parser = UrlList::parse)]
     pub initial_advertise_peer_urls: Option<UrlList>,
     /// All members at the first start, as NAME=URL,NAME=URL [default: only this member]
@@ -291,7 +296,7 @@ pub struct Options {
           alias = "experimental-distributed-tracing-sampling-rate")]
     pub distributed_tracing_sampling_rate: u32,
 
-    /// Feature gates of etcd, as NAME=BOOL,NAME=BOOL; only InitialCorruptCheck has an effect
+    /// Feature gates of etcd, as NAME=BOOL,NAME=BOOL; only InitialCorruptCheck and SetMemberLocalAddr have an effect
     #[arg(long, value_name = "GATES", help_heading = OTHER, default_value = "",
           hide_default_value = true, value_parser = feature_gates::check)]
     pub feature_gates: String,

@@ -1,6 +1,6 @@
 //! Configuration of a member, created from the command-line flags and validated as a whole.
 
-use std::{iter, path::PathBuf, time::Duration};
+use std::{iter, net::IpAddr, path::PathBuf, time::Duration};
 
 use http::uri::Authority;
 use quorate_auth::{AuthConfig, AuthConfigError};
@@ -57,12 +57,16 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// Whether the data of etcd in that directory is taken over.
     pub takes_over_etcd: bool,
+    /// Whether an empty cluster is founded there although a subdirectory has the data of a member.
+    pub allows_nested_data: bool,
     /// Where etcd has its log, unless this is empty.
     pub wal_dir: Option<PathBuf>,
     /// Listeners and TLS settings for clients.
     pub clients: PortConfig,
     /// Listeners and TLS settings for other members.
     pub peers: PortConfig,
+    /// The address from which other members are called, unless the system chooses it.
+    pub peer_local_addr: Option<IpAddr>,
     /// Additional listeners for metrics and health checks, with the TLS settings of `clients`.
     pub metrics: Vec<Listen>,
     /// URLs that are announced to clients.
@@ -249,7 +253,7 @@ impl Config {
         let traces = traces(&options)?;
         let corruption_check = CorruptionCheckConfig::new(&options);
         let urls = Urls::new(&options)?;
-        let data_dir = options.data_dir();
+        let (data_dir, mode) = (options.data_dir(), options.auto_compaction_mode);
         let initial = initial(&options, &urls)?;
         check_join(&options, &initial)?;
         let join = options.join.map(|urls| JoinConfig {
@@ -261,10 +265,12 @@ impl Config {
         Ok(Self {
             data_dir,
             takes_over_etcd: options.take_over_etcd,
+            allows_nested_data: options.allow_nested_data,
             wal_dir: options.wal_dir.map(PathBuf::from),
             name: options.name,
             clients: ports.clients,
             peers: ports.peers,
+            peer_local_addr: urls.peer_local_addr,
             metrics: ports.metrics,
             advertise_client_urls: urls.advertise_client,
             initial,
@@ -274,10 +280,7 @@ impl Config {
             snapshot_count: options.snapshot_count.filter(|entries| *entries > 0),
             catchup_entries: options.snapshot_catchup_entries,
             quota_bytes: quota_bytes(options.quota_backend_bytes),
-            retention: retention::retention(
-                options.auto_compaction_mode,
-                &options.auto_compaction_retention,
-            )?,
+            retention: retention::retention(mode, &options.auto_compaction_retention)?,
             max_request_bytes: options.max_request_bytes,
             max_txn_ops: options.max_txn_ops,
             max_txn_keys: options.max_txn_keys,

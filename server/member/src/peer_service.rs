@@ -8,8 +8,9 @@ use std::{
 };
 
 use futures_util::Stream;
-use quorate_admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN, Relation};
+use quorate_admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN};
 use quorate_core::{Version, kv::LeaseId};
+use quorate_founding::{InitialData, OriginState, lineage::Relation};
 use quorate_ids::ClusterId;
 use quorate_node::{Node, PeerCalls};
 use quorate_proto::{
@@ -22,7 +23,6 @@ use quorate_replication::{
     values,
 };
 use quorate_runtime::clock::{self, Instant};
-use quorate_storage::{InitialData, OriginState};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::stage::Stage;

@@ -33,10 +33,10 @@ pub use crate::metrics::Metrics;
 pub use error::StartError;
 pub use inspection::{Survivor, compare, inspect, is_same_lineage, stored_state};
 pub use options::{Hooks, Tuning};
-pub use quorate_admission::AdmissionError;
+pub use quorate_admission::{AdmissionError, runs_etcd_with_data};
 pub use restore::{RestoreError, RestoredMember};
 pub use salvage::{AnyValues, Losses, SalvageError, Salvaged, salvage};
-pub use takeover::TakeoverError;
+pub use takeover::{Preview, TakeoverError, load_credentials, preview};
 
 use crate::stage::Stage;
 use certificates::Certificates;
@@ -123,8 +123,8 @@ async fn start_member(
     let auth = Auth::new(&config.auth)?;
     let check_certificates = certificates.start_following();
 
-    let tls = certificates.peers.clone();
-    let opened = opening::open(config, disk, &tuning, &hooks, &mut gates, tls).await?;
+    let outgoing = certificates.outgoing(config);
+    let opened = opening::open(config, disk, &tuning, &hooks, &mut gates, outgoing).await?;
     let (admission, storage) = (opened.admission, opened.storage);
     let attributes = attributes(config, &opened.identity);
     let unheard = check_return(config, &admission, &storage).await?;
@@ -149,7 +149,8 @@ async fn start_member(
         task::spawn(election.hold(node.clone()));
     }
     admission.keep_repairable(&node, &storage.log);
-    let tidying = files::keep_in_order(opened.layout, node.clone(), on_fatal.clone());
+    let (layout, wal_dir) = (opened.layout, config.wal_dir.clone());
+    let tidying = files::keep_in_order(layout, wal_dir, node.clone(), on_fatal.clone());
     task::spawn(tidying);
 
     let end_streams = Signal::new();

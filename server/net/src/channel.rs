@@ -1,22 +1,27 @@
-//! The client side: one HTTP/2 connection to one address. It is dialed when it is first needed, and
+//! The client side: one HTTP/2 connection to one server. It is dialed when it is first needed, and
 //! again after it was lost.
 
 use std::{
     error::Error as _,
     fmt,
     future::Future,
-    io,
+    io, iter,
     pin::Pin,
-    sync::{Arc, Mutex, OnceLock},
+    sync::{
+        Arc, Mutex, OnceLock,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     task::{Context, Poll},
     time::Duration,
 };
 
+use bytes::Bytes;
+use futures_util::future::{join_all, select_ok};
 use http::{Request, Response, Uri, uri::Scheme};
 use http_body_util::BodyExt as _;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
-use quorate_runtime::{Signal, clock, task};
+use quorate_runtime::{BoxFuture, Signal, clock, task};
 use tonic::{Status, body::Body};
 use tower::Service;
 use tracing::{info, warn};
@@ -25,10 +30,15 @@ use super::{
     deadline,
     endpoint::Endpoint,
     hyper_rt::{Executor, Timer},
+    net, page,
+    transport::Transport,
 };
 
 /// Pause after the first failed dial. It doubles with each further failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
+
+/// How long each address of a server is dialed before the next one is dialed, too.
+const HEAD_START: Duration = Duration::from_millis(50);
 
 /// See [`ChannelOptions::stream_window_bytes`].
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
@@ -123,9 +133,20 @@ fn is_turned_away(error: &hyper::Error) -> bool {
 }
 
 struct Shared {
-    endpoint: Endpoint,
+    /// The addresses of the server; at least one.
+    endpoints: Vec<Endpoint>,
+    /// The one that is dialed first. It moves on when a call fails, because a proxy without a server behind it
+    /// accepts connections, too.
+    preferred: AtomicUsize,
     options: ChannelOptions,
     link: Mutex<Link>,
+}
+
+#[derive(Clone)]
+struct Connection {
+    sender: http2::SendRequest<Body>,
+    /// Position in [`Shared::endpoints`].
+    endpoint: usize,
 }
 
 /// State of the connection.
@@ -139,7 +160,7 @@ struct Shared {
 enum Link {
     Idle,
     Dialing(Arc<Dial>),
-    Up(http2::SendRequest<Body>),
+    Up(Connection),
     Down {
         error: Arc<str>,
         failures: u32,
@@ -153,79 +174,133 @@ struct Dial {
     /// Number of consecutive failures before this dial.
     failures: u32,
     done: Signal,
-    outcome: OnceLock<Result<http2::SendRequest<Body>, Arc<str>>>,
+    outcome: OnceLock<Result<Connection, Arc<str>>>,
 }
 
 impl Channel {
     /// A channel to `endpoint`. Dials on the first call.
     pub fn new(endpoint: impl Into<Endpoint>, options: ChannelOptions) -> Self {
+        Self::to_any(endpoint.into(), [], options)
+    }
+
+    /// A channel to a server with several addresses. Each dial takes the first one that answers.
+    pub fn to_any(
+        first: Endpoint,
+        others: impl IntoIterator<Item = Endpoint>,
+        options: ChannelOptions,
+    ) -> Self {
         Self(Arc::new(Shared {
-            endpoint: endpoint.into(),
+            endpoints: iter::once(first).chain(others).collect(),
+            preferred: AtomicUsize::new(0),
             options,
             link: Mutex::new(Link::Idle),
         }))
     }
 
-    /// Whether a new connection is refused. Does not use or change the connection of this channel.
+    /// Whether a new connection is refused at all addresses. Does not use or change the connection of this channel.
     pub async fn is_refused(&self) -> bool {
         let timeout = self.0.options.connect_timeout;
-        self.0.endpoint.is_closed(timeout).await
+        let closed = self.0.endpoints.iter().map(|it| it.is_closed(timeout));
+        join_all(closed)
+            .await
+            .into_iter()
+            .all(|is_closed| is_closed)
+    }
+
+    /// Whether the last dial has failed.
+    pub fn is_down(&self) -> bool {
+        matches!(*self.0.link(), Link::Down { .. })
+    }
+
+    /// Fetches a page of at most `bytes_max` with HTTP/1.1, on a connection of its own.
+    ///
+    /// # Errors
+    /// There is no connection, or no such page.
+    pub fn page<'a>(
+        &'a self,
+        path: &'a str,
+        bytes_max: usize,
+    ) -> BoxFuture<'a, io::Result<Response<Bytes>>> {
+        Box::pin(async move {
+            let (stream, endpoint) = self
+                .0
+                .connect()
+                .await
+                .map_err(|error| io::Error::other(&*error))?;
+            page::get(
+                stream,
+                &self.0.endpoints[endpoint].authority(),
+                path,
+                bytes_max,
+            )
+            .await
+        })
     }
 
     async fn call(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
-        *request.uri_mut() = self.0.absolute(request.uri())?;
         let mut resends = 0;
         loop {
-            let mut connection = self.0.connection().await?;
-            match connection.try_send_request(request).await {
+            let Connection {
+                mut sender,
+                endpoint: at,
+            } = self.0.connection().await?;
+            let endpoint = &self.0.endpoints[at];
+            *request.uri_mut() = absolute(endpoint, request.uri())?;
+            let sent = sender.try_send_request(request).await;
+            if sent.is_err() {
+                self.0.preferred.store(at + 1, Relaxed);
+            }
+            match sent {
                 Ok(response) => {
                     let shared = self.0;
-                    return Ok(response
-                        .map(|body| Body::new(body.map_err(move |error| shared.lost(&error)))));
+                    return Ok(response.map(|body| {
+                        Body::new(body.map_err(move |error| lost(&shared.endpoints[at], &error)))
+                    }));
                 }
                 Err(mut failed) => match failed.take_message() {
                     Some(unsent) if resends < RESENDS_MAX => {
                         request = unsent;
                         resends += 1;
                     }
-                    Some(_) => return Err(unsent(&self.0.no_connection(failed.error()))),
+                    Some(_) => return Err(unsent(&no_connection(endpoint, failed.error()))),
                     None if is_turned_away(failed.error()) => {
-                        return Err(unsent(
-                            &self.0.no_connection(&"the server is shutting down"),
-                        ));
+                        return Err(unsent(&no_connection(
+                            endpoint,
+                            &"the server is shutting down",
+                        )));
                     }
-                    None => return Err(self.0.lost(failed.error())),
+                    None => return Err(lost(endpoint, failed.error())),
                 },
             }
         }
     }
 }
 
+/// Completes the URI: HTTP/2 requires scheme and authority, but generated clients set only the
+/// path.
+fn absolute(endpoint: &Endpoint, uri: &Uri) -> Result<Uri, Status> {
+    let mut parts = uri.clone().into_parts();
+    parts.scheme = Some(match endpoint.tls {
+        Some(_) => Scheme::HTTPS,
+        None => Scheme::HTTP,
+    });
+    parts.authority = Some(endpoint.authority());
+    Uri::from_parts(parts).map_err(|error| Status::internal(error.to_string()))
+}
+
+/// The error of a call that was not sent.
+fn no_connection(endpoint: &Endpoint, reason: &dyn fmt::Display) -> String {
+    format!("cannot connect to {endpoint}: {reason}")
+}
+
+/// The error of a call that may or may not have been executed.
+fn lost(endpoint: &Endpoint, error: &hyper::Error) -> Status {
+    Status::unavailable(format!("connection to {endpoint} lost: {error}"))
+}
+
 impl Shared {
-    /// Completes the URI: HTTP/2 requires scheme and authority, but generated clients set only the
-    /// path.
-    fn absolute(&self, uri: &Uri) -> Result<Uri, Status> {
-        let mut parts = uri.clone().into_parts();
-        parts.scheme = Some(match self.endpoint.tls {
-            Some(_) => Scheme::HTTPS,
-            None => Scheme::HTTP,
-        });
-        parts.authority = Some(self.endpoint.authority());
-        Uri::from_parts(parts).map_err(|error| Status::internal(error.to_string()))
-    }
-
-    /// The error of a call that was not sent.
-    fn no_connection(&self, reason: &dyn fmt::Display) -> String {
-        format!("cannot connect to {}: {reason}", self.endpoint)
-    }
-
-    /// The error of a call that may or may not have been executed.
-    fn lost(&self, error: &hyper::Error) -> Status {
-        Status::unavailable(format!("connection to {} lost: {error}", self.endpoint))
-    }
-
     /// Returns the connection. Dials if there is none.
-    async fn connection(self: &Arc<Self>) -> Result<http2::SendRequest<Body>, Status> {
+    async fn connection(self: &Arc<Self>) -> Result<Connection, Status> {
         let dial = match self.look() {
             Look::Connected(connection) => return Ok(connection),
             Look::Failed(error) => return Err(unsent(&error)),
@@ -242,7 +317,7 @@ impl Shared {
     fn look(self: &Arc<Self>) -> Look {
         let mut link = self.link();
         let failures = match &*link {
-            Link::Up(connection) if !connection.is_closed() => {
+            Link::Up(connection) if !connection.sender.is_closed() => {
                 return Look::Connected(connection.clone());
             }
             Link::Dialing(dial) => return Look::Dialing(dial.clone()),
@@ -272,24 +347,41 @@ impl Shared {
         self.link.lock().expect("no panic while this lock is held")
     }
 
-    async fn dial(&self) -> Result<http2::SendRequest<Body>, Arc<str>> {
-        let timeout = self.options.connect_timeout;
-        let stream = match self.endpoint.connect(timeout).await {
-            Ok(stream) => TokioIo::new(stream),
-            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                return Err(self.no_connection(&NO_ANSWER).into());
+    /// Returns a stream, and the position of its endpoint. The error is that of the last one that has failed.
+    async fn connect(&self) -> Result<(Transport<net::Stream>, usize), Arc<str>> {
+        let preferred = self.preferred.load(Relaxed);
+        let connect = async |turn: usize| {
+            if turn > 0 {
+                let turn = u32::try_from(turn).unwrap_or(u32::MAX);
+                clock::sleep(HEAD_START.saturating_mul(turn)).await;
             }
-            Err(error) => return Err(self.no_connection(&error).into()),
+            let at = (preferred + turn) % self.endpoints.len();
+            let endpoint = &self.endpoints[at];
+            match endpoint.connect(self.options.connect_timeout).await {
+                Ok(stream) => Ok((stream, at)),
+                Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                    Err(no_connection(endpoint, &NO_ANSWER))
+                }
+                Err(error) => Err(no_connection(endpoint, &error)),
+            }
         };
-        let handshake = self.http_settings().handshake(stream);
-        match clock::timeout(timeout, handshake).await {
+        let dials: Vec<_> = (0..self.endpoints.len())
+            .map(|turn| Box::pin(connect(turn)))
+            .collect();
+        Ok(select_ok(dials).await?.0)
+    }
+
+    async fn dial(&self) -> Result<Connection, Arc<str>> {
+        let (stream, endpoint) = self.connect().await?;
+        let handshake = self.http_settings().handshake(TokioIo::new(stream));
+        match clock::timeout(self.options.connect_timeout, handshake).await {
             Ok(Ok((sender, connection))) => {
                 // Errors are reported by the calls on this connection.
                 task::spawn(async { drop(connection.await) });
-                Ok(sender)
+                Ok(Connection { sender, endpoint })
             }
-            Ok(Err(error)) => Err(self.no_connection(&error).into()),
-            Err(clock::Elapsed) => Err(self.no_connection(&NO_ANSWER).into()),
+            Ok(Err(error)) => Err(no_connection(&self.endpoints[endpoint], &error).into()),
+            Err(clock::Elapsed) => Err(no_connection(&self.endpoints[endpoint], &NO_ANSWER).into()),
         }
     }
 
@@ -309,7 +401,7 @@ impl Shared {
 }
 
 enum Look {
-    Connected(http2::SendRequest<Body>),
+    Connected(Connection),
     Dialing(Arc<Dial>),
     Failed(Arc<str>),
 }
@@ -340,15 +432,17 @@ impl Dialing {
     }
 
     /// Logs the first failure and the next success, not every attempt.
-    fn report(&self, outcome: &Result<http2::SendRequest<Body>, Arc<str>>) {
+    fn report(&self, outcome: &Result<Connection, Arc<str>>) {
         match (outcome, self.dial.failures) {
             (Err(error), 0) => warn!("{error}; retrying"),
-            (Ok(_), 1..) => info!(peer = %self.shared.endpoint, "reconnected"),
+            (Ok(connection), 1..) => {
+                info!(peer = %self.shared.endpoints[connection.endpoint], "reconnected")
+            }
             _ => {}
         }
     }
 
-    fn finish(&self, outcome: Result<http2::SendRequest<Body>, Arc<str>>, link: Link) {
+    fn finish(&self, outcome: Result<Connection, Arc<str>>, link: Link) {
         if self.dial.outcome.set(outcome).is_ok() {
             *self.shared.link() = link;
             self.dial.done.raise();

@@ -1,6 +1,12 @@
 //! The address of a server and how to connect to it.
 
-use std::{fmt, io, net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
 
 use http::uri::Authority;
 use quorate_runtime::clock;
@@ -23,6 +29,7 @@ const LOCALHOST: &str = "localhost";
 pub struct Endpoint {
     pub(super) address: Address,
     pub(super) tls: Option<Arc<Tls>>,
+    local_addr: Option<IpAddr>,
     refusals: Arc<Refusals>,
 }
 
@@ -67,8 +74,15 @@ impl Endpoint {
         Ok(Self {
             address,
             tls,
+            local_addr: None,
             refusals: Arc::default(),
         })
+    }
+
+    /// Connects from this address of the machine, instead of one that the system chooses.
+    #[must_use]
+    pub fn with_local_addr(self, local_addr: Option<IpAddr>) -> Self {
+        Self { local_addr, ..self }
     }
 
     /// The `:authority` of requests.
@@ -85,7 +99,7 @@ impl Endpoint {
     /// [`io::ErrorKind::TimedOut`], the system's error, or the reason why either side rejects the
     /// other's certificate.
     pub(super) async fn connect(&self, timeout: Duration) -> io::Result<Transport<net::Stream>> {
-        let stream = net::connect(&self.address, timeout).await?;
+        let stream = net::connect(&self.address, self.local_addr, timeout).await?;
         let Some(tls) = &self.tls else {
             return Ok(Transport::Plain(stream));
         };
@@ -111,7 +125,10 @@ impl Endpoint {
     /// Whether the host answers in time that nothing listens at this address.
     pub(super) async fn is_closed(&self, timeout: Duration) -> bool {
         use io::ErrorKind::{ConnectionRefused, NotFound};
-        match (net::connect(&self.address, timeout).await, &self.address) {
+        match (
+            net::connect(&self.address, self.local_addr, timeout).await,
+            &self.address,
+        ) {
             (Ok(_), _) => false,
             (Err(error), Address::Host(_)) => error.kind() == ConnectionRefused,
             (Err(error), Address::Unix(_)) => matches!(error.kind(), ConnectionRefused | NotFound),
@@ -139,6 +156,7 @@ impl From<Authority> for Endpoint {
         Self {
             address: Address::Host(authority),
             tls: None,
+            local_addr: None,
             refusals: Arc::default(),
         }
     }

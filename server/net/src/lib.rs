@@ -28,6 +28,7 @@ mod hyper_rt;
 #[cfg(madsim)]
 mod links;
 mod observer;
+mod page;
 mod peeked;
 mod ping_limiter;
 mod pings;

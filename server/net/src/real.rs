@@ -3,7 +3,7 @@
 use std::{
     error::Error,
     fs, io, iter,
-    net::{Ipv6Addr, SocketAddr},
+    net::{IpAddr, Ipv6Addr, SocketAddr},
     os::unix,
     path::Path,
     time::Duration,
@@ -187,9 +187,17 @@ impl Accepted {
 ///
 /// # Errors
 /// [`io::ErrorKind::TimedOut`], or the system's error for the last address or for the lookup.
-pub(super) async fn connect(address: &Address, timeout: Duration) -> io::Result<Stream> {
+pub(super) async fn connect(
+    address: &Address,
+    local_addr: Option<IpAddr>,
+    timeout: Duration,
+) -> io::Result<Stream> {
     match address {
-        Address::Host(authority) => connect_by(HttpConnector::new(), authority, timeout).await,
+        Address::Host(authority) => {
+            let mut connector = HttpConnector::new();
+            connector.set_local_address(local_addr);
+            connect_by(connector, authority, timeout).await
+        }
         Address::Unix(path) => UnixStream::connect(path).await.map(Socket::Unix),
     }
 }

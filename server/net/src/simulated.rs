@@ -115,7 +115,11 @@ impl Accepted {
 
 /// Connects to a host. Like a real dial, it retries while the link is cut. It is refused only if a
 /// packet arrives and there is no listener.
-pub(super) async fn connect(address: &Address, timeout: Duration) -> io::Result<Stream> {
+pub(super) async fn connect(
+    address: &Address,
+    _local_addr: Option<std::net::IpAddr>,
+    timeout: Duration,
+) -> io::Result<Stream> {
     let Address::Host(authority) = address else {
         return Err(io::ErrorKind::Unsupported.into());
     };

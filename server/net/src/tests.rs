@@ -75,7 +75,7 @@ fn channel(addr: SocketAddr) -> Channel {
 
 /// Opens a connection without HTTP.
 async fn connect(addr: SocketAddr) -> io::Result<net::Stream> {
-    net::connect(&Address::Host(authority(addr)), GRACE).await
+    net::connect(&Address::Host(authority(addr)), None, GRACE).await
 }
 
 fn authority(addr: SocketAddr) -> Authority {

@@ -31,6 +31,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_auth::Auth;
 use quorate_core::{Command, Response, StateMachine, View, auth::Author, kv::LeaseId};
+use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, Index, MemberId, Term};
 use quorate_replication::{
     peers::Peers,
@@ -39,7 +40,7 @@ use quorate_replication::{
 };
 use quorate_runtime::{Signal, task};
 use quorate_snapshot::ReadValue;
-use quorate_storage::{OriginState, Values};
+use quorate_storage::Values;
 use tokio::sync::OwnedSemaphorePermit;
 
 use self::{

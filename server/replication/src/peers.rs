@@ -5,18 +5,23 @@ mod metrics;
 
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard},
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
-use http::uri::Authority;
+use bytes::Bytes;
+use http::{Response, uri::Authority};
 use quorate_core::members::Members;
+use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::peer::{peer_client, takeover_client::TakeoverClient};
 use quorate_runtime::Signal;
-use quorate_storage::OriginState;
 use quorate_tls::Tls;
 use tonic::{Status, service::interceptor::InterceptedService};
 
@@ -45,12 +50,22 @@ pub struct Peers {
     clients: Mutex<BTreeMap<MemberId, PeerClient>>,
     metrics: PeersMetrics,
     removed: Signal,
+    is_unreachable: AtomicBool,
+}
+
+/// How a member connects to its peers.
+#[derive(Clone, Default)]
+pub struct Outgoing {
+    /// Needed for members with `https://` URLs.
+    pub tls: Option<Arc<Tls>>,
+    /// The address that connections come from, unless the system chooses it.
+    pub local_addr: Option<IpAddr>,
 }
 
 /// Creates clients for peers.
 pub struct Dialer {
     caller: Caller,
-    tls: Option<Arc<Tls>>,
+    outgoing: Outgoing,
     routes: Routes,
 }
 
@@ -74,16 +89,16 @@ impl Dialer {
     pub fn of_applicant(
         cluster_id: Option<ClusterId>,
         origin_state: OriginState,
-        tls: Option<Arc<Tls>>,
+        outgoing: Outgoing,
     ) -> Self {
-        Self::new(Caller::new(cluster_id, None, origin_state), tls)
+        Self::new(Caller::new(cluster_id, None, origin_state), outgoing)
     }
 
-    fn new(caller: Caller, tls: Option<Arc<Tls>>) -> Self {
+    fn new(caller: Caller, outgoing: Outgoing) -> Self {
         let routes = Routes::new();
         Self {
             caller,
-            tls,
+            outgoing,
             routes,
         }
     }
@@ -96,7 +111,7 @@ impl Dialer {
     fn dial_with(&self, name: &str, peer_urls: &[String], options: ChannelOptions) -> PeerClient {
         let channel = match peer_urls.iter().find_map(|url| self.routes.get(url)) {
             Some(addr) => Channel::new(*addr, options),
-            None => Channel::new(endpoint(peer_urls, self.tls.as_ref()), options),
+            None => self.outgoing.channel(peer_urls, options),
         };
         PeerClient {
             name: name.into(),
@@ -108,23 +123,23 @@ impl Dialer {
 }
 
 impl Peers {
-    /// Creates an empty set of clients for a member of this cluster. `tls` is needed for members
-    /// with `https://` URLs.
+    /// Creates an empty set of clients for a member of this cluster.
     pub fn new(
         cluster_id: ClusterId,
         member_id: MemberId,
         origin_state: OriginState,
-        tls: Option<Arc<Tls>>,
+        outgoing: Outgoing,
     ) -> Self {
         Self {
             member_id,
             dialer: Dialer::new(
                 Caller::new(Some(cluster_id), Some(member_id), origin_state),
-                tls,
+                outgoing,
             ),
             clients: Mutex::default(),
             metrics: PeersMetrics::default(),
             removed: Signal::new(),
+            is_unreachable: AtomicBool::new(false),
         }
     }
 
@@ -175,7 +190,7 @@ impl Peers {
             backoff_max: interval,
             ..channel_options()
         };
-        TakeoverRpc::new(self.dialer.dial_with("", peer_urls, options).service())
+        self.dialer.dial_with("", peer_urls, options).takeover_rpc()
     }
 
     /// Notices whether this member was removed. The `members` must be committed.
@@ -195,6 +210,24 @@ impl Peers {
         if status.message() == MEMBER_REMOVED {
             self.removed.raise();
         }
+    }
+
+    /// Records whether the others answer this member, but do not call it. Returns whether that has changed.
+    pub fn set_unreachable(&self, is_unreachable: bool) -> bool {
+        self.is_unreachable.swap(is_unreachable, Relaxed) != is_unreachable
+    }
+
+    /// Says what helps if they do not.
+    pub fn unreachability(&self) -> Option<String> {
+        let own = self
+            .get(self.member_id)
+            .filter(|_| self.is_unreachable.load(Relaxed))?;
+        Some(format!(
+            "other members answer, but none has reached this member at {}; open the way, or give it a URL that \
+             they can reach with `etcdctl member update {:x} --peer-urls=URL`",
+            own.peer_urls.join(","),
+            self.member_id
+        ))
     }
 
     /// The messages to and from the members.
@@ -226,18 +259,19 @@ impl Peers {
     }
 }
 
-/// Returns the address of the first valid URL of a member. All URLs were checked when the member
-/// was added.
-fn endpoint(peer_urls: &[String], tls: Option<&Arc<Tls>>) -> Endpoint {
-    let url = peer_urls.iter().find_map(|url| Url::parse(url).ok());
-    let endpoint = url.map(|url| Endpoint::of(&url, tls));
-    endpoint
-        .and_then(|endpoint| {
+impl Outgoing {
+    /// Returns a channel to any of the URLs of a member. All were checked when the member was added.
+    fn channel(&self, peer_urls: &[String], options: ChannelOptions) -> Channel {
+        let endpoint = |url: &String| {
+            let endpoint = Endpoint::of(&Url::parse(url).ok()?, self.tls.as_ref());
             let reported =
                 endpoint.inspect_err(|error| tracing::error!(%error, "cannot connect to a member"));
-            reported.ok()
-        })
-        .unwrap_or_else(|| Authority::from_static("invalid.peer.url:0").into())
+            Some(reported.ok()?.with_local_addr(self.local_addr))
+        };
+        let mut endpoints = peer_urls.iter().filter_map(endpoint);
+        let invalid = || Authority::from_static("invalid.peer.url:0").into();
+        Channel::to_any(endpoints.next().unwrap_or_else(invalid), endpoints, options)
+    }
 }
 
 fn channel_options() -> ChannelOptions {
@@ -256,6 +290,24 @@ impl PeerClient {
     /// Whether the host of the peer refuses a new connection.
     pub(crate) async fn is_refused(&self) -> bool {
         self.channel.is_refused().await
+    }
+
+    /// Whether the last attempt to connect has failed.
+    pub fn is_down(&self) -> bool {
+        self.channel.is_down()
+    }
+
+    /// Fetches a page of at most `bytes_max` with HTTP/1.1, which etcd's peer port needs.
+    ///
+    /// # Errors
+    /// There is no connection, or no such page.
+    pub async fn page(&self, path: &str, bytes_max: usize) -> io::Result<Response<Bytes>> {
+        self.channel.page(path, bytes_max).await
+    }
+
+    /// Returns a client for the takeover of etcd.
+    pub fn takeover_rpc(&self) -> TakeoverRpc {
+        TakeoverRpc::new(self.service())
     }
 
     fn service(&self) -> InterceptedService<Channel, Caller> {

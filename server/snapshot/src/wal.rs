@@ -240,6 +240,12 @@ impl Wal {
         self.last
     }
 
+    /// The term of the entry with this index, if the log has it.
+    pub fn term_at(&self, index: u64) -> Option<u64> {
+        let first = self.terms.iter().rfind(|first| first.index <= index)?;
+        (index <= self.last.index).then_some(first.term)
+    }
+
     /// The snapshots that the member has taken or received.
     pub fn snapshots(&self) -> &[WalPosition] {
         &self.snapshots

@@ -72,6 +72,20 @@ pub(super) async fn read_dispensable(
     }
 }
 
+/// Appends the line with the checksum to a text.
+pub(super) fn with_checksum(text: String) -> String {
+    let crc = crc32c::crc32c(text.as_bytes());
+    text + &format!("crc {crc:08x}\n")
+}
+
+/// Returns the lines between `title` and the checksum, if both are right.
+pub(super) fn checked_lines<'a>(content: &'a [u8], title: &str) -> Option<std::str::Lines<'a>> {
+    let text = str::from_utf8(content).ok()?;
+    let checked = &text[..text.rfind("crc ")?];
+    let lines = checked.strip_prefix(title)?.strip_prefix('\n')?.lines();
+    (with_checksum(checked.to_owned()) == text).then_some(lines)
+}
+
 /// Removes a file. A failure only wastes space, and the next start tries again.
 pub(super) async fn remove(disk: &dyn Disk, name: &str) {
     if let Err(error) = disk.remove(name).await

@@ -3,13 +3,13 @@
 use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
+use quorate_founding::{InitialData, OriginState, agreement::Acceptor};
 use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_runtime::disk::Disk;
 
 use super::{
     error::{Context, StorageError, check_format},
     file,
-    origin::{Acceptor, InitialData, OriginState},
 };
 
 /// A text file that operators can read.
@@ -92,9 +92,9 @@ pub struct Identity {
     pub is_displaced: bool,
     /// How the member has noticed that it has other data than its cluster. It has stopped for that reason.
     pub diverged: Option<String>,
-    /// One peer URL for each other member, so that a repair can reach them. Empty until the member
+    /// The peer URLs of each other member, so that a repair can reach them. Empty until the member
     /// keeps a second copy of its Raft vote.
-    pub peers: BTreeMap<MemberId, String>,
+    pub peers: BTreeMap<MemberId, Vec<String>>,
     /// The state of a repair that is not complete.
     pub repair: Option<Repair>,
 }
@@ -110,9 +110,15 @@ pub enum Repair {
 
 impl Identity {
     /// Sets the peers, except those that do not fit in the file.
-    pub(super) fn with_peers(self, peers: BTreeMap<MemberId, String>) -> Self {
-        let fits = |url: &str| url.len() <= PEER_URL_BYTES_MAX && !url.contains(char::is_control);
-        let peers = peers.into_iter().filter(|(_, url)| fits(url));
+    pub(super) fn with_peers(self, mut peers: BTreeMap<MemberId, Vec<String>>) -> Self {
+        let fits =
+            |url: &String| url.len() <= PEER_URL_BYTES_MAX && !url.contains(char::is_control);
+        let urls_max = (PEERS_MAX / peers.len().max(1)).max(1);
+        for urls in peers.values_mut() {
+            urls.retain(fits);
+            urls.truncate(urls_max);
+        }
+        let peers = peers.into_iter().filter(|(_, urls)| !urls.is_empty());
         let peers = peers.take(PEERS_MAX).collect();
         Self { peers, ..self }
     }
@@ -280,7 +286,11 @@ impl<'a> Lines<'a> {
                 ("peer", peer) => {
                     let (id, url) = peer.split_once(' ')?;
                     let id = u64::from_str_radix(id, 16).ok()?;
-                    identity.peers.insert(MemberId(id), url.to_owned());
+                    identity
+                        .peers
+                        .entry(MemberId(id))
+                        .or_default()
+                        .insert(0, url.to_owned());
                 }
                 ("diverged", cause) => identity.diverged = Some(cause.to_owned()),
                 ("refused", reason) => identity.refused = Some(reason.to_owned()),
@@ -334,8 +344,11 @@ impl fmt::Display for Identity {
         for (id, directory_id) in &self.founders {
             writeln!(out, "founder {id:016x} {directory_id:016x}")?;
         }
-        for (id, url) in &self.peers {
-            writeln!(out, "peer {id:016x} {url}")?;
+        for (id, urls) in &self.peers {
+            // Earlier releases keep only the last line, and dial only the first URL.
+            urls.iter()
+                .rev()
+                .try_for_each(|url| writeln!(out, "peer {id:016x} {url}"))?;
         }
         match self.repair {
             Some(Repair::Needed) => writeln!(out, "{DAMAGED}")?,

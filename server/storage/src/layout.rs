@@ -121,7 +121,7 @@ impl Layout {
     /// Runs blocking operations on another thread. They are completed even if the caller is dropped.
     async fn apart<T: Send + 'static>(
         self: &Arc<Self>,
-        work: fn(&Self) -> BoxFuture<'_, Result<T, StorageError>>,
+        work: impl FnOnce(&Self) -> BoxFuture<'_, Result<T, StorageError>> + Send + 'static,
     ) -> Result<T, StorageError> {
         let (layout, thread) = (self.clone(), offloaded(&self.root)?);
         let done = thread.run(|_| async move { work(&layout).await }).await;

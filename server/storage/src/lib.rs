@@ -9,6 +9,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use quorate_founding::{OriginState, agreement::Acceptor, takeover::Mark};
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_runtime::{
     BoxFuture,
@@ -21,13 +22,13 @@ mod agreement;
 mod background;
 mod ballast;
 mod checkpoint;
+mod chosen;
 mod error;
 mod file;
 mod identity;
 mod layout;
 mod log;
 mod metrics;
-mod origin;
 mod progress;
 mod read_ahead;
 mod repair;
@@ -56,7 +57,6 @@ pub use log::{
     Tolerance, TruncatedTail,
 };
 pub use metrics::SyncMetrics;
-pub use origin::{Acceptor, Ballot, InitialData, NotAnOrigin, Origin, OriginState};
 pub use progress::{Acknowledgements, Progress};
 pub use repair::DAMAGED_PREFIX;
 pub use space::Space;
@@ -69,6 +69,7 @@ pub struct Directory {
     disk: Arc<dyn Disk>,
     identity: Identity,
     acknowledged: Acknowledgements,
+    chosen: Option<Mark>,
 }
 
 impl Directory {
@@ -82,12 +83,7 @@ impl Directory {
             let Some(identity) = Identity::open_joined(&offloaded).await? else {
                 return Ok(None);
             };
-            let acknowledged = progress::load(&offloaded).await?;
-            Ok(Some(Self {
-                disk,
-                identity,
-                acknowledged,
-            }))
+            Self::load(disk, &offloaded, identity).await.map(Some)
         })
     }
 
@@ -117,11 +113,21 @@ impl Directory {
     ) -> BoxFuture<'_, Result<Self, StorageError>> {
         Box::pin(async move {
             let offloaded = offloaded(&disk)?;
-            Ok(Self {
-                identity: Identity::claim(&offloaded, owner, directory_id).await?,
-                acknowledged: progress::load(&offloaded).await?,
-                disk,
-            })
+            let identity = Identity::claim(&offloaded, owner, directory_id).await?;
+            Self::load(disk, &offloaded, identity).await
+        })
+    }
+
+    async fn load(
+        disk: Arc<dyn Disk>,
+        offloaded: &Offloaded,
+        identity: Identity,
+    ) -> Result<Self, StorageError> {
+        Ok(Self {
+            acknowledged: progress::load(offloaded).await?,
+            chosen: chosen::load(offloaded, &identity).await?,
+            disk,
+            identity,
         })
     }
 
@@ -234,6 +240,22 @@ impl Directory {
             diverged: Some(cause),
             ..self.identity.clone()
         }))
+    }
+
+    /// The end of etcd's log that the cluster has continued, if the member has stored it.
+    pub fn chosen(&self) -> Option<Mark> {
+        self.chosen
+    }
+
+    /// Stores it. Durable on return.
+    pub fn record_chosen(&mut self, chosen: Mark) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(async move {
+            if self.chosen != Some(chosen) {
+                chosen::save(&offloaded(&self.disk)?, chosen).await?;
+                self.chosen = Some(chosen);
+            }
+            Ok(())
+        })
     }
 
     /// The progress that other members had acknowledged to this one at the last save.
@@ -406,6 +428,7 @@ fn is_own_file(name: &str) -> bool {
     let small = [
         IDENTITY_FILE,
         progress::ACKNOWLEDGED_FILE,
+        chosen::CHOSEN_FILE,
         ballast::BALLAST_FILE,
         log::vote_copy::VOTE_FILE,
         log::synced::SYNCED_FILE,

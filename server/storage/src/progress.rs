@@ -66,18 +66,13 @@ fn encode(acknowledged: &Acknowledgements) -> String {
         }
         text.push('\n');
     }
-    let crc = crc32c::crc32c(text.as_bytes());
-    text + &format!("crc {crc:08x}\n")
+    file::with_checksum(text)
 }
 
 fn decode(content: &[u8]) -> Option<Acknowledgements> {
-    let text = str::from_utf8(content).ok()?;
-    let (checked, crc) = text.split_at(text.rfind("crc ")?);
-    if crc != format!("crc {:08x}\n", crc32c::crc32c(checked.as_bytes())) {
-        return None;
-    }
-    let lines = checked.strip_prefix(TITLE)?.strip_prefix('\n')?.lines();
-    lines.map(decode_line).collect()
+    file::checked_lines(content, TITLE)?
+        .map(decode_line)
+        .collect()
 }
 
 fn decode_line(line: &str) -> Option<(MemberId, Progress)> {

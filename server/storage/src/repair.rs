@@ -23,7 +23,7 @@ impl Directory {
     /// Durable on return.
     pub fn record_peers(
         &mut self,
-        peers: BTreeMap<MemberId, String>,
+        peers: BTreeMap<MemberId, Vec<String>>,
     ) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(self.identity.clone().with_peers(peers)))
     }

@@ -2,7 +2,10 @@
 
 use std::process::ExitCode;
 
-use quorate_config::cli::{DoctorCommand, Output};
+use quorate_config::{
+    Config,
+    cli::{DoctorCommand, Output},
+};
 use quorate_doctor::units::{bytes, counted};
 use quorate_net::GRPC_REFUSED;
 use quorate_proto::insight::{Finding, Member, OverviewResponse, finding::Severity};
@@ -18,6 +21,8 @@ use super::{
     text::{escape, table},
 };
 
+mod takeover;
+
 /// Runs `quorate doctor`.
 pub async fn run(command: DoctorCommand) -> Result<ExitCode> {
     let connection = Connection::new(&command.connection).await?;
@@ -28,6 +33,19 @@ pub async fn run(command: DoctorCommand) -> Result<ExitCode> {
         members: Vec::new(),
         findings: vec![not_examined(&status)],
     });
+    Ok(report(&command, &overview))
+}
+
+/// Runs `quorate doctor --before-takeover`. `config` is what the flags of etcd give, with warnings about them.
+pub async fn before_takeover(
+    command: DoctorCommand,
+    config: std::result::Result<(Config, Vec<String>), String>,
+) -> Result<ExitCode> {
+    let (members, findings) = (Vec::new(), takeover::examine(config).await);
+    Ok(report(&command, &OverviewResponse { members, findings }))
+}
+
+fn report(command: &DoctorCommand, overview: &OverviewResponse) -> ExitCode {
     let failing = if command.strict {
         Severity::Warning
     } else {
@@ -35,14 +53,14 @@ pub async fn run(command: DoctorCommand) -> Result<ExitCode> {
     };
     let is_ok = overview.findings.iter().all(|it| it.severity() < failing);
     match command.output {
-        Output::Text => print(&overview),
-        Output::Json => say(format!("{:#}", to_json(&overview, is_ok))),
+        Output::Text => print(overview),
+        Output::Json => say(format!("{:#}", to_json(overview, is_ok))),
     }
-    Ok(if is_ok {
+    if is_ok {
         ExitCode::SUCCESS
     } else {
         ExitCode::FAILURE
-    })
+    }
 }
 
 /// Scripts get this as a finding, too.

@@ -17,17 +17,15 @@ use std::{
 
 use quorate_config::cli::ExportCommand;
 use quorate_core::StateMachine;
+use quorate_founding::{
+    InitialData, OriginState,
+    takeover::{EtcdLog, Mark, winner},
+};
 use quorate_ids::{ClusterId, MemberId};
-use quorate_member::{
-    import::{EtcdLog, winner},
-    server::{AnyValues, StartError, is_same_lineage, stored_state},
-};
+use quorate_member::server::{AnyValues, StartError, Survivor, is_same_lineage, stored_state};
 use quorate_runtime::disk::{Overlay, RealDisk};
-use quorate_snapshot::{ReadValue, WalPosition};
-use quorate_storage::{
-    IDENTITY_FILE, InitialData, MEMBER_DIRECTORY, OriginState, Space, Unreadable, ValueOptions,
-    Values,
-};
+use quorate_snapshot::ReadValue;
+use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY, Space, Unreadable, ValueOptions, Values};
 
 use super::{Result, at, data_dir, etcd_dir, salvage, say, snapshot_file};
 
@@ -162,14 +160,7 @@ async fn read(directory: &Path, values: &AnyValues) -> Result<(MemberId, Stopped
     }
     match stored_state(directory.to_owned(), disk.clone(), &values.0).await {
         Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
-            let (term, index) = found
-                .last
-                .map_or((0, 0), |it| (it.term, it.entry_index().get()));
-            let log = EtcdLog {
-                last: WalPosition { term, index },
-                before: state.members().clone(),
-                after: state.members().clone(),
-            };
+            let log = log_of(&found, &state);
             let member = Stopped {
                 has_lost_end: found.has_lost_end,
                 has_diverged: found.has_diverged,
@@ -205,6 +196,23 @@ async fn read(directory: &Path, values: &AnyValues) -> Result<(MemberId, Stopped
     }
 }
 
+/// Describes the log of Quorate like one of etcd. `state` is that after all entries.
+fn log_of(found: &Survivor, state: &StateMachine) -> EtcdLog {
+    let (term, index) = found
+        .last
+        .map_or((0, 0), |it| (it.term, it.entry_index().get()));
+    EtcdLog {
+        last: Mark {
+            term,
+            index,
+            revision: found.revision,
+        },
+        committed: Mark::default(),
+        before: state.members().clone(),
+        after: state.members().clone(),
+    }
+}
+
 fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stopped>) -> Result {
     for (other_id, other) in others {
         if let Some(diverged) = [member, other].iter().find(|it| it.has_diverged) {
@@ -236,7 +244,8 @@ fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stoppe
 
 /// Returns the member with the most advanced log.
 fn choose(members: &BTreeMap<MemberId, Stopped>, allows_minority: bool) -> Result<MemberId> {
-    let rank = |(_, it): &(&MemberId, &Stopped)| (it.origin_state.is_some(), it.log.last);
+    let rank =
+        |(_, it): &(&MemberId, &Stopped)| (it.origin_state.is_some(), it.log.last.position());
     let (&id, newest) = members
         .iter()
         .max_by_key(rank)

@@ -11,6 +11,7 @@ mod examination;
 pub mod export;
 pub mod inspect;
 pub mod migrate;
+pub mod placement;
 mod progress;
 pub mod register;
 pub mod restore;

@@ -21,7 +21,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 45] = [
+const EXPECTED: [Expected; 46] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_member::peer_service",
@@ -93,6 +93,11 @@ const EXPECTED: [Expected; 45] = [
     warning(
         "quorate_replication::raft::reach",
         "the peer port of the leader cannot be reached",
+        Reason::Trouble,
+    ),
+    warning(
+        "quorate_admission::restart_check",
+        "other members answer, but none has reached",
         Reason::Trouble,
     ),
     warning(

@@ -34,7 +34,7 @@ const SUITES: &[(&str, &str)] = &[
         "-p quorate-member --lib permissions_match_the_table",
     ),
     ("memory", "-p quorate-node --lib memory::"),
-    ("takeover", "-p quorate-member --lib import::election::"),
+    ("founding", "-p quorate-founding --lib --tests"),
     ("unit tests", "-p quorate-core --lib --tests"),
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),
     ("layout", "-p quorate-storage --lib layout::"),

@@ -144,6 +144,9 @@ pub struct DoctorCommand {
     /// Do not compare the keys of the members, for which each reads all of them
     #[arg(long)]
     pub skip_hashes: bool,
+    /// Check whether the etcd on this machine could be taken over, and change nothing; all further arguments are its flags
+    #[arg(long, value_name = "FLAG", num_args = 0.., allow_hyphen_values = true)]
+    pub before_takeover: Option<Vec<std::ffi::OsString>>,
     /// The cluster
     #[command(flatten)]
     pub connection: ConnectionFlags,

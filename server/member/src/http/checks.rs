@@ -29,6 +29,8 @@ enum Check {
     Disk,
     /// Few values wait for their repair. This is listed only if it fails, too.
     Values,
+    /// Other members can call this one. This is listed only if it fails, too.
+    PeerPort,
 }
 
 /// A process that fails these checks should be restarted. A full disk or a lost leader is no reason
@@ -43,6 +45,7 @@ const READINESS: &[Check] = &[
     Check::NonLearner,
     Check::Disk,
     Check::Values,
+    Check::PeerPort,
 ];
 
 /// Adds both pages, and one below them for each of their checks.
@@ -77,7 +80,7 @@ async fn respond(
         let health = &node.metrics().health;
         health.checked(page, check.name(), result.is_ok());
         let line = match result {
-            Ok(()) if matches!(check, Check::Disk | Check::Values) => continue,
+            Ok(()) if matches!(check, Check::Disk | Check::Values | Check::PeerPort) => continue,
             Ok(()) => format!("[+]{} ok\n", check.name()),
             Err(reason) => {
                 has_failed = true;
@@ -105,6 +108,7 @@ impl Check {
             Self::NonLearner => "non_learner",
             Self::Disk => "disk",
             Self::Values => "values",
+            Self::PeerPort => "peer_port",
         }
     }
 
@@ -142,6 +146,7 @@ impl Check {
                 )),
                 false => Ok(()),
             },
+            Self::PeerPort => node.peers().unreachability().map_or(Ok(()), Err),
             Self::Disk if node.is_disk_full() => Err("the disk is full".to_owned()),
             Self::Disk => match node.consensus().disk_trouble() {
                 Some(trouble) => Err(trouble.to_string()),

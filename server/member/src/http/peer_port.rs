@@ -7,6 +7,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use http::{HeaderName, StatusCode, header};
+use quorate_admission::QUORATE_HEADER;
 use quorate_core::members::{Member, Members};
 use quorate_node::Node;
 use serde_json::{Value, json};
@@ -30,6 +31,7 @@ async fn members(stage: Arc<Stage>, _query: Option<String>) -> Response {
         let head = [
             (header::CONTENT_TYPE, "application/json".to_owned()),
             (CLUSTER_ID, format!("{:x}", node.cluster_id())),
+            (HeaderName::from_static(QUORATE_HEADER), "1".to_owned()),
         ];
         (head, render(&node.members())).into_response()
     })

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use quorate_founding::takeover::{EtcdLog, Mark};
 use quorate_ids::Term;
 use quorate_replication::raft::FOUNDING_TERM;
 use quorate_runtime::disk::{Disk, DiskFile};
@@ -16,7 +17,7 @@ use quorate_snapshot::{
 };
 use quorate_storage::{ETCD_WAL, EtcdFiles, lock_soon};
 
-use super::{EtcdLog, Imported, etcd_log::replay};
+use super::{Imported, etcd_log::replay};
 
 /// Why the directory cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -58,19 +59,32 @@ pub struct EtcdPaths {
     pub(super) snap: &'static str,
     pub(super) wal: &'static str,
     wal_dir: Option<String>,
+    is_locked: bool,
 }
 
 impl EtcdPaths {
     /// `wal_dir` is the value of `--wal-dir`.
     pub fn new(files: EtcdFiles, wal_dir: Option<&Path>) -> Self {
-        let wal_dir = wal_dir.filter(|it| !it.as_os_str().is_empty());
-        let absolute = wal_dir.map(|it| path::absolute(it).unwrap_or_else(|_| it.to_owned()));
         Self {
             snap: files.snap(),
             wal: ETCD_WAL,
-            wal_dir: absolute.map(|it| it.display().to_string()),
+            wal_dir: absolute_wal_dir(wal_dir),
+            is_locked: true,
         }
     }
+
+    /// Lets the files be read while etcd runs. The result is then only good for a look at the data.
+    pub(crate) fn without_lock(self) -> Self {
+        let is_locked = false;
+        Self { is_locked, ..self }
+    }
+}
+
+/// Returns the name that the value of `--wal-dir` has on any disk.
+pub(crate) fn absolute_wal_dir(wal_dir: Option<&Path>) -> Option<String> {
+    let wal_dir = wal_dir.filter(|it| !it.as_os_str().is_empty())?;
+    let absolute = path::absolute(wal_dir).unwrap_or_else(|_| wal_dir.to_owned());
+    Some(absolute.display().to_string())
 }
 
 /// The content of the directory, after all entries of its log.
@@ -115,7 +129,7 @@ impl EtcdDirectory {
             }
             opened => opened.map_err(at(disk, &name))?,
         };
-        if !lock_soon(&*file).await.map_err(at(disk, &name))? {
+        if paths.is_locked && !lock_soon(&*file).await.map_err(at(disk, &name))? {
             return Err(ReadError::InUse(disk.path("")));
         }
         // The list may have changed while etcd had the lock.
@@ -148,29 +162,33 @@ impl EtcdDirectory {
                 .map_err(at(disk, &received))?;
             source = file;
         }
-        let (log, has_v2_keys) = read_members(disk, paths, &database, &wal, learners_max).await?;
+        let (mut log, has_v2_keys) =
+            read_members(disk, paths, &database, &wal, learners_max).await?;
         let (owner, term) = (wal.owner(), wal.state().term.max(log.last.term));
         let is_restored = log.last.term == FOUNDING_TERM.get() && wal.snapshot_index() > 0;
         let entries = wal.into_entries(database.applied_index);
         let entries = entries.map_err(at(disk, ""))?;
         let data = Imported::take(&mut database, source);
-        let (data, is_corrupt) = replay(data, &database.alarms, &entries).map_err(at(disk, ""))?;
+        let replayed = replay(data, &database.alarms, &entries, log.committed.index);
+        let replayed = replayed.map_err(at(disk, ""))?;
+        log.last.revision = replayed.data.data.revision;
+        log.committed.revision = replayed.committed_revision;
         let segment = disk.open(last_segment, false).await;
         Ok(Some(Self {
             owner,
             term: Term(term),
             log,
             replayed: entries.len(),
-            data,
+            data: replayed.data,
             is_restored,
-            is_corrupt,
+            is_corrupt: replayed.is_corrupt,
             has_v2_keys,
             files: vec![file, segment.map_err(at(disk, last_segment))?],
         }))
     }
 }
 
-/// Returns the last position and the members of the log, and whether there are keys of the v2 API.
+/// Returns the log without its revisions, and whether there are keys of the v2 API.
 async fn read_members(
     disk: &dyn Disk,
     paths: &EtcdPaths,
@@ -212,13 +230,21 @@ async fn read_members(
             before = members.clone();
         }
     }
+    // A leader can apply an entry before its own log has it.
+    let last = if applied.index > wal.last().index {
+        applied
+    } else {
+        wal.last()
+    };
+    let committed_index = committed_index.min(last.index);
+    let mark = |term, index| Mark {
+        term,
+        index,
+        revision: 0,
+    };
     let log = EtcdLog {
-        // A leader can apply an entry before its own log has it.
-        last: if applied.index > wal.last().index {
-            applied
-        } else {
-            wal.last()
-        },
+        last: mark(last.term, last.index),
+        committed: mark(wal.term_at(committed_index).unwrap_or(0), committed_index),
         before: before.named(&database.members),
         after: members.named(&database.members),
     };

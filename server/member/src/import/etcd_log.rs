@@ -10,7 +10,7 @@ use quorate_core::{
     auth::{AuthRequest, Author, Credential},
     codec::DecodeError,
     kv::{KeyRange, LeaseId},
-    request::Op,
+    request::{Op, TxnRequest},
     values::NotLoaded,
 };
 use quorate_proto::{
@@ -47,7 +47,16 @@ pub(super) enum ReplayError {
 /// The effect of a request is not known.
 struct Unsupported;
 
-/// Returns the data of `database` after `entries`, and whether the alarm CORRUPT is raised then.
+/// The data after all entries.
+pub(super) struct Replayed {
+    pub(super) data: Imported,
+    /// The revision after the entries that are known to be committed.
+    pub(super) committed_revision: i64,
+    /// Whether the alarm CORRUPT is raised.
+    pub(super) is_corrupt: bool,
+}
+
+/// Applies `entries` to `database`.
 ///
 /// # Errors
 /// See [`ReplayError`].
@@ -55,27 +64,44 @@ pub(super) fn replay(
     database: Imported,
     alarms: &[AlarmMember],
     entries: &[WalEntry],
-) -> Result<(Imported, bool), ReplayError> {
-    let mut alarms = alarms.iter();
+    committed_index: u64,
+) -> Result<Replayed, ReplayError> {
+    let (mut alarms, mut committed_revision) = (alarms.iter(), database.data.revision);
     if entries.is_empty() {
-        return Ok((database, alarms.any(|it| it.alarm() == AlarmType::Corrupt)));
+        return Ok(Replayed {
+            data: database,
+            committed_revision,
+            is_corrupt: alarms.any(|it| it.alarm() == AlarmType::Corrupt),
+        });
     }
     let (mut state, mut values) = (database.data.finish(Vec::new())?, database.values);
     for command in alarms.filter_map(|it| alarm(AlarmAction::Activate, it.alarm(), it.member_id)) {
         apply(&mut state, &mut values, Author::Member, command)?;
     }
+    let mut has_regranted = false;
     for entry in entries.iter().filter(|entry| !entry.is_member_change) {
         match decode(&entry.data) {
             Ok(None) => {}
-            Ok(Some((author, command))) if !is_uncertain(&state, &author, &command) => {
+            Ok(Some((author, command)))
+                if !is_uncertain(&state, &author, &command)
+                    && !may_be_judged_otherwise(&state, &author, &command, has_regranted) =>
+            {
+                has_regranted |= is_regrant(&state, &command);
                 apply(&mut state, &mut values, author, command)?;
             }
             _ => return Err(ReplayError::Entry(entry.index)),
         }
+        if entry.index <= committed_index {
+            committed_revision = state.revision();
+        }
     }
     let is_corrupt = state.alarms().any(|it| it.kind == AlarmKind::Corrupt);
     let data = Import::of(&state);
-    Ok((Imported { data, values }, is_corrupt))
+    Ok(Replayed {
+        data: Imported { data, values },
+        committed_revision,
+        is_corrupt,
+    })
 }
 
 fn apply(
@@ -109,6 +135,51 @@ fn is_uncertain(state: &StateMachine, author: &Author, command: &Command) -> boo
         }
         (Err(_), _) => false,
     }
+}
+
+/// Whether etcd's rules for permissions may give another result than those here (docs/differences.md). They
+/// do for a range that ends before it begins, and after a role was granted a range that it had.
+fn may_be_judged_otherwise(
+    state: &StateMachine,
+    author: &Author,
+    command: &Command,
+    has_regranted: bool,
+) -> bool {
+    let needs_root = Command::Compact { revision: 0 };
+    let is_restricted =
+        matches!(author, Author::User { .. }) && state.authorize(author, &needs_root).is_err();
+    is_restricted
+        && match command {
+            Command::Txn(txn) => has_regranted || has_empty_range(txn),
+            Command::Put(_) | Command::DeleteRange(_) | Command::LeaseRevoke { .. } => {
+                has_regranted
+            }
+            _ => false,
+        }
+}
+
+fn has_empty_range(txn: &TxnRequest) -> bool {
+    let is_empty = |op: &Op| match op {
+        Op::Range(request) => request.range.is_empty(),
+        Op::DeleteRange(request) => request.range.is_empty(),
+        Op::Txn(nested) => has_empty_range(nested),
+        Op::Put(_) => false,
+    };
+    txn.compares.iter().any(|it| it.range.is_empty())
+        || txn.success.iter().chain(&txn.failure).any(is_empty)
+}
+
+/// Whether a command grants a role another permission for a range that it has.
+fn is_regrant(state: &StateMachine, command: &Command) -> bool {
+    let Command::Auth(request) = command else {
+        return false;
+    };
+    let AuthRequest::RoleGrantPermission { role, permission } = &**request else {
+        return false;
+    };
+    let granted = state.role_contents().filter(|(name, _)| name == role);
+    let mut granted = granted.flat_map(|(_, content)| content.permissions);
+    granted.any(|it| it.range == permission.range && it.kind != permission.kind)
 }
 
 /// Returns `None` for a request without an effect on the data.

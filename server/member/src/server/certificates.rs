@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use quorate_config::{Config, Listen, PortConfig};
 use quorate_net::{Listener, Security, url::ListenAddr};
+use quorate_replication::peers::Outgoing;
 use quorate_runtime::{clock, task};
 use quorate_tls::{Certificate, Tls, TlsError};
 use tokio::sync::Notify;
@@ -40,7 +41,7 @@ impl Bound {
 #[derive(Clone)]
 pub(super) struct Certificates {
     clients: Option<Arc<Tls>>,
-    pub(super) peers: Option<Arc<Tls>>,
+    peers: Option<Arc<Tls>>,
 }
 
 impl Certificates {
@@ -55,6 +56,14 @@ impl Certificates {
             clients: load(&config.clients)?,
             peers: load(&config.peers)?,
         })
+    }
+
+    /// How the member connects to its peers.
+    pub(super) fn outgoing(&self, config: &Config) -> Outgoing {
+        Outgoing {
+            tls: self.peers.clone(),
+            local_addr: config.peer_local_addr,
+        }
     }
 
     /// The configuration of each port with TLS.

@@ -36,6 +36,17 @@ pub enum StartError {
     /// The directory contains data of etcd that is not taken over.
     #[error(transparent)]
     Takeover(#[from] TakeoverError),
+    /// The directory is empty, but one next to it has the data of a member.
+    #[error(
+        "{given} has no data, but {found} has that of a member; give that as --data-dir; to found an empty \
+         cluster here, give --allow-nested-data"
+    )]
+    Nested {
+        /// The value of `--data-dir`.
+        given: PathBuf,
+        /// The directory with the data.
+        found: PathBuf,
+    },
     /// The location of backups cannot be used.
     #[error("--backup-to {0}")]
     BackupStore(io::Error),

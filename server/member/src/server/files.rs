@@ -1,11 +1,17 @@
 //! Changes of the data directory that have to wait for the cluster.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use quorate_core::Version;
 use quorate_node::Node;
 use quorate_runtime::clock;
 use quorate_storage::{Layout, StorageError};
+
+use crate::import::absolute_wal_dir;
 
 /// How often the state is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
@@ -17,13 +23,14 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// no member can return to an earlier release.
 pub(super) async fn keep_in_order(
     layout: Arc<Layout>,
+    wal_dir: Option<PathBuf>,
     node: Arc<Node>,
     on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 ) {
     while node.members().is_empty() && !node.is_stopping() {
         clock::sleep(CHECK_INTERVAL).await;
     }
-    if let Err(error) = retire_etcd_files(&layout).await {
+    if let Err(error) = retire_etcd_files(&layout, wal_dir.as_deref()).await {
         // The next start tries again.
         tracing::debug!(%error, "cannot rename the files of etcd");
     }
@@ -45,20 +52,28 @@ pub(super) async fn keep_in_order(
 }
 
 /// Gives up the files of etcd, if there are any and the member has a state. Returns whether it has.
-pub(super) async fn retire_etcd_files(layout: &Arc<Layout>) -> Result<bool, StorageError> {
+pub(super) async fn retire_etcd_files(
+    layout: &Arc<Layout>,
+    wal_dir: Option<&Path>,
+) -> Result<bool, StorageError> {
     let is_due = layout.etcd_files().await?.is_some() && layout.has_state().await?;
     if is_due {
-        give_up_etcd_files(layout).await?;
+        give_up_etcd_files(layout, wal_dir).await?;
     }
     Ok(is_due)
 }
 
 /// Sets the files of etcd aside for good.
-pub(super) async fn give_up_etcd_files(layout: &Arc<Layout>) -> Result<(), StorageError> {
+pub(super) async fn give_up_etcd_files(
+    layout: &Arc<Layout>,
+    wal_dir: Option<&Path>,
+) -> Result<(), StorageError> {
     layout.set_etcd_aside().await?;
-    let directory = layout.retire_etcd_files().await?;
+    let wal_dir = absolute_wal_dir(wal_dir);
+    let directory = layout.retire_etcd_files(wal_dir.clone()).await?;
     tracing::info!(
         directory,
+        wal_dir,
         "the files of etcd are no longer used, and can be removed"
     );
     Ok(())

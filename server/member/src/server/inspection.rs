@@ -3,13 +3,16 @@
 
 use std::{fmt::Write as _, path::PathBuf, sync::Arc};
 
-use quorate_admission::{Relation, judge_origin};
 use quorate_core::StateMachine;
+use quorate_founding::{
+    OriginState,
+    lineage::{self, Relation},
+};
 use quorate_ids::{ClusterId, Index, MemberId};
 use quorate_replication::raft::Consensus;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{
-    Directory, Layout, LogOptions, LogPosition, OriginState, StorageError, ValueOptions, Values,
+    Directory, Layout, LogOptions, LogPosition, StorageError, ValueOptions, Values,
 };
 
 use super::{StartError, recovery};
@@ -86,7 +89,7 @@ pub async fn stored_state(
 
 /// Whether members with these origin states have the same lineage, so that their logs can be compared.
 pub fn is_same_lineage(one: OriginState, other: OriginState) -> bool {
-    one == other || judge_origin(one, other) == Relation::Same
+    one == other || lineage::judge(one, other) == Relation::Same
 }
 
 /// Returns a table of members, and which one has the newest data.

@@ -1,21 +1,23 @@
 //! Finds the cluster that a new member joins (docs/etcd/membership.md §4).
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use quorate_admission::{Relation, judge_origin};
 use quorate_config::{InitialCluster, InitialMember, JoinConfig, ids};
 use quorate_core::{
     Error,
     members::{Member, MemberChange, MemberError, Members, Rules},
 };
+use quorate_founding::{
+    OriginState,
+    joining::{self, Mismatch, Step},
+    lineage::{self, Relation},
+};
 use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_net::url::Url;
 use quorate_node::{Changed, NodeError, member_request, member_result, members_from_wire};
 use quorate_proto::peer::MembersRequest;
-use quorate_replication::peers::Dialer;
+use quorate_replication::peers::{Dialer, Outgoing};
 use quorate_runtime::clock;
-use quorate_storage::OriginState;
-use quorate_tls::Tls;
 use tonic::Code;
 
 /// Time limit for the answer of each member.
@@ -53,6 +55,17 @@ pub(super) struct Joined {
 struct Asked {
     cluster_id: ClusterId,
     origin_state: OriginState,
+}
+
+impl Asked {
+    fn joined(self, member_id: MemberId, members: Members) -> Joined {
+        Joined {
+            cluster_id: self.cluster_id,
+            origin_state: self.origin_state,
+            member_id,
+            members,
+        }
+    }
 }
 
 /// Why a member cannot join. The messages begin with those of etcd.
@@ -152,75 +165,58 @@ pub(super) async fn join(
     join: &JoinConfig,
     own_urls: &[Url],
     directory_id: DirectoryId,
-    tls: Option<Arc<Tls>>,
+    outgoing: Outgoing,
 ) -> Result<Joined, JoinError> {
-    let (asked, mut found) = ask(&join.urls, tls.clone()).await?;
-    let mut own_texts: Vec<_> = own_urls.iter().map(ToString::to_string).collect();
-    own_texts.sort();
-    let is_own = |member: &&Member| member.peer_urls == own_texts;
-    // After an interrupted start, the member was added already. But one with another data directory may
-    // have failed, and is to be replaced on the same machine.
-    let is_added = |members: &Members| {
-        let own = members.iter().find(is_own);
-        own.is_some_and(|own| {
-            join.replaced.is_none() || [0, directory_id.get()].contains(&own.instance)
-        })
+    let (asked, found) = ask(&join.urls, outgoing.clone()).await?;
+    let mut peer_urls: Vec<_> = own_urls.iter().map(ToString::to_string).collect();
+    peer_urls.sort();
+    let replaced = join.replaced.as_deref();
+    let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.origin_state, outgoing.clone());
+    let id = ids::member_id(own_urls, &found.index.to_string()).get();
+    let add = match joining::decide(&found.members, &peer_urls, directory_id, replaced) {
+        Step::Listed(member_id) => return Ok(asked.joined(member_id, found.members)),
+        Step::Add => MemberChange::Add {
+            id,
+            peer_urls: peer_urls.clone(),
+            is_learner: false,
+        },
+        Step::Replace(failed) => {
+            check_has_failed(&dialer, failed, replaced.unwrap_or_default()).await?;
+            MemberChange::Replace {
+                removed: failed.id,
+                id,
+                peer_urls: peer_urls.clone(),
+            }
+        }
+        Step::NoSuchMember(name) => {
+            let known: Vec<&str> = found.members.iter().map(|it| it.name.as_str()).collect();
+            let (name, known) = (name.to_owned(), known.join(", "));
+            return Err(JoinError::NotReplaced { name, known });
+        }
     };
-    if !is_added(&found.members) {
-        let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.origin_state, tls.clone());
-        let id = ids::member_id(own_urls, &found.index.to_string()).get();
-        let peer_urls = own_texts.clone();
-        let add = match &join.replaced {
-            None => MemberChange::Add {
-                id,
-                peer_urls,
-                is_learner: false,
-            },
-            Some(name) => MemberChange::Replace {
-                removed: failed_member(&dialer, &found.members, name).await?.get(),
-                id,
-                peer_urls,
-            },
-        };
-        found = match change(&dialer, &found.members, &add).await {
-            Ok(changed) => changed,
-            // An earlier attempt, whose answer was lost, may have succeeded.
-            Err(refused) => match ask(&join.urls, tls).await {
-                Ok((again, found)) if again == asked && is_added(&found.members) => found,
-                _ => return Err(refused),
-            },
-        };
+    let refused = match change(&dialer, &found.members, &add).await {
+        Ok(changed) => return Ok(asked.joined(MemberId(id), changed.members)),
+        Err(refused) => refused,
+    };
+    // An earlier attempt, whose answer was lost, may have succeeded.
+    if let Ok((again, found)) = ask(&join.urls, outgoing).await
+        && again == asked
+        && let Step::Listed(member_id) =
+            joining::decide(&found.members, &peer_urls, directory_id, replaced)
+    {
+        return Ok(asked.joined(member_id, found.members));
     }
-    let own = found.members.iter().find(is_own);
-    Ok(Joined {
-        cluster_id: asked.cluster_id,
-        origin_state: asked.origin_state,
-        member_id: MemberId(own.expect("it was found or added").id),
-        members: found.members,
-    })
+    Err(refused)
 }
 
-/// Returns the ID of a member that does not answer.
-async fn failed_member(
-    dialer: &Dialer,
-    members: &Members,
-    name: &str,
-) -> Result<MemberId, JoinError> {
-    let is_meant = |member: &&Member| member.name == name || format!("{:x}", member.id) == name;
-    let Some(member) = members.iter().find(is_meant) else {
-        let known = members.iter().map(|member| member.name.as_str());
-        return Err(JoinError::NotReplaced {
-            name: name.to_owned(),
-            known: known.collect::<Vec<_>>().join(", "),
-        });
-    };
+/// Checks that the member which the operator calls `name` does not answer.
+async fn check_has_failed(dialer: &Dialer, member: &Member, name: &str) -> Result<(), JoinError> {
     let mut rpc = dialer.dial(name, &member.peer_urls).rpc();
-    let answer = clock::timeout(ALIVE_TIMEOUT, rpc.members(MembersRequest {})).await;
-    match answer {
+    match clock::timeout(ALIVE_TIMEOUT, rpc.members(MembersRequest {})).await {
         Ok(Ok(_)) => Err(JoinError::IsRunning {
             name: name.to_owned(),
         }),
-        _ => Ok(MemberId(member.id)),
+        _ => Ok(()),
     }
 }
 
@@ -258,16 +254,17 @@ async fn change(
 
 /// Asks the other members in `--initial-cluster` for the members of their cluster, and finds the new
 /// member among them.
-pub(super) async fn find(
-    listed: &InitialCluster,
-    tls: Option<Arc<Tls>>,
-) -> Result<Joined, JoinError> {
+pub(super) async fn find(listed: &InitialCluster, outgoing: Outgoing) -> Result<Joined, JoinError> {
     let others = listed.members.iter();
     let others = others.filter(|member| member.id != listed.member_id);
     let mut urls: Vec<_> = others.flat_map(|member| member.peer_urls.clone()).collect();
     urls.sort();
-    let (asked, found) = ask(&urls, tls).await?;
-    compare(listed, asked, found.members)
+    let (asked, found) = ask(&urls, outgoing).await?;
+    let is_own = |member: &InitialMember| member.id == listed.member_id;
+    match joining::find(&found.members, &listed.members, is_own, is_same) {
+        Ok(member_id) => Ok(asked.joined(member_id, found.members)),
+        Err(mismatch) => Err(mismatch_error(mismatch, &found.members)),
+    }
 }
 
 /// Returns the members of this member's cluster.
@@ -275,24 +272,24 @@ pub(super) async fn members(
     urls: &[Url],
     cluster_id: ClusterId,
     origin_state: OriginState,
-    tls: Option<Arc<Tls>>,
+    outgoing: Outgoing,
 ) -> Result<Members, JoinError> {
-    let (asked, found) = ask(urls, tls).await?;
+    let (asked, found) = ask(urls, outgoing).await?;
     if asked.cluster_id != cluster_id {
         return Err(JoinError::OtherCluster {
             found_id: asked.cluster_id,
             cluster_id,
         });
     }
-    match judge_origin(origin_state, asked.origin_state) {
+    match lineage::judge(origin_state, asked.origin_state) {
         Relation::Same => Ok(found.members),
         _ => Err(JoinError::OtherLineage),
     }
 }
 
 /// Returns the first answer.
-async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(Asked, Changed), JoinError> {
-    let dialer = Dialer::of_applicant(None, OriginState::Missing, tls);
+async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinError> {
+    let dialer = Dialer::of_applicant(None, OriginState::Missing, outgoing);
     let mut reason = "it lists no other member".to_owned();
     for url in urls {
         let mut rpc = dialer.dial("", &[url.to_string()]).rpc();
@@ -323,41 +320,15 @@ async fn ask(urls: &[Url], tls: Option<Arc<Tls>>) -> Result<(Asked, Changed), Jo
     Err(JoinError::NoAnswer { reason })
 }
 
-/// Compares the members of the cluster with those in the flag. Their names don't matter.
-fn compare(listed: &InitialCluster, asked: Asked, members: Members) -> Result<Joined, JoinError> {
-    let describe = || {
-        let urls = members.iter().map(|member| member.peer_urls.join(","));
-        urls.collect::<Vec<_>>().join(" ")
+fn mismatch_error(mismatch: Mismatch<'_>, members: &Members) -> JoinError {
+    let urls = members.iter().map(|member| member.peer_urls.join(","));
+    let members = urls.collect::<Vec<_>>().join(" ");
+    let urls = match mismatch {
+        Mismatch::Count => return JoinError::Count { members },
+        Mismatch::NotInFlag(member) => member.peer_urls.join(","),
+        Mismatch::NotInCluster => "this one".to_owned(),
     };
-    if members.len() != listed.members.len() {
-        return Err(JoinError::Count {
-            members: describe(),
-        });
-    }
-    let mut member_id = None;
-    for member in members.iter() {
-        let Some(found) = listed.members.iter().find(|listed| is_same(listed, member)) else {
-            return Err(JoinError::Unknown {
-                members: describe(),
-                urls: member.peer_urls.join(","),
-            });
-        };
-        if found.id == listed.member_id {
-            member_id = Some(MemberId(member.id));
-        }
-    }
-    match member_id {
-        Some(member_id) => Ok(Joined {
-            cluster_id: asked.cluster_id,
-            origin_state: asked.origin_state,
-            member_id,
-            members,
-        }),
-        None => Err(JoinError::Unknown {
-            members: describe(),
-            urls: "this one".to_owned(),
-        }),
-    }
+    JoinError::Unknown { members, urls }
 }
 
 /// Whether the URLs of both are equal, or lead to the same addresses.
@@ -371,64 +342,4 @@ fn is_same(listed: &InitialMember, member: &Member) -> bool {
         listed.any(|other| other.is_equivalent(url) || other.resolves_to_same_address(url))
     };
     urls.len() == listed.peer_urls.len() && urls.iter().all(matches)
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_core::members::{MemberChange, Role};
-
-    use super::*;
-    use quorate_config::cli::ClusterState;
-
-    const ASKED: Asked = Asked {
-        cluster_id: ClusterId(7),
-        origin_state: OriginState::Missing,
-    };
-
-    fn listed(urls: &[&str]) -> InitialCluster {
-        let members = (1..).zip(urls).map(|(id, url)| InitialMember {
-            id: MemberId(id),
-            name: format!("n{id}"),
-            peer_urls: vec![Url::parse(url).expect("a URL")],
-        });
-        InitialCluster {
-            state: ClusterState::Existing,
-            cluster_id: ClusterId(0),
-            member_id: MemberId(1),
-            members: members.collect(),
-        }
-    }
-
-    fn cluster(urls: &[&str]) -> Members {
-        let members = (11..).zip(urls).map(|(id, url)| Member {
-            id,
-            role: Role::Voter,
-            peer_urls: vec![(*url).to_owned()],
-            name: String::new(),
-            client_urls: Vec::new(),
-            instance: 0,
-        });
-        let members = members.collect();
-        let formed = Members::default().with(&MemberChange::Found { members });
-        formed.expect("a new cluster")
-    }
-
-    #[test]
-    fn finds_the_new_member_by_its_urls() {
-        let (new, old) = ("http://127.0.0.1:2380", "http://127.0.0.2:2380");
-        let joined = compare(&listed(&[new, old]), ASKED, cluster(&[old, new]));
-        let joined = joined.expect("the same members");
-        assert_eq!(
-            (joined.cluster_id, joined.member_id),
-            (ClusterId(7), MemberId(12))
-        );
-        let error = compare(&listed(&[new, old]), ASKED, cluster(&[old]));
-        assert!(matches!(error, Err(JoinError::Count { .. })));
-        let other = "http://127.0.0.3:2380";
-        for members in [[old, other], [new, other]] {
-            let error = compare(&listed(&[new, old]), ASKED, cluster(&members));
-            let error = error.expect_err("another member").to_string();
-            assert!(error.contains(&format!("no match found for existing member ({other})")));
-        }
-    }
 }

@@ -3,18 +3,21 @@
 
 use std::sync::Arc;
 
-use quorate_admission::{Admission, AdmissionError};
+use quorate_admission::{Admission, AdmissionError, Entrance};
 use quorate_config::{Config, Discovery, InitialCluster, InitialMember, cli::ClusterState};
 use quorate_core::{
     StateMachine,
     command::MemberAttributes,
     members::{Member, MemberChange, Members, Role},
 };
+use quorate_founding::{OriginState, lineage};
 use quorate_ids::DirectoryId;
-use quorate_replication::{peers::Peers, raft::Consensus};
+use quorate_replication::{
+    peers::{Outgoing, Peers},
+    raft::Consensus,
+};
 use quorate_runtime::disk::Disk;
-use quorate_storage::{Directory, Identity, InitialData, OriginState, Owner, Storage};
-use quorate_tls::Tls;
+use quorate_storage::{Directory, Identity, Owner, Storage};
 
 use super::{
     StartError, discovery,
@@ -61,12 +64,12 @@ impl KnownCluster {
         if let Source::Joined(origin_state) = self.source {
             admission.record_origin_state(origin_state).await?;
         }
-        let votes = self
-            .members
-            .voters()
-            .any(|id| id == peers.member_id().get());
-        let may_found = votes && !matches!(self.source, Source::Joined(_));
-        let origin_state = admission.wait_for_admission(&self.members, may_found);
+        let entrance = match self.source {
+            Source::Joined(_) => Entrance::Joining,
+            Source::TakenOver => Entrance::TakingOver,
+            Source::Founded | Source::Stored | Source::Forced => Entrance::Founding,
+        };
+        let origin_state = admission.wait_for_admission(&self.members, entrance);
         Ok(admission.record_origin_state(origin_state.await?).await?)
     }
 
@@ -89,7 +92,7 @@ impl KnownCluster {
             admission.record_forced(false).await?;
         }
         admission.check_not_displaced().await?;
-        if matches!(peers.origin_state(), OriginState::Undecided(_)) {
+        if !peers.origin_state().has_lineage() {
             self.admit(peers, admission).await?;
         }
         Ok(self)
@@ -119,13 +122,9 @@ impl KnownCluster {
     }
 
     /// The members of the founding entry, if a member with this origin state and an empty log is to write
-    /// it. In a lineage that may have begun with data, the same log ID stands for that data.
+    /// it.
     pub(super) fn founders(&self, origin_state: OriginState) -> Vec<Member> {
-        let began_empty = match origin_state {
-            OriginState::Known(origin) => origin.data == InitialData::Empty,
-            OriginState::Missing => self.members.len() == 1,
-            OriginState::Undecided(_) => false,
-        };
+        let began_empty = lineage::began_empty(origin_state, self.members.len());
         match self.source == Source::Founded && began_empty {
             true => self.members.iter().cloned().collect(),
             false => Vec::new(),
@@ -138,7 +137,7 @@ impl KnownCluster {
 pub(super) async fn claim(
     config: &Config,
     disk: Arc<dyn Disk>,
-    tls: Option<Arc<Tls>>,
+    outgoing: Outgoing,
 ) -> Result<(Directory, Option<KnownCluster>), StartError> {
     if let Some(directory) = Directory::open_joined(disk.clone()).await? {
         let Owner {
@@ -159,7 +158,7 @@ pub(super) async fn claim(
     let directory_id = Directory::directory_id(disk.clone())
         .await?
         .unwrap_or(directory_id);
-    let (owner, initial) = first_start(config, directory_id, tls).await?;
+    let (owner, initial) = first_start(config, directory_id, outgoing).await?;
     let directory = Directory::claim(disk, &owner, directory_id).await?;
     Ok((directory, Some(initial)))
 }
@@ -168,15 +167,16 @@ pub(super) async fn claim(
 async fn first_start(
     config: &Config,
     directory_id: DirectoryId,
-    tls: Option<Arc<Tls>>,
+    outgoing: Outgoing,
 ) -> Result<(Owner, KnownCluster), StartError> {
     if let Some(join) = &config.join {
-        let joined = joining::join(join, config.initial.advertised(), directory_id, tls).await?;
+        let joined =
+            joining::join(join, config.initial.advertised(), directory_id, outgoing).await?;
         return Ok(known(config, joined));
     }
     let cluster = discovery::cluster(&config.initial).await?;
     if cluster.state == ClusterState::Existing {
-        return Ok(known(config, joining::find(&cluster, tls).await?));
+        return Ok(known(config, joining::find(&cluster, outgoing).await?));
     }
     let owner = Owner {
         cluster_id: cluster.cluster_id,
@@ -190,10 +190,10 @@ async fn first_start(
 /// an entry.
 async fn start_again(
     config: &Config,
-    owner: &Owner,
-    origin_state: OriginState,
-    tls: Option<Arc<Tls>>,
+    identity: &Identity,
+    outgoing: Outgoing,
 ) -> Result<KnownCluster, StartError> {
+    let (owner, origin_state) = (&identity.owner, identity.origin_state());
     let urls = match &config.join {
         Some(join) => join.urls.clone(),
         None => {
@@ -207,19 +207,18 @@ async fn start_again(
             others.flat_map(|member| member.peer_urls).collect()
         }
     };
-    let members = joining::members(&urls, owner.cluster_id, origin_state, tls).await?;
+    let members = joining::members(&urls, owner.cluster_id, origin_state, outgoing).await?;
     Ok(KnownCluster::joined(members, origin_state))
 }
 
 /// Returns the members of the cluster according to the data directory, or to the first start.
 pub(super) async fn recover(
     config: &Config,
-    owner: &Owner,
-    origin_state: OriginState,
+    identity: &Identity,
     storage: &Storage,
     state: &StateMachine,
     initial: Option<KnownCluster>,
-    tls: Option<Arc<Tls>>,
+    outgoing: Outgoing,
 ) -> Result<KnownCluster, StartError> {
     let members = Consensus::stored_members(storage, state).await;
     let members = members.map_err(StartError::Restore)?;
@@ -229,7 +228,7 @@ pub(super) async fn recover(
     }
     match initial {
         Some(initial) => Ok(initial),
-        None => start_again(config, owner, origin_state, tls).await,
+        None => start_again(config, identity, outgoing).await,
     }
 }
 

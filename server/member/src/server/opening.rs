@@ -5,10 +5,9 @@ use std::sync::Arc;
 use quorate_admission::{Admission, Opening};
 use quorate_config::Config;
 use quorate_core::StateMachine;
-use quorate_replication::peers::Peers;
+use quorate_replication::peers::{Outgoing, Peers};
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Identity, Layout, Storage, StorageError};
-use quorate_tls::Tls;
 
 use super::{
     Hooks, StartError, Tuning,
@@ -43,21 +42,22 @@ pub(super) async fn open(
     tuning: &Tuning,
     hooks: &Hooks,
     gates: &mut Gates,
-    tls: Option<Arc<Tls>>,
+    outgoing: Outgoing,
 ) -> Result<Opened, StartError> {
     let layout = Layout::open(disk).await?;
-    let takeover = takeover::prepare(config, tuning, &layout, gates, &tls).await?;
+    let takeover = takeover::prepare(config, tuning, &layout, gates, &outgoing).await?;
     let (directory, mut initial) = match &takeover {
         Some(takeover) => (takeover.claim(layout.clone()).await?, None),
-        None => members::claim(config, layout.clone(), tls.clone()).await?,
+        None => members::claim(config, layout.clone(), outgoing.clone()).await?,
     };
     let identity = directory.identity().clone();
     let (owner, origin_state) = (&identity.owner, identity.origin_state());
-    let peers = Peers::new(owner.cluster_id, owner.member_id, origin_state, tls.clone());
+    let (cluster_id, member_id) = (owner.cluster_id, owner.member_id);
+    let peers = Peers::new(cluster_id, member_id, origin_state, outgoing.clone());
     let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
     let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
     let peer_services = PeerServices {
-        identity: identity.clone(),
+        cluster_id,
         etcd_log: takeover.as_ref().and_then(Takeover::log),
         version: tuning.version,
         admission: admission.clone(),
@@ -88,7 +88,7 @@ pub(super) async fn open(
         None => (recovery::restore(&storage).await?, None),
     };
     peers.check_removal(state.members());
-    let cluster = members::recover(config, owner, origin_state, &storage, &state, initial, tls);
+    let cluster = members::recover(config, &identity, &storage, &state, initial, outgoing);
     let cluster = cluster.await?.connect(config, &peers, &admission).await?;
     Ok(Opened {
         layout,

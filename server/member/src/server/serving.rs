@@ -5,6 +5,8 @@ use std::{io, sync::Arc, time::Duration};
 use quorate_admission::Admission;
 use quorate_config::Config;
 use quorate_core::Version;
+use quorate_founding::takeover::EtcdLog;
+use quorate_ids::ClusterId;
 use quorate_net::{
     ConnectionLimit, GrpcServices, Listener, PortSignals, Security, ServeOptions, Services, dns,
 };
@@ -13,12 +15,11 @@ use quorate_runtime::{
     Signal, clock,
     task::{self, JoinHandle, Workers},
 };
-use quorate_storage::Identity;
 
 use super::{StartError, certificates::Bound, options::Tuning, takeover::TakeoverStatus};
 use crate::{
-    dns::NameServer, http, import::EtcdLog, metrics::Metrics, peer_service,
-    request_times::RequestTimes, stage::Stage, traces::Traces,
+    dns::NameServer, http, metrics::Metrics, peer_service, request_times::RequestTimes,
+    stage::Stage, traces::Traces,
 };
 
 /// How long client calls may continue after their port is closed.
@@ -202,7 +203,7 @@ pub(super) fn monitoring_services(metrics: Arc<Metrics>) -> Services {
 
 /// Creates the services of the peer port for each stage of the start.
 pub(super) struct PeerServices {
-    pub(super) identity: Identity,
+    pub(super) cluster_id: ClusterId,
     /// The log of etcd that this member reports.
     pub(super) etcd_log: Option<EtcdLog>,
     /// The newest cluster version that this member supports.
@@ -214,11 +215,10 @@ impl PeerServices {
     pub(super) fn at(&self, stage: Stage) -> Services {
         let status = TakeoverStatus::Identified {
             log: self.etcd_log.clone(),
-            identity: Box::new(self.identity.clone()),
             admission: self.admission.clone(),
             stage: stage.clone(),
         };
-        let (cluster_id, admission) = (self.identity.owner.cluster_id, self.admission.clone());
+        let (cluster_id, admission) = (self.cluster_id, self.admission.clone());
         let service = peer_service::service(cluster_id, self.version, admission, stage.clone());
         Services::new(
             Arc::new(status.services().with(service)),

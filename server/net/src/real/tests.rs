@@ -89,7 +89,7 @@ async fn reports_the_error_of_the_operating_system() {
     let addr = listener.local_addr().expect("it is bound");
     drop(listener);
     let address = Address::Host(addr.to_string().parse().expect("an authority"));
-    let refused = connect(&address, Duration::from_secs(30)).await;
+    let refused = connect(&address, None, Duration::from_secs(30)).await;
     let error = refused.expect_err("there is no listener");
     assert_eq!(error.kind(), io::ErrorKind::ConnectionRefused, "{error}");
 }
@@ -101,9 +101,22 @@ async fn replaces_and_removes_the_file_of_a_unix_socket() {
     let listener = Listener::bind(ListenAddr::Unix(path.clone())).await;
     let listener = listener.expect("the file is replaced");
     let address = Address::Unix(path.clone());
-    let (dialed, accepted) = tokio::join!(connect(&address, RESOLVE_TIMEOUT), listener.accept());
+    let (dialed, accepted) =
+        tokio::join!(connect(&address, None, RESOLVE_TIMEOUT), listener.accept());
     assert!(matches!(dialed, Ok(Socket::Unix(_))));
     assert_eq!(accepted.expect("a connection").remote(), None);
     drop(listener);
     assert!(!path.exists());
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn connects_from_the_given_address() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = Address::Host(listener.local_addr().unwrap().to_string().parse().unwrap());
+    let local_addr = IpAddr::from([127, 0, 0, 2]);
+    let _dialed = connect(&address, Some(local_addr), RESOLVE_TIMEOUT)
+        .await
+        .unwrap();
+    assert_eq!(listener.accept().await.unwrap().1.ip(), local_addr);
 }

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
+use quorate_founding::{InitialData, OriginState};
 use quorate_ids::{ClusterId, MemberId};
-use quorate_storage::{InitialData, OriginState};
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataMap, MetadataValue},

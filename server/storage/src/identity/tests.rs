@@ -175,9 +175,23 @@ fn a_file_with_peers_has_format_3() {
     assert_eq!(identity.encode(), content);
 
     let mut peers = identity.peers.clone();
-    peers.insert(MemberId(1), "http://a\nretired".to_owned());
-    peers.insert(MemberId(2), "x".repeat(PEER_URL_BYTES_MAX + 1));
+    peers.insert(MemberId(1), vec!["http://a\nretired".to_owned()]);
+    peers.insert(MemberId(2), vec!["x".repeat(PEER_URL_BYTES_MAX + 1)]);
     assert_eq!(identity.clone().with_peers(peers), identity);
+
+    let urls = ["http://first:1", "http://second:1"]
+        .map(str::to_owned)
+        .into();
+    let identity = identity.with_peers(BTreeMap::from([(MemberId(1), urls)]));
+    assert!(
+        identity
+            .to_string()
+            .contains("second:1\npeer 0000000000000001 http://first")
+    );
+    assert_eq!(
+        Identity::decode("identity", &identity.encode()).unwrap(),
+        identity
+    );
 }
 
 #[test]

@@ -21,6 +21,10 @@ const REPLACED: &str = "member/etcd";
 /// The place of etcd's log, unless it ran with `--wal-dir`.
 pub const ETCD_WAL: &str = "member/wal";
 
+/// The end of the names of its files, and what is appended to them in `--wal-dir`.
+const SEGMENT_SUFFIX: &str = ".wal";
+const REPLACED_SUFFIX: &str = ".replaced";
+
 /// Identifies the files of etcd beside which a flat directory was restored.
 pub const REPLACES_FILE: &str = "replaces";
 
@@ -102,11 +106,40 @@ impl Layout {
     }
 
     /// Records that the pending files of etcd are no longer needed. Returns the path of their directory.
+    /// `wal_dir` is the absolute path of `--wal-dir`.
     ///
     /// # Errors
     /// The directory cannot be written.
-    pub async fn retire_etcd_files(self: &Arc<Self>) -> Result<String, StorageError> {
-        self.apart(|it| Box::pin(it.retire())).await
+    pub async fn retire_etcd_files(
+        self: &Arc<Self>,
+        wal_dir: Option<String>,
+    ) -> Result<String, StorageError> {
+        self.apart(|it| {
+            Box::pin(async move {
+                // First, because only pending files make the next start come back here.
+                if let Some(wal_dir) = wal_dir {
+                    it.retire_log(&wal_dir).await?;
+                }
+                it.retire().await
+            })
+        })
+        .await
+    }
+
+    /// Renames the files of a log outside of the data directory, so that etcd does not replay them over a
+    /// restored database. The directory stays, because it may be on another file system.
+    async fn retire_log(&self, directory: &str) -> Result<(), StorageError> {
+        let mut names = self.names(directory).await?;
+        names.retain(|name| name.ends_with(SEGMENT_SUFFIX));
+        for name in &names {
+            let path = format!("{directory}/{name}");
+            self.relocate(&path, &format!("{path}{REPLACED_SUFFIX}"))
+                .await?;
+        }
+        match names.is_empty() {
+            true => Ok(()),
+            false => self.sync(directory).await,
+        }
     }
 
     pub(super) async fn retire(&self) -> Result<String, StorageError> {
@@ -116,8 +149,10 @@ impl Layout {
             name = format!("{REPLACED}.{number}");
         }
         self.relocate(PENDING, &name).await?;
-        // The log may be elsewhere, or be a mount point. It has no effect where it stays.
+        // The log may be elsewhere, or be a mount point.
         let _ = self.relocate(ETCD_WAL, &format!("{name}/wal")).await;
+        // Launchers such as RKE2 take a directory without it for empty.
+        let _ = self.root.create_dir(ETCD_WAL).await;
         self.sync(MEMBER_DIRECTORY).await?;
         self.unmark(REPLACES_FILE, "").await?;
         Ok(self.root.path(&name))

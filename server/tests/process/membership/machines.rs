@@ -2,9 +2,10 @@
 
 use std::{fs, sync::Arc, time::Duration};
 
+use quorate_founding::OriginState;
 use quorate_proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, MemberUpdateRequest};
 use quorate_runtime::{clock, disk::RealDisk};
-use quorate_storage::{Directory, OriginState};
+use quorate_storage::Directory;
 
 use crate::harness::{Client, Cluster, FAST, Member, Port, QUORATE, eventually, put, run};
 

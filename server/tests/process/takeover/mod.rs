@@ -1,6 +1,8 @@
 //! Quorate is started on the directories of etcd, and the procedures of etcd's operators are used on it.
 
 mod kills;
+mod mistakes;
+mod networks;
 mod refusals;
 mod runbooks;
 mod switching;
@@ -77,6 +79,16 @@ fn switch(member: &mut Member) {
     member.kill();
     member.set_program(QUORATE.as_ref());
     member.start();
+}
+
+/// Checks that the directory still has only the files of etcd.
+fn assert_untouched(member: &Member) {
+    assert!(member.files().join("snap/db").exists(), "{}", member.log());
+    assert!(
+        !member.files().join("identity").exists(),
+        "{}",
+        member.log()
+    );
 }
 
 /// Runs `quorate export`. Returns what it has printed.

@@ -3,6 +3,8 @@
 use std::{io, path::PathBuf};
 
 use quorate_config::Config;
+use quorate_founding::takeover::Mark;
+use quorate_ids::MemberId;
 
 use crate::import::ReadError;
 
@@ -43,6 +45,25 @@ pub enum TakeoverError {
          etcd's, move everything else out"
     )]
     Both(PathBuf),
+    /// The cluster has continued an older log.
+    #[error(
+        "this member has writes that etcd has committed (up to revision {}, index {}), but the cluster of member \
+         {peer_id:x} has continued an older log (index {}), so its members were started on older copies; the \
+         files of etcd are kept, and may have the only copy; save them with `quorate export --allow-minority`; \
+         then stop the others and start this member with --force-new-cluster, which drops the writes since the \
+         takeover, or move this directory away and use `quorate member replace`",
+        committed.revision,
+        committed.index,
+        chosen.index
+    )]
+    Ahead {
+        /// A member of that cluster.
+        peer_id: MemberId,
+        /// The end of its log of etcd.
+        chosen: Mark,
+        /// What this member knows to be committed.
+        committed: Mark,
+    },
     /// The files of Quorate cannot be written.
     #[error("cannot store the data of etcd: {0}")]
     Write(io::Error),

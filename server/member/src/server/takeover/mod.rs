@@ -1,47 +1,5 @@
-//! Takes over a data directory of etcd. This is the one place that states the procedure and why it is safe.
-//!
-//! # The procedure
-//!
-//! 1. The member reads the database and the whole log, and keeps the lock of the database. It refuses
-//!    what it cannot take over now, while etcd can still use the directory.
-//! 2. It waits, without changing anything, until it and the other members that run Quorate could
-//!    [elect](crate::import::winner) a log, or have done so.
-//! 3. It syncs etcd's log, and makes etcd refuse the directory. Only when that is durable does it create
-//!    its identity. The directory ID in it turns its answers to other members into a *report* of its log.
-//! 4. The member whose log wins among the reports proposes its directory ID as the nonce of the origin
-//!    `etcd`. The founders agree on one nonce as for any other origin, but with the majorities of that log.
-//! 5. The member with that directory ID stores its data as the first checkpoint, in a term above its term in
-//!    etcd. The others begin with an empty log, and get the state as a snapshot. So do later ones.
-//!
-//! A directory that was restored and has never had a leader, and one that is started with
-//! `--force-new-cluster`, skip steps 2 and 4. They become founders as after `quorate restore`.
-//!
-//! # No acknowledged write is lost
-//!
-//! A report is a vote that is never taken back, because etcd cannot append to that log again. So the
-//! winner is elected in a term after all those of etcd, and by Raft's argument its log has every entry
-//! that etcd has committed *or will commit*: the members that still run etcd are no majority, and one that
-//! goes back to etcd has not reported. The order in which members stop does not matter, nor does their
-//! load. Entries that were not committed are kept; no client was told that they failed.
-//!
-//! Responses of etcd have the terms of applied entries. The winner has these entries, so the terms that
-//! clients see do not decrease.
-//!
-//! # No second cluster arises
-//!
-//! Different members can win among different reports. But the supporters of any two winners overlap, so
-//! the agreement chooses one nonce, and its promises are durable. Raft begins with one state, which only
-//! the chosen member has. No member takes part before it is [admitted](quorate_admission).
-//!
-//! # Limits
-//!
-//! * The argument needs what Raft needs: etcd must have synced its log, so not `--unsafe-no-fsync`, and
-//!   nobody may bring back older files, or those that were set aside.
-//! * `--force-new-cluster` makes a second cluster if a majority of the others goes on. That is prevented
-//!   only if they run Quorate and reach this member before they have chosen a log.
-//! * From the choice until a majority has the state, the cluster needs the chosen member.
-//! * A restored directory that has never had a leader takes no part in the takeover of others that had one.
-//! * A member whose last entry removes itself cannot win. If no other one can, all keep waiting in step 2.
+//! Takes over a data directory of etcd. [`quorate_founding::takeover`] has the procedure, makes its decisions,
+//! and says why it is safe.
 
 use std::sync::Arc;
 
@@ -51,17 +9,15 @@ use quorate_core::{
     StateMachine,
     members::{MemberChange, Members},
 };
+use quorate_founding::{InitialData, OriginState, takeover::EtcdLog};
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_net::Services;
 use quorate_replication::{
-    peers::Peers,
+    peers::{Outgoing, Peers},
     raft::{self, FOUNDING_TERM},
 };
 use quorate_runtime::disk::{Disk, DiskFile};
-use quorate_storage::{
-    Directory, EtcdFiles, Identity, InitialData, Layout, OriginState, Owner, ValueOptions,
-};
-use quorate_tls::Tls;
+use quorate_storage::{Directory, EtcdFiles, Identity, Layout, Owner, ValueOptions};
 
 use super::{
     StartError, Tuning, files,
@@ -71,21 +27,24 @@ use super::{
 };
 use crate::{
     http::{self, Activity},
-    import::{EtcdLog, EtcdPaths, ImportedValues},
+    import::{EtcdPaths, ImportedValues},
 };
 
 mod choice;
 mod error;
 mod leftover;
+mod preview;
 mod source;
 mod status;
 mod survey;
 
 pub(super) use choice::FirstElection;
 pub use error::TakeoverError;
+pub use preview::{Preview, load_credentials, preview};
 pub(super) use status::TakeoverStatus;
 
 use choice::{Choice, Chosen};
+use status::Callers;
 use survey::Survey;
 
 /// A directory that etcd refuses, and whose member has no state yet.
@@ -105,7 +64,7 @@ pub(super) struct Takeover {
 /// How the cluster gets its first state.
 enum Way {
     /// The members choose the log of one of them.
-    Choice(Choice),
+    Choice(Box<Choice>),
     /// All founders have the state with this hash.
     Restore(u64),
 }
@@ -116,7 +75,7 @@ pub(super) async fn prepare(
     tuning: &Tuning,
     layout: &Arc<Layout>,
     gates: &mut Gates,
-    tls: &Option<Arc<Tls>>,
+    outgoing: &Outgoing,
 ) -> Result<Option<Takeover>, StartError> {
     let Some(found) = layout.etcd_files().await? else {
         return Ok(None);
@@ -124,20 +83,21 @@ pub(super) async fn prepare(
     let paths = EtcdPaths::new(found, config.wal_dir.as_deref());
     if layout.is_flat() {
         leftover::check(config, tuning.values, layout, paths).await?;
-        files::give_up_etcd_files(layout).await?;
+        files::give_up_etcd_files(layout, config.wal_dir.as_deref()).await?;
         return Ok(None);
     }
-    if files::retire_etcd_files(layout).await? {
+    if files::retire_etcd_files(layout, config.wal_dir.as_deref()).await? {
         return Ok(None);
     }
     if found == EtcdFiles::InPlace && !config.takes_over_etcd {
         return Err(TakeoverError::turned_off(config).into());
     }
-    let activity = Arc::new(Activity::default());
-    serve_meanwhile(gates, &activity);
+    let (activity, callers) = (Arc::new(Activity::default()), Callers::default());
+    serve_meanwhile(gates, &callers, &activity);
     announce(&activity, "reading the data of etcd");
-    let Some(source) = source::read(config, tuning, layout, found, paths).await? else {
-        files::give_up_etcd_files(layout).await?;
+    let Some(source) = source::read(config, tuning, layout.root().clone(), found, paths).await?
+    else {
+        files::give_up_etcd_files(layout, config.wal_dir.as_deref()).await?;
         return Ok(None);
     };
     let owner = Owner {
@@ -146,7 +106,7 @@ pub(super) async fn prepare(
         name: config.name.clone(),
     };
     let (log, mut term) = (source.log.clone(), source.term.next());
-    let survey = Survey::new(owner.clone(), tls.clone());
+    let survey = Survey::new(owner.clone(), outgoing.clone());
     let way = if config.force_new_cluster {
         survey.check_that_none_runs(&log).await?;
         Way::Restore(source.hash().await?)
@@ -156,14 +116,14 @@ pub(super) async fn prepare(
     } else {
         serve_peers(
             gates,
-            TakeoverStatus::Read(owner.clone(), log.clone()),
+            TakeoverStatus::Read(callers.clone(), owner.clone(), log.clone()),
             &activity,
         );
-        let choice = Choice::new(config, owner.member_id, log, survey, activity.clone());
+        let mut choice = Choice::new(config, owner.clone(), log, survey, activity.clone());
         if found == EtcdFiles::InPlace {
-            choice.wait_for_a_majority().await?;
+            choice.wait_for_others(&callers).await?;
         }
-        Way::Choice(choice)
+        Way::Choice(Box::new(choice))
     };
     source::fence(layout, &source.files).await?;
     Ok(Some(Takeover {
@@ -177,12 +137,12 @@ pub(super) async fn prepare(
     }))
 }
 
-fn serve_meanwhile(gates: &mut Gates, activity: &Arc<Activity>) {
+fn serve_meanwhile(gates: &mut Gates, callers: &Callers, activity: &Arc<Activity>) {
     let pages = || http::starting_pages(activity.clone());
     for gate in [&mut gates.clients, &mut gates.monitoring] {
         gate.serve_meanwhile(Services::new(Arc::default(), pages()));
     }
-    serve_peers(gates, TakeoverStatus::Reading, activity);
+    serve_peers(gates, TakeoverStatus::Reading(callers.clone()), activity);
 }
 
 fn serve_peers(gates: &mut Gates, status: TakeoverStatus, activity: &Arc<Activity>) {
@@ -247,7 +207,7 @@ impl Takeover {
             source: Source::TakenOver,
         };
         let mut election = FirstElection::default();
-        if let Way::Choice(choice) = self.way {
+        if let Way::Choice(mut choice) = self.way {
             let chosen = choice
                 .choose(identity.directory_id, peers, admission)
                 .await?;

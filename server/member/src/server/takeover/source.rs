@@ -5,6 +5,7 @@ use std::{io, sync::Arc};
 use bytes::Bytes;
 use quorate_config::Config;
 use quorate_core::{StateMachine, probe};
+use quorate_founding::takeover::EtcdLog;
 use quorate_ids::{MemberId, Term};
 use quorate_runtime::{
     disk::{Disk, DiskFile},
@@ -15,7 +16,7 @@ use quorate_storage::{EtcdFiles, Layout};
 
 use super::{TakeoverError, founders};
 use crate::{
-    import::{EtcdDirectory, EtcdLog, EtcdPaths, ImportedValues, ReadError},
+    import::{EtcdDirectory, EtcdPaths, ImportedValues, ReadError},
     server::{StartError, Tuning},
 };
 
@@ -30,6 +31,7 @@ pub(super) struct Source {
     pub(super) term: Term,
     pub(super) log: EtcdLog,
     pub(super) is_restored: bool,
+    pub(super) has_v2_keys: bool,
     pub(super) files: Vec<Arc<dyn DiskFile>>,
     /// The state that the cluster begins with if it continues this log.
     pub(super) state: StateMachine,
@@ -62,11 +64,11 @@ pub(super) async fn apart<T: Send + 'static>(
 pub(super) async fn read(
     config: &Config,
     tuning: &Tuning,
-    layout: &Layout,
+    root: Arc<dyn Disk>,
     found: EtcdFiles,
     paths: EtcdPaths,
 ) -> Result<Option<Source>, StartError> {
-    let (config, root) = (config.clone(), layout.root().clone());
+    let config = config.clone();
     let log_bytes = LOG_SEGMENTS * tuning.log.segment_bytes;
     let threshold = tuning.values.threshold;
     apart(async move {
@@ -118,6 +120,7 @@ fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source
         term: read.term,
         log: read.log,
         is_restored: read.is_restored,
+        has_v2_keys: read.has_v2_keys,
         files: read.files,
         state,
         values: read.data.values,

@@ -1,102 +1,115 @@
-//! What a member tells those that take over a cluster of etcd.
+//! Answers the members that take over a cluster of etcd, and notices which of them can call this one.
 
-use std::sync::Arc;
+use std::{
+    collections::BTreeSet,
+    convert::Infallible,
+    future,
+    sync::{Arc, Mutex, MutexGuard},
+    task::{Context, Poll},
+};
 
-use quorate_admission::Admission;
-use quorate_core::members::Members;
-use quorate_ids::{ClusterId, DirectoryId, Index, MemberId};
-use quorate_net::GrpcServices;
-use quorate_node::{Changed, members_from_wire, members_to_wire};
+use quorate_admission::{Admission, NOT_JOINED, READING, status_to_wire};
+use quorate_founding::{
+    RaftState,
+    takeover::{self, EtcdLog, UNDECIDED},
+};
+use quorate_ids::{ClusterId, MemberId};
+use quorate_net::{GrpcServices, RequestBody};
 use quorate_proto::peer::{
-    self, StandingRequest, StandingResponse,
+    StandingRequest, StandingResponse, peer_server,
     takeover_server::{self, TakeoverServer},
 };
 use quorate_replication::peers::Claim;
-use quorate_snapshot::WalPosition;
-use quorate_storage::{Identity, InitialData, Origin, OriginState, Owner};
-use tonic::{Request, Response, Status};
+use quorate_storage::Owner;
+use tonic::{
+    Request, Response, Status,
+    body::Body,
+    codegen::{BoxFuture, Service},
+    metadata::MetadataMap,
+    server::NamedService,
+};
 
-use crate::{import::EtcdLog, stage::Stage};
+use crate::stage::Stage;
 
-/// How far this member is. Every member answers, because others may be switched much later.
+/// Limits the memory for callers that invent IDs.
+const CALLERS_MAX: usize = 1024;
+
+/// How far this member is.
 pub(in crate::server) enum TakeoverStatus {
     /// It reads the data of etcd.
-    Reading,
+    Reading(Callers),
     /// It has read the log, which etcd may still change.
-    Read(Owner, EtcdLog),
+    Read(Callers, Owner, EtcdLog),
     /// It has an identity. The answers are reports, so etcd must refuse the directory.
     Identified {
         /// That of etcd, if the members choose one of their logs.
         log: Option<EtcdLog>,
-        identity: Box<Identity>,
         admission: Arc<Admission>,
         stage: Stage,
     },
 }
 
-/// The answer of another member.
-#[derive(Clone, Debug)]
-pub(super) struct Answer {
-    pub(super) cluster_id: ClusterId,
-    pub(super) member_id: MemberId,
-    pub(super) origin_state: OriginState,
-    /// The directory ID that it has recorded for the asking member.
-    pub(super) known_directory: Option<DirectoryId>,
-    pub(super) log: Option<EtcdLog>,
-    /// Whether etcd can no longer change that log.
-    pub(super) is_report: bool,
-    /// The members of the cluster, if it has its state.
-    pub(super) members: Option<Members>,
-    pub(super) takes_part: bool,
+/// The members that have reached the peer port. It also stands in for the service `Peer` until the member has
+/// an identity, so that the calls of a leader count. Clones share the list.
+#[derive(Clone, Default)]
+pub(in crate::server) struct Callers(Arc<Mutex<BTreeSet<(ClusterId, MemberId)>>>);
+
+impl Callers {
+    /// The callers that belong to this cluster.
+    pub(super) fn of(&self, cluster_id: ClusterId) -> BTreeSet<MemberId> {
+        let all = self.lock();
+        all.iter()
+            .filter(|it| it.0 == cluster_id)
+            .map(|it| it.1)
+            .collect()
+    }
+
+    fn add(&self, claim: Claim) {
+        let mut all = self.lock();
+        if all.len() >= CALLERS_MAX {
+            all.clear();
+        }
+        all.extend(claim.cluster_id.zip(claim.member_id));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<(ClusterId, MemberId)>> {
+        self.0.lock().expect("no holder of this lock panics")
+    }
+}
+
+impl NamedService for Callers {
+    const NAME: &'static str = peer_server::SERVICE_NAME;
+}
+
+impl Service<http::Request<RequestBody>> for Callers {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Self::Response, Infallible>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<RequestBody>) -> Self::Future {
+        self.add(Claim::of(&MetadataMap::from_headers(
+            request.into_parts().0.headers,
+        )));
+        Box::pin(future::ready(Ok(
+            Status::unavailable(NOT_JOINED).into_http()
+        )))
+    }
 }
 
 impl TakeoverStatus {
-    /// The service of the peer port.
+    /// The services of the peer port.
     pub(in crate::server) fn services(self) -> GrpcServices {
-        GrpcServices::default().with(TakeoverServer::new(self))
-    }
-
-    async fn answer(&self, caller_id: Option<MemberId>) -> Option<StandingResponse> {
-        let (log, identity, admission, node) = match self {
-            Self::Reading => return None,
-            Self::Read(owner, log) => {
-                return Some(StandingResponse {
-                    cluster_id: owner.cluster_id.get(),
-                    member_id: owner.member_id.get(),
-                    origin: OriginState::Undecided(InitialData::Etcd).to_string(),
-                    log: Some(log_to_wire(log)),
-                    ..StandingResponse::default()
-                });
+        let services = match &self {
+            Self::Reading(callers) | Self::Read(callers, ..) => {
+                GrpcServices::default().with(callers.clone())
             }
-            Self::Identified {
-                log,
-                identity,
-                admission,
-                stage,
-            } => (log.as_ref(), identity, admission, stage.any_node()),
+            Self::Identified { .. } => GrpcServices::default(),
         };
-        let origin_state = admission.origin_state();
-        let own_origin = Origin {
-            data: InitialData::Etcd,
-            nonce: identity.directory_id.get(),
-        };
-        let chosen_log = log.filter(|_| origin_state == OriginState::Known(own_origin));
-        let members = node.map(|node| node.members()).filter(|it| !it.is_empty());
-        let members = members.as_ref().or(chosen_log.map(|log| &log.after));
-        let known = match caller_id {
-            Some(id) => admission.directory_id_of(node, id).await,
-            None => None,
-        };
-        Some(StandingResponse {
-            cluster_id: identity.owner.cluster_id.get(),
-            member_id: identity.owner.member_id.get(),
-            origin: origin_state.to_string(),
-            known_instance: DirectoryId::or_zero(known),
-            instance: identity.directory_id.get(),
-            members: members.map(to_wire),
-            takes_part: node.is_some(),
-            log: log.map(log_to_wire),
-        })
+        services.with(TakeoverServer::new(self))
     }
 }
 
@@ -106,57 +119,32 @@ impl takeover_server::Takeover for TakeoverStatus {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
-        let caller_id = Claim::of(request.metadata()).member_id;
-        let answer = self.answer(caller_id).await.map(Response::new);
-        answer.ok_or_else(|| Status::unavailable("this member is reading the data of etcd"))
+        let claim = Claim::of(request.metadata());
+        let status = match self {
+            Self::Reading(callers) => {
+                callers.add(claim);
+                return Err(Status::unavailable(READING));
+            }
+            Self::Read(callers, owner, log) => {
+                callers.add(claim);
+                takeover::Status {
+                    cluster_id: owner.cluster_id,
+                    member_id: owner.member_id,
+                    origin_state: UNDECIDED,
+                    directory_id: None,
+                    directories: Default::default(),
+                    log: Some(log.clone()),
+                    members: None,
+                    chosen: None,
+                    raft: RaftState::NotStarted,
+                }
+            }
+            Self::Identified {
+                log,
+                admission,
+                stage,
+            } => admission.status(stage.any_node(), log.clone()).await,
+        };
+        Ok(Response::new(status_to_wire(&status, claim.member_id)))
     }
-}
-
-impl Answer {
-    /// Returns `None` if the response is malformed.
-    pub(super) fn from_wire(wire: StandingResponse) -> Option<Self> {
-        Some(Self {
-            cluster_id: ClusterId(wire.cluster_id),
-            member_id: MemberId(wire.member_id),
-            origin_state: wire.origin.parse().ok()?,
-            known_directory: DirectoryId::unless_zero(wire.known_instance),
-            log: wire.log.and_then(log_from_wire),
-            is_report: wire.instance != 0,
-            members: wire.members.and_then(from_wire),
-            takes_part: wire.takes_part,
-        })
-    }
-}
-
-fn to_wire(members: &Members) -> peer::MembersResponse {
-    let members = members.clone();
-    members_to_wire(
-        None,
-        &Changed {
-            members,
-            index: Index(0),
-        },
-    )
-}
-
-fn from_wire(wire: peer::MembersResponse) -> Option<Members> {
-    Some(members_from_wire(wire).ok()?.members)
-}
-
-fn log_to_wire(log: &EtcdLog) -> peer::EtcdLog {
-    let WalPosition { term, index } = log.last;
-    peer::EtcdLog {
-        last: Some(peer::LogId { term, index }),
-        before: Some(to_wire(&log.before)),
-        after: Some(to_wire(&log.after)),
-    }
-}
-
-fn log_from_wire(wire: peer::EtcdLog) -> Option<EtcdLog> {
-    let peer::LogId { term, index } = wire.last?;
-    Some(EtcdLog {
-        last: WalPosition { term, index },
-        before: from_wire(wire.before?)?,
-        after: from_wire(wire.after?)?,
-    })
 }

@@ -6,16 +6,13 @@ use std::{
     time::Duration,
 };
 
-use quorate_admission::{AdmissionError, Contacts, OTHER_CLUSTER};
+use quorate_admission::{AdmissionError, Contacts, OTHER_CLUSTER, status_from_wire};
 use quorate_core::members::Members;
+use quorate_founding::takeover::{self, EtcdLog, Status, UNDECIDED};
 use quorate_proto::peer::StandingRequest;
-use quorate_replication::peers::{Peers, TakeoverRpc};
+use quorate_replication::peers::{Outgoing, Peers, TakeoverRpc};
 use quorate_runtime::{clock, task};
-use quorate_storage::{InitialData, OriginState, Owner};
-use quorate_tls::Tls;
-
-use super::status::Answer;
-use crate::import::EtcdLog;
+use quorate_storage::Owner;
 
 /// Pause between two calls to a member. Writes have stopped when the last member of a majority starts, so
 /// it is short.
@@ -36,16 +33,16 @@ struct Shared {
 }
 
 enum Call {
-    Pending,
+    /// The first call has begun at this time.
+    Pending(clock::Instant),
     Failed,
-    Answered(Box<Answer>),
+    Answered(Box<Status>),
 }
 
 impl Survey {
-    pub(super) fn new(owner: Owner, tls: Option<Arc<Tls>>) -> Self {
-        let origin_state = OriginState::Undecided(InitialData::Etcd);
+    pub(super) fn new(owner: Owner, outgoing: Outgoing) -> Self {
         Self(Arc::new(Shared {
-            peers: Peers::new(owner.cluster_id, owner.member_id, origin_state, tls),
+            peers: Peers::new(owner.cluster_id, owner.member_id, UNDECIDED, outgoing),
             contacts: Contacts::new(owner.member_id),
             calls: Mutex::default(),
             owner,
@@ -56,7 +53,7 @@ impl Survey {
     pub(super) fn ask(&self, peer_urls: &[String]) {
         let mut calls = self.0.calls();
         if !calls.contains_key(peer_urls) {
-            calls.insert(peer_urls.to_vec(), Call::Pending);
+            calls.insert(peer_urls.to_vec(), Call::Pending(clock::now()));
             let rpc = self.0.peers.dial_for_takeover(peer_urls, ASK_INTERVAL);
             task::spawn(keep_asking(
                 Arc::downgrade(&self.0),
@@ -74,31 +71,31 @@ impl Survey {
         others.for_each(|member| self.ask(&member.peer_urls));
     }
 
-    /// The last answers of the other members of this cluster.
-    pub(super) fn answers(&self) -> Vec<Answer> {
+    /// The last answer of each other member of this cluster, even if it is asked at several URLs.
+    pub(super) fn statuses(&self) -> Vec<Status> {
         let calls = self.0.calls();
         let answers = calls.values().filter_map(|call| match call {
-            Call::Answered(answer) => Some(Answer::clone(answer)),
-            Call::Pending | Call::Failed => None,
+            Call::Answered(answer) => Some((answer.member_id, Status::clone(answer))),
+            Call::Pending(_) | Call::Failed => None,
         });
-        answers.collect()
+        BTreeMap::from_iter(answers).into_values().collect()
+    }
+
+    /// Whether a member that was first called less than `patience` ago has neither answered nor failed.
+    pub(super) fn awaits_first_answer(&self, patience: Duration) -> bool {
+        let is_recent =
+            |call: &Call| matches!(call, Call::Pending(since) if since.elapsed() < patience);
+        self.0.calls().values().any(is_recent)
     }
 
     /// Checks that no member of this log takes part in a cluster.
     pub(super) async fn check_that_none_runs(&self, log: &EtcdLog) -> Result<(), AdmissionError> {
         self.ask_all(&log.after);
-        while self
-            .0
-            .calls()
-            .values()
-            .any(|it| matches!(it, Call::Pending))
-        {
+        while self.awaits_first_answer(Duration::MAX) {
             clock::sleep(ASK_INTERVAL).await;
         }
-        match self.answers().iter().find(|it| it.members.is_some()) {
-            Some(running) => Err(AdmissionError::OthersAreRunning {
-                peer_id: running.member_id,
-            }),
+        match takeover::running(&self.statuses()) {
+            Some(peer_id) => Err(AdmissionError::OthersAreRunning { peer_id }),
             None => Ok(()),
         }
     }
@@ -110,7 +107,7 @@ impl Shared {
     }
 
     /// Whether another member of this cluster has answered.
-    fn accepts(&self, answer: &Answer) -> bool {
+    fn accepts(&self, answer: &Status) -> bool {
         let peer_id = answer.member_id;
         if answer.cluster_id != self.owner.cluster_id {
             self.contacts.failed(peer_id, OTHER_CLUSTER);
@@ -132,10 +129,11 @@ async fn keep_asking(survey: Weak<Shared>, peer_urls: Vec<String>, mut rpc: Take
     loop {
         let response = clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {})).await;
         let response = response.ok().and_then(Result::ok);
-        let answer = response.and_then(|it| Answer::from_wire(it.into_inner()));
         let Some(survey) = survey.upgrade() else {
             return;
         };
+        let answer =
+            response.and_then(|it| status_from_wire(it.into_inner(), survey.owner.member_id));
         let answer = answer.filter(|answer| survey.accepts(answer)).map(Box::new);
         let call = answer.map_or(Call::Failed, Call::Answered);
         survey.calls().insert(peer_urls.clone(), call);

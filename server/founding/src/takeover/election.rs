@@ -13,15 +13,44 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::members::{Members, majority};
+use quorate_core::members::Members;
 use quorate_ids::MemberId;
-use quorate_snapshot::WalPosition;
+
+use crate::agreement::Quorum;
+
+/// An entry of etcd's log, with the revision after it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Mark {
+    /// The term of the entry.
+    pub term: u64,
+    /// Its index.
+    pub index: u64,
+    /// The revision of the store after it. Unlike term and index, it goes on after `etcdutl snapshot restore`.
+    pub revision: i64,
+}
+
+impl Mark {
+    /// The order of logs that end here, in an election.
+    pub fn position(self) -> (u64, u64) {
+        (self.term, self.index)
+    }
+
+    /// Whether a log that ends here can contain the `committed` entry. If not, it is an older copy, or from
+    /// another history.
+    pub fn covers(self, committed: Self) -> bool {
+        self.term >= committed.term
+            && self.index >= committed.index
+            && self.revision >= committed.revision
+    }
+}
 
 /// What matters about the log of a member in an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EtcdLog {
-    /// The position of its last entry.
-    pub last: WalPosition,
+    /// Its last entry.
+    pub last: Mark,
+    /// The last entry that the member knows to be committed. Each part may be too low.
+    pub committed: Mark,
     /// The members before the last change. If that is known to be committed, those after it.
     pub before: Members,
     /// The members after all entries.
@@ -31,11 +60,12 @@ pub struct EtcdLog {
 impl EtcdLog {
     /// Whether these members are a majority of the voters, before and after the last change.
     pub fn is_quorum(&self, ids: &[MemberId]) -> bool {
-        let is_majority = |members: &Members| {
-            let present = members.voters().filter(|id| ids.contains(&MemberId(*id)));
-            present.count() >= majority(members.voters().count())
-        };
-        is_majority(&self.before) && is_majority(&self.after)
+        self.quorum().is_among(ids)
+    }
+
+    pub(crate) fn quorum(&self) -> Quorum {
+        let voters = |members: &Members| members.voters().map(MemberId).collect();
+        Quorum(vec![voters(&self.before), voters(&self.after)])
     }
 }
 
@@ -43,7 +73,9 @@ impl EtcdLog {
 /// of the lowest ID wins.
 pub fn winner(logs: &BTreeMap<MemberId, &EtcdLog>) -> Option<MemberId> {
     let wins = |(id, log): &(&MemberId, &&EtcdLog)| {
-        let supporters = logs.iter().filter(|(_, other)| other.last <= log.last);
+        let supporters = logs
+            .iter()
+            .filter(|(_, other)| other.last.position() <= log.last.position());
         let supporters: Vec<MemberId> = supporters.map(|(id, _)| *id).collect();
         log.after.voters().any(|voter| voter == id.get()) && log.is_quorum(&supporters)
     };
@@ -51,7 +83,7 @@ pub fn winner(logs: &BTreeMap<MemberId, &EtcdLog>) -> Option<MemberId> {
         .iter()
         .rev()
         .filter(wins)
-        .max_by_key(|(_, log)| log.last);
+        .max_by_key(|(_, log)| log.last.position());
     best.map(|(id, _)| *id)
 }
 
@@ -85,11 +117,16 @@ mod tests {
     fn elected(logs: &[(u64, u64, u64, &str, &str)]) -> Option<u64> {
         let logs = logs.iter().map(|&(id, term, index, before, after)| {
             let (before, after) = (members(before), members(after));
-            let last = WalPosition { term, index };
+            let last = Mark {
+                term,
+                index,
+                revision: 0,
+            };
             (
                 id,
                 EtcdLog {
                     last,
+                    committed: Mark::default(),
                     before,
                     after,
                 },

@@ -3,7 +3,8 @@
 use quorate_core::members::majority;
 use quorate_ids::{DirectoryId, MemberId};
 
-use super::Answer;
+use super::Waiting;
+use crate::introduction::Answer;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
@@ -14,11 +15,8 @@ pub(super) enum Decision {
     /// No peer has recorded another directory ID: ask the peers to record this one.
     Introduce,
     /// Ask again later, for this reason.
-    Wait(&'static str),
+    Wait(Waiting),
 }
-
-/// Reason for waiting if the cluster exists.
-pub(super) const NO_LEADER: &str = "the cluster has no leader that can admit it";
 
 /// Decides for a member with this directory ID. `peer_count` is the number of peers of which more than
 /// half have to answer.
@@ -43,16 +41,16 @@ pub(super) fn decide(
         return if answers.len() >= majority(peer_count) {
             Decision::Introduce
         } else {
-            Decision::Wait(NO_LEADER)
+            Decision::Wait(Waiting::NoLeader)
         };
     }
     // Including this member.
     let members_count = peer_count + 1;
     if answers.len() + 1 < majority(members_count) {
-        return Decision::Wait("a majority of the members must be reachable");
+        return Decision::Wait(Waiting::NoMajority);
     }
     if !may_found {
-        return Decision::Wait("no member of the existing cluster answers");
+        return Decision::Wait(Waiting::NoCluster);
     }
     if answers.iter().filter(knows).count() + 1 < majority(members_count) {
         return Decision::Introduce;
@@ -62,9 +60,8 @@ pub(super) fn decide(
 
 #[cfg(test)]
 mod tests {
-    use quorate_storage::{OriginState, Progress};
-
     use super::*;
+    use crate::OriginState;
 
     const OWN: DirectoryId = DirectoryId(7);
 
@@ -74,7 +71,6 @@ mod tests {
             origin_state: OriginState::Missing,
             is_founding,
             known_directory,
-            acknowledged: Progress::default(),
         }
     }
 

@@ -1,10 +1,10 @@
 //! The origin of a cluster's lineage, as the identity file and the messages between members have it.
-//! `server/admission/src/origin.rs` has the rules.
+//! [`lineage`](crate::lineage) has the rules.
 
 use std::{fmt, str::FromStr};
 
 /// Identifies a lineage. Members with different origins never exchange messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Origin {
     /// What the lineage began with.
     pub data: InitialData,
@@ -13,7 +13,7 @@ pub struct Origin {
 }
 
 /// What a lineage began with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum InitialData {
     /// Nothing.
     Empty,
@@ -29,7 +29,7 @@ pub enum InitialData {
 }
 
 /// What a member knows about the origin of its lineage.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum OriginState {
     /// It has this data, but no lineage yet.
     Undecided(InitialData),
@@ -39,34 +39,17 @@ pub enum OriginState {
     Missing,
 }
 
-/// Orders the attempts of founders to agree on a nonce.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Ballot {
-    /// Higher than that of all earlier attempts that the founder knows; at least 1.
-    pub round: u64,
-    /// The ID of its data directory, which makes the ballot unique.
-    pub directory_id: u64,
-}
+impl OriginState {
+    /// Whether the member belongs to a lineage.
+    pub fn has_lineage(self) -> bool {
+        !matches!(self, Self::Undecided(_))
+    }
 
-/// What a founder has answered in these attempts: the state of an acceptor in Paxos.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Acceptor {
-    /// It accepts nothing from an earlier ballot.
-    pub promised: Ballot,
-    /// The last ballot that it has accepted, with its nonce.
-    pub accepted: Option<(Ballot, u64)>,
-}
-
-impl Acceptor {
-    /// Returns the state after a request to promise `ballot`, or to accept its `nonce`. The request
-    /// has succeeded if [`Self::promised`] is `ballot` afterwards.
-    pub fn after(self, ballot: Ballot, nonce: Option<u64>) -> Self {
-        match ballot < self.promised {
-            true => self,
-            false => Self {
-                promised: ballot,
-                accepted: nonce.map(|nonce| (ballot, nonce)).or(self.accepted),
-            },
+    /// What the member or its lineage began with, if that is known.
+    pub fn data(self) -> Option<InitialData> {
+        match self {
+            Self::Undecided(data) | Self::Known(Origin { data, .. }) => Some(data),
+            Self::Missing => None,
         }
     }
 }
@@ -76,7 +59,7 @@ impl Acceptor {
 #[error("not an origin")]
 pub struct NotAnOrigin;
 
-fn number(digits: &str) -> Result<u64, NotAnOrigin> {
+pub(crate) fn number(digits: &str) -> Result<u64, NotAnOrigin> {
     u64::from_str_radix(digits, 16).map_err(|_| NotAnOrigin)
 }
 
@@ -134,47 +117,6 @@ impl FromStr for OriginState {
     }
 }
 
-/// Round and directory ID of the promised ballot, and then those of the accepted one with its nonce.
-impl fmt::Display for Acceptor {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Ballot {
-            round,
-            directory_id,
-        } = self.promised;
-        write!(out, "{round:x} {directory_id:016x}")?;
-        match self.accepted {
-            Some((
-                Ballot {
-                    round,
-                    directory_id,
-                },
-                nonce,
-            )) => {
-                write!(out, " {round:x} {directory_id:016x} {nonce:016x}")
-            }
-            None => Ok(()),
-        }
-    }
-}
-
-impl FromStr for Acceptor {
-    type Err = NotAnOrigin;
-
-    fn from_str(text: &str) -> Result<Self, NotAnOrigin> {
-        let numbers: Result<Vec<u64>, _> = text.split(' ').map(number).collect();
-        let ballot = |round, directory_id| Ballot {
-            round,
-            directory_id,
-        };
-        let (promised, accepted) = match numbers?[..] {
-            [a, b] => (ballot(a, b), None),
-            [a, b, c, d, nonce] => (ballot(a, b), Some((ballot(c, d), nonce))),
-            _ => return Err(NotAnOrigin),
-        };
-        Ok(Self { promised, accepted })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -204,23 +146,6 @@ mod tests {
             "ü",
         ] {
             assert_eq!(text.parse::<OriginState>(), Err(NotAnOrigin), "{text}");
-        }
-    }
-
-    #[test]
-    fn a_promise_excludes_earlier_ballots_and_keeps_what_was_accepted() {
-        let ballot = |round, directory_id| Ballot {
-            round,
-            directory_id,
-        };
-        let promised = Acceptor::default().after(ballot(1, 9), None);
-        assert_eq!(promised.after(ballot(1, 8), Some(5)), promised);
-        let accepted = promised.after(ballot(1, 9), Some(6));
-        let later = accepted.after(ballot(2, 1), None);
-        assert_eq!(later.promised, ballot(2, 1));
-        assert_eq!(later.accepted, Some((ballot(1, 9), 6)));
-        for acceptor in [promised, later] {
-            assert_eq!(acceptor.to_string().parse(), Ok(acceptor));
         }
     }
 }

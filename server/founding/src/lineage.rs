@@ -11,13 +11,13 @@
 //!    refuses the call if they differ ([`judge`]). So no answer crosses between lineages either.
 //! 3. A member gets an origin in one of five ways:
 //!    * A majority of the founders, all with the same data and without a lineage, agree on a new
-//!      nonce (`agreement`).
-//!    * A member without a lineage adopts that of its cluster ([`select`]). If it was restored, the
+//!      nonce ([`agreement`](crate::agreement)).
+//!    * A member without a lineage adopts that of its cluster ([`application`](crate::application)). If it was restored, the
 //!      origin must have its data. If it is empty, it writes the founding entry only if the origin is
 //!      empty, too; otherwise its log stays empty until the leader sends it the state.
 //!    * `--force-new-cluster` makes a new one.
 //!    * Members that take over a cluster of etcd choose the log of one of them
-//!      (`server/member/src/server/takeover`). Only that member begins with a state; the others have an empty
+//!      ([`takeover`](crate::takeover)). Only that member begins with a state; the others have an empty
 //!      log.
 //!    * A cluster that is older than origins derives one from its replicated state when its version
 //!      rises to [`Version::ORIGINS`](quorate_core::Version::ORIGINS).
@@ -42,22 +42,8 @@
 //!   majority and reach no other member, they continue the origin with an empty log.
 
 use quorate_ids::DirectoryId;
-use quorate_storage::{InitialData, Origin, OriginState};
 
-use super::Answer;
-
-/// Reason for waiting if peers of several lineages answer.
-const SEVERAL: &str =
-    "the other members belong to different lineages; stop those of the old cluster";
-
-/// Reason for waiting if this member is empty, and another founder has data.
-const OTHERS_RESTORED: &str = "another founder was restored, but this data directory is empty; restore \
-                               a majority of the members from the same data";
-
-/// Reason for waiting if this member was restored, and its peers have other data or a lineage.
-pub(super) const OTHERS_DIFFER: &str = "other members have different data, or a lineage that this \
-     directory is not part of; stop the old cluster, and restore all members from the same data with the \
-     same --initial-cluster, or empty this directory and use `quorate member replace`";
+use crate::{InitialData, Origin, OriginState, application::Waiting, introduction::Answer};
 
 /// What the caller of a request is to this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,8 +81,48 @@ pub fn judge(own: OriginState, caller: OriginState) -> Relation {
     }
 }
 
+/// Like [`judge`], for a call. A cluster of an earlier release gets its origin in an upgrade. A caller that
+/// has none yet is then accepted only if its release can store one, so that it sends an origin state, and if
+/// it `is_listed`: it is or was a member, or asks to be added.
+pub fn judge_call(
+    own: OriginState,
+    caller: Option<OriginState>,
+    is_listed: impl FnOnce() -> bool,
+) -> Relation {
+    use OriginState::{Known, Missing};
+    match (judge(own, caller.unwrap_or(Missing)), own, caller) {
+        (Relation::Same, Known(_), None) => Relation::Stranger,
+        (Relation::Same, Known(_), Some(Missing)) if !is_listed() => Relation::Stranger,
+        (relation, ..) => relation,
+    }
+}
+
+/// Returns the origin that `--force-new-cluster` makes after `previous`. If the member has no others to
+/// remove, it keeps the predecessor that it has, whose members are still told that they were removed.
+pub fn forced(previous: OriginState, has_others: bool, nonce: u64) -> OriginState {
+    let data = match previous {
+        OriginState::Known(Origin {
+            data: data @ InitialData::Forced(_),
+            ..
+        }) if !has_others => data,
+        OriginState::Known(origin) => InitialData::Forced(origin.nonce),
+        OriginState::Undecided(_) | OriginState::Missing => InitialData::Forced(0),
+    };
+    OriginState::Known(Origin { data, nonce })
+}
+
+/// Whether a founder with an empty log may write the founding entry. In a lineage that may have begun with
+/// data, the same log ID stands for that data.
+pub fn began_empty(origin_state: OriginState, founders_count: usize) -> bool {
+    match origin_state {
+        OriginState::Known(origin) => origin.data == InitialData::Empty,
+        OriginState::Missing => founders_count == 1,
+        OriginState::Undecided(_) => false,
+    }
+}
+
 /// Whether a member that has this `data` and no lineage may become part of the cluster of `peer`.
-pub(super) fn may_join(data: InitialData, peer: OriginState) -> bool {
+pub(crate) fn may_join(data: InitialData, peer: OriginState) -> bool {
     match peer {
         OriginState::Undecided(other) => other == data,
         OriginState::Known(Origin { data: other, .. }) => {
@@ -111,11 +137,11 @@ pub(super) fn may_join(data: InitialData, peer: OriginState) -> bool {
 ///
 /// # Errors
 /// The reason why the member has to wait.
-pub(super) fn select(
+pub(crate) fn select(
     own: OriginState,
     directory_id: DirectoryId,
     answers: &[Answer],
-) -> Result<(OriginState, Vec<Answer>), &'static str> {
+) -> Result<(OriginState, Vec<Answer>), Waiting> {
     let OriginState::Undecided(data) = own else {
         // Peers with another origin have refused the call.
         return Ok((own, answers.to_vec()));
@@ -139,16 +165,16 @@ pub(super) fn select(
         Some(found) if origins.all(|other| judge(found, other) == Relation::Same) => {
             Ok((found, counted))
         }
-        Some(_) => Err(SEVERAL),
-        None if data == InitialData::Empty && counted.len() < answers.len() => Err(OTHERS_RESTORED),
+        Some(_) => Err(Waiting::SeveralLineages),
+        None if data == InitialData::Empty && counted.len() < answers.len() => {
+            Err(Waiting::OthersRestored)
+        }
         None => Ok((own, counted)),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use quorate_storage::Progress;
-
     use quorate_ids::MemberId;
 
     use super::*;
@@ -189,13 +215,12 @@ mod tests {
 
     /// A peer with a `!` knows another directory of the member. Returns the origin state and the numbers
     /// of the peers that count.
-    fn selected(own: &str, peers: &[&str]) -> Result<(String, Vec<u64>), &'static str> {
+    fn selected(own: &str, peers: &[&str]) -> Result<(String, Vec<u64>), Waiting> {
         let answer = |(peer_id, text): (u64, &&str)| Answer {
             peer_id: MemberId(peer_id),
             origin_state: origin_state(text.trim_end_matches('!')),
             is_founding: false,
             known_directory: text.ends_with('!').then_some(DirectoryId(8)),
-            acknowledged: Progress::default(),
         };
         let answers: Vec<Answer> = (1..).zip(peers).map(answer).collect();
         let (found, counted) = select(origin_state(own), OWN, &answers)?;
@@ -212,9 +237,12 @@ mod tests {
         let peers = ["upgraded/1", "none"];
         assert_eq!(selected("empty", &peers), ok("upgraded/1", &[1, 2]));
         assert_eq!(selected("empty", &["empty/1!"]), ok("empty/1", &[1]));
-        assert_eq!(selected("empty", &["empty/1", "empty/2"]), Err(SEVERAL));
+        assert_eq!(
+            selected("empty", &["empty/1", "empty/2"]),
+            Err(Waiting::SeveralLineages)
+        );
         let peers = ["empty", "restored:a"];
-        assert_eq!(selected("empty", &peers), Err(OTHERS_RESTORED));
+        assert_eq!(selected("empty", &peers), Err(Waiting::OthersRestored));
     }
 
     #[test]

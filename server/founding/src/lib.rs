@@ -1,0 +1,47 @@
+//! The protocol by which a member gets into a cluster: it founds one, joins one, begins one with restored
+//! data, takes over one of etcd, waits, or is refused.
+//!
+//! Nothing here does I/O, or reads a clock or a random number. The server passes in what the member has
+//! stored and what its peers have answered, and gets a step back. Each step says what must be durable
+//! before the member sends or answers anything else.
+//!
+//! * [`takeover`]: a member with the data of etcd gets an origin.
+//! * [`application`]: a member is admitted to its cluster, and gets an origin if it has none.
+//! * [`introduction`]: what its peers answer.
+//! * [`agreement`]: the founders agree on one origin.
+//! * [`lineage`]: members with different origins stay apart.
+//! * [`joining`]: a new member finds its place among those of a running cluster.
+
+pub mod agreement;
+pub mod application;
+pub mod introduction;
+pub mod joining;
+pub mod lineage;
+mod origin;
+pub mod takeover;
+
+pub use origin::{InitialData, NotAnOrigin, Origin, OriginState};
+
+/// How far Raft is on a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RaftState {
+    /// It does not run.
+    NotStarted,
+    /// It runs, and has never had a leader.
+    Founding,
+    /// It had a leader, but knows none now.
+    Leaderless,
+    /// Another member leads.
+    Follows,
+    /// This member leads.
+    Leads,
+    /// It runs. The member has an earlier release, which tells no more.
+    Running,
+}
+
+impl RaftState {
+    /// Whether the member is known to have received something from a leader.
+    pub fn has_had_leader(self) -> bool {
+        matches!(self, Self::Leaderless | Self::Follows | Self::Leads)
+    }
+}

@@ -1,0 +1,253 @@
+//! Peer URLs that cannot be reached, and the check before a takeover.
+
+use std::{path::Path, process::Command};
+
+use quorate_proto::etcdserverpb::MemberUpdateRequest;
+use tokio::{net::TcpListener, task::JoinSet};
+
+use super::{Etcd, LIMIT, assert_all_kept, assert_untouched, switch};
+use crate::{
+    harness::{Cluster, FAST, Member, Port, QUORATE, Writers, eventually, run},
+    snapshots::execute,
+};
+
+/// Starts a cluster whose members advertise these URLs.
+async fn start_with(cluster: &mut Cluster, urls: &[Vec<String>]) {
+    let entries = cluster.members.iter().zip(urls);
+    let entries = entries
+        .flat_map(|(member, urls)| urls.iter().map(|url| format!("{}={url}", member.name())));
+    let list = format!(
+        "--initial-cluster={}",
+        entries.collect::<Vec<_>>().join(",")
+    );
+    for (member, urls) in cluster.members.iter_mut().zip(urls) {
+        member.add_flags(&[
+            &list,
+            &format!("--initial-advertise-peer-urls={}", urls.join(",")),
+        ]);
+        member.start();
+    }
+    for member in &cluster.members[1..] {
+        member.serves().await;
+    }
+}
+
+/// The URLs of all members, with one for the first at which nothing listens.
+fn with_first_unreachable(cluster: &Cluster, closed: &Port) -> Vec<Vec<String>> {
+    let mut urls: Vec<_> = cluster
+        .members
+        .iter()
+        .map(|it| vec![it.peer_url()])
+        .collect();
+    urls[0] = vec![closed.url()];
+    urls
+}
+
+/// Checks that a member names the command that helps, and runs that.
+async fn follow_advice(cluster: &Cluster, closed: &Port) {
+    let (member, client) = (&cluster.members[0], cluster.members[1].client());
+    let listed = client.member_list().await.expect("listed");
+    let id = listed
+        .iter()
+        .find(|it| it.peer_ur_ls == [closed.url()])
+        .expect("a member")
+        .id;
+    let advice = format!("etcdctl member update {id:x}");
+    member.wait_for_log(&advice).await;
+    eventually("/readyz has the advice", LIMIT, async || {
+        let (_, body) = member
+            .client()
+            .http_get("/readyz?exclude=linearizable_read")
+            .await;
+        (body.contains(&advice) && body.contains(&closed.url())).then_some(())
+    })
+    .await;
+    let update = MemberUpdateRequest {
+        id,
+        peer_ur_ls: vec![member.peer_url()],
+    };
+    eventually("updated", LIMIT, async || {
+        client.call(update.clone()).await.ok()
+    })
+    .await;
+}
+
+#[test]
+fn members_are_reached_at_their_second_urls() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let mut cluster = etcd.stopped(&directory, 3);
+        // The same port at an address that sorts first, and where nothing listens.
+        let both = |it: &Member| {
+            vec![
+                it.peer_url().replace("127.0.0.1", "127.0.0.0"),
+                it.peer_url(),
+            ]
+        };
+        let urls: Vec<_> = cluster.members.iter().map(both).collect();
+        start_with(&mut cluster, &urls).await;
+        let writers = Writers::start(&cluster.clients(), 1, "w/");
+        writers.write(20).await;
+        cluster.members.iter_mut().for_each(switch);
+        writers.write(20).await;
+        assert_all_kept(&writers.stop().await, &cluster).await;
+    });
+}
+
+#[test]
+fn a_first_url_that_accepts_and_closes_is_passed_over() {
+    run(async |directory| {
+        let mut cluster = Cluster::stopped(&directory, 2, FAST);
+        let (mut urls, mut closers) = (Vec::new(), JoinSet::new());
+        for member in &cluster.members {
+            let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+            let closer = format!("http://{}", listener.local_addr().expect("bound"));
+            closers.spawn(async move { while listener.accept().await.is_ok() {} });
+            // A name sorts after an address.
+            urls.push(vec![
+                closer,
+                member.peer_url().replace("127.0.0.1", "localhost"),
+            ]);
+        }
+        start_with(&mut cluster, &urls).await;
+        cluster.members[0]
+            .client()
+            .put("a", "b")
+            .await
+            .expect("put");
+    });
+}
+
+#[test]
+fn an_empty_member_finds_etcd_over_tls() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let mut cluster = etcd.stopped(&directory, 2);
+        let secure = |it: &Member| it.peer_url().replace("http:", "https:");
+        for member in &mut cluster.members {
+            member.add_flags(&[
+                "--peer-auto-tls",
+                &format!("--listen-peer-urls={}", secure(member)),
+            ]);
+        }
+        let urls: Vec<_> = cluster.members.iter().map(|it| vec![secure(it)]).collect();
+        start_with(&mut cluster, &urls).await;
+        let member = &mut cluster.members[0];
+        doctor(member, &["--strict"], &[])
+            .await
+            .expect("both answer");
+        member.kill();
+        member.set_program(QUORATE.as_ref());
+        member.add_flags(&[&format!("--data-dir={}", directory.join("wrong").display())]);
+        assert!(
+            member
+                .fails_to_start()
+                .await
+                .contains("has already been bootstrapped")
+        );
+    });
+}
+
+#[test]
+fn an_unreachable_member_leaves_its_directory_to_etcd() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let (mut cluster, closed) = (etcd.stopped(&directory, 3), Port::free());
+        let urls = with_first_unreachable(&cluster, &closed);
+        start_with(&mut cluster, &urls).await;
+        let writers = Writers::start(&cluster.clients()[1..], 1, "w/");
+        writers.write(20).await;
+        let said = doctor(&cluster.members[1], &["--strict"], &[])
+            .await
+            .expect_err("a warning");
+        assert!(
+            said.contains(&format!("does not answer at {}", closed.url())),
+            "{said}"
+        );
+
+        let said = doctor(&cluster.members[0], &[], &[]).await;
+        assert!(said.expect_err("it would wait").contains("1 failure"));
+
+        cluster.members[..2].iter_mut().for_each(switch);
+        cluster.members[0]
+            .wait_for_log("has not reached this member")
+            .await;
+        cluster.members[..2].iter().for_each(assert_untouched);
+        switch(&mut cluster.members[2]);
+        writers.write(20).await;
+        assert_untouched(&cluster.members[0]);
+        follow_advice(&cluster, &closed).await;
+        assert_all_kept(&writers.stop().await, &cluster).await;
+    });
+}
+
+#[test]
+fn an_unreachable_founder_says_what_helps() {
+    run(async |directory| {
+        let (mut cluster, closed) = (Cluster::stopped(&directory, 3, FAST), Port::free());
+        let urls = with_first_unreachable(&cluster, &closed);
+        start_with(&mut cluster, &urls).await;
+        follow_advice(&cluster, &closed).await;
+        eventually("it is ready", LIMIT, async || {
+            let (status, _) = cluster.members[0].client().http_get("/readyz").await;
+            status.contains("200").then_some(())
+        })
+        .await;
+    });
+}
+
+/// Runs `quorate doctor --before-takeover` with the flags of a member, and some more.
+async fn doctor(member: &Member, own_flags: &[&str], more: &[&str]) -> Result<String, String> {
+    let mut command = Command::new(QUORATE);
+    command
+        .env_clear()
+        .arg("doctor")
+        .args(own_flags)
+        .arg("--before-takeover");
+    command.args(member.command().get_args()).args(more);
+    execute(command).await
+}
+
+#[test]
+fn the_doctor_says_whether_a_takeover_would_work() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let mut cluster = etcd.start(&directory, 3, &[]).await;
+        let member = &cluster.members[0];
+        member.client().put("a", "b").await.expect("put");
+        let said = doctor(member, &["--strict"], &[])
+            .await
+            .expect("no warning");
+        assert!(
+            said.contains("can be taken over") && said.contains("3 members"),
+            "{said}"
+        );
+        let data_dir = |path: &Path| format!("--data-dir={}", path.display());
+        for (flag, expected) in [
+            ("--no-such-flag".to_owned(), "[flags]"),
+            (data_dir(&directory), "Give --data-dir \""),
+            (
+                data_dir(&directory.join("missing")),
+                "Give the --data-dir of etcd",
+            ),
+            (
+                "--auth-token=jwt,sign-method=RS256,priv-key=/missing".to_owned(),
+                "[certificates]",
+            ),
+            ("--take-over-etcd=false".to_owned(), "[data]"),
+        ] {
+            let said = doctor(member, &[], &[&flag]).await.expect_err(expected);
+            assert!(said.contains(expected), "{said}");
+        }
+        assert!(!directory.join("missing").exists());
+        assert_untouched(member);
+        cluster.members[1..].iter_mut().for_each(Member::kill);
+        let said = doctor(&cluster.members[0], &[], &[])
+            .await
+            .expect_err("no majority");
+        assert!(
+            said.contains("2 failures") && !said.contains("can be taken over"),
+            "{said}"
+        );
+    });
+}
