@@ -17,6 +17,22 @@ pub struct Takeover {
     pub changes: Vec<EtcdChange>,
     /// The switches. The other machines are switched only if these are not enough.
     pub switches: Vec<Switch>,
+    /// Whether each member has another peer URL first, at which nothing listens.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_dead_urls: bool,
+    /// A machine that the others cannot call at first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unreachable: Option<Unreachable>,
+}
+
+/// A machine refuses the connections of its peers, but can call them. etcd works in spite of that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Unreachable {
+    /// The machine.
+    pub member: u64,
+    /// For how long from the start of etcd, in milliseconds.
+    pub for_ms: u64,
 }
 
 /// A change of etcd's members.
@@ -78,6 +94,8 @@ impl Takeover {
             has_learner,
             changes,
             switches: Vec::new(),
+            has_dead_urls: false,
+            unreachable: None,
         };
         let mut waiting: Vec<u64> = (1..=takeover.machines()).collect();
         let absent = stream.between(0, (voters - 1) / 2) as usize;
@@ -92,6 +110,11 @@ impl Takeover {
                 back_ms,
             });
         }
+        takeover.has_dead_urls = stream.chance(25);
+        takeover.unreachable = (voters > 1 && stream.chance(25)).then(|| Unreachable {
+            member: stream.between(1, takeover.machines()),
+            for_ms: takeover.lasts_ms() - stream.between(0, END_MS),
+        });
         takeover
     }
 
@@ -123,14 +146,21 @@ impl Takeover {
             .switches
             .iter()
             .flat_map(|it| [it.after_ms, it.back_ms.unwrap_or(0)]);
-        times.fold(END_MS, u64::saturating_add)
+        let unreachable_ms = self.unreachable.map_or(0, |it| it.for_ms);
+        let switches_ms = times.fold(0, u64::saturating_add);
+        switches_ms.max(unreachable_ms).saturating_add(END_MS)
     }
 
     /// Returns what is wrong with the takeover.
     pub(super) fn problem(&self) -> Option<&'static str> {
-        let is_machine = |switch: &Switch| (1..=self.machines()).contains(&switch.member);
-        if self.voters == 0 || !self.switches.iter().all(is_machine) {
+        let is_machine = |member: u64| (1..=self.machines()).contains(&member);
+        if self.voters == 0 || !self.switches.iter().all(|it| is_machine(it.member)) {
             Some("has no voter, or switches a machine that does not run etcd")
+        } else if self
+            .unreachable
+            .is_some_and(|it| self.voters < 2 || !is_machine(it.member))
+        {
+            Some("makes a machine unreachable that does not run etcd, or has only one voter")
         } else if self.changes.contains(&EtcdChange::Remove) && self.voters < 3 {
             Some("removes one of fewer than three voters, which can block a takeover")
         } else {

@@ -38,8 +38,11 @@ impl Injector {
         }
         let is_dead = |urls: &[String]| member_number(urls).is_some_and(|it| self.is_dead(it));
         let dead = members.iter().find(|member| is_dead(&member.peer_urls));
-        let own = members.iter().find(|it| it.peer_urls == [peer_url(number)]);
-        if own.is_some_and(|own| !own.is_voter()) {
+        let own = members
+            .iter()
+            .find(|it| member_number(&it.peer_urls) == Some(number));
+        // Its flags have only one peer URL.
+        if own.is_some_and(|own| !own.is_voter() || own.peer_urls.len() > 1) {
             return;
         }
         // A member that is listed, but has never started, needs no change of the members.

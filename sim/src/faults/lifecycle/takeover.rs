@@ -1,6 +1,6 @@
 //! A cluster of etcd with the present data is switched to Quorate, while its other members go on.
 
-use std::{sync::Arc, time::Duration};
+use std::{io::ErrorKind, sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{
@@ -16,9 +16,9 @@ use super::{
     etcd::{BASE, Etcd},
 };
 use crate::{
-    cluster::{Flags, Lineage, Start, member_number, peer_url, with_all_values},
+    cluster::{Flags, Lineage, Start, member_ip, member_number, peer_url, with_all_values},
     history::{Incident, Procedure},
-    plan::{EtcdChange, Stream, Takeover},
+    plan::{EtcdChange, Stream, Takeover, Target},
 };
 
 /// Duration of a round of etcd.
@@ -44,6 +44,8 @@ struct Run<'a> {
     /// The revision of the previous lineage that etcd began with.
     promised: i64,
     has_begun: bool,
+    /// A machine that nobody can call until this time.
+    unreachable: Option<(u64, Duration)>,
 }
 
 impl Injector {
@@ -55,6 +57,17 @@ impl Injector {
             self.empty_directory(number);
         }
         let mut run = Run::new(self, takeover, data);
+        if let Some(unreachable) = takeover.unreachable {
+            let (member, time) = (
+                unreachable.member,
+                Duration::from_millis(unreachable.for_ms),
+            );
+            run.unreachable = Some((member, TimeHandle::current().elapsed() + time));
+            let injector = self.clone();
+            madsim::task::spawn(async move {
+                injector.refuse_peers(Target::Member(member), time).await
+            });
+        }
         for switch in &takeover.switches {
             run.pass(Duration::from_millis(switch.after_ms)).await;
             run.switch(switch.member).await;
@@ -64,7 +77,7 @@ impl Injector {
             }
         }
         let switched_at = TimeHandle::current().elapsed();
-        while !run.has_begun {
+        while !run.has_begun || run.unreachable.is_some() {
             run.pass(ROUND).await;
             let now = TimeHandle::current().elapsed();
             assert!(
@@ -80,6 +93,13 @@ impl Injector {
         // The members that still run etcd must not acknowledge anything.
         run.pass(10 * ROUND).await;
     }
+}
+
+fn peer_urls(takeover: &Takeover, number: u64) -> Vec<String> {
+    let dead = takeover
+        .has_dead_urls
+        .then(|| format!("http://{}:1", member_ip(number)));
+    dead.into_iter().chain([peer_url(number)]).collect()
 }
 
 impl<'a> Run<'a> {
@@ -106,7 +126,7 @@ impl<'a> Run<'a> {
             } else {
                 Role::Learner
             },
-            peer_urls: vec![peer_url(number)],
+            peer_urls: peer_urls(takeover, number),
             name: format!("n{number}"),
             client_urls: Vec::new(),
             instance: 0,
@@ -122,7 +142,7 @@ impl<'a> Run<'a> {
             etcd.want(match change {
                 EtcdChange::Add => MemberChange::Add {
                     id: id(listed + 1),
-                    peer_urls: vec![peer_url(listed + 1)],
+                    peer_urls: peer_urls(takeover, listed + 1),
                     is_learner: false,
                 },
                 EtcdChange::Promote => MemberChange::Promote { id: id(listed) },
@@ -137,6 +157,7 @@ impl<'a> Run<'a> {
             owners,
             promised,
             has_begun: false,
+            unreachable: None,
         }
     }
 
@@ -153,6 +174,7 @@ impl<'a> Run<'a> {
                 self.injector.recorder.fault(acknowledged);
             }
             sleep(ROUND).await;
+            self.check_unreachable().await;
             let mut servers = self
                 .injector
                 .cluster
@@ -162,6 +184,33 @@ impl<'a> Run<'a> {
             if let Some(server) = found.filter(|_| !self.has_begun) {
                 self.begin(&with_all_values(&server.view(), server.values()));
             }
+        }
+    }
+
+    /// Checks that a member which nobody can call leaves its directory to etcd.
+    async fn check_unreachable(&mut self) {
+        let Some((number, until)) = self.unreachable else {
+            return;
+        };
+        let is_switched = !self
+            .etcd
+            .is_running(self.owners[number as usize - 1].member_id);
+        let opened = self
+            .injector
+            .cluster
+            .member(number)
+            .disk()
+            .open(DATABASE, false)
+            .await;
+        let is_gone = opened
+            .is_err_and(|it| matches!(it.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory));
+        if TimeHandle::current().elapsed() >= until {
+            self.unreachable = None;
+        } else {
+            assert!(
+                !(is_switched && is_gone),
+                "n{number} has shut etcd out, although nobody can call it"
+            );
         }
     }
 
