@@ -1,6 +1,6 @@
 //! A cluster of etcd with the present data is switched to Quorate, while its other members go on.
 
-use std::{io::ErrorKind, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{
@@ -9,6 +9,7 @@ use quorate_core::{
 };
 use quorate_runtime::disk::Disk as _;
 use quorate_snapshot::WalOwner;
+use quorate_storage::EtcdFiles;
 
 use super::{
     Injector,
@@ -174,7 +175,7 @@ impl<'a> Run<'a> {
                 self.injector.recorder.fault(acknowledged);
             }
             sleep(ROUND).await;
-            self.check_unreachable().await;
+            self.check_unreachable();
             let mut servers = self
                 .injector
                 .cluster
@@ -188,27 +189,18 @@ impl<'a> Run<'a> {
     }
 
     /// Checks that a member which nobody can call leaves its directory to etcd.
-    async fn check_unreachable(&mut self) {
-        let Some((number, until)) = self.unreachable else {
-            return;
-        };
-        let is_switched = !self
-            .etcd
-            .is_running(self.owners[number as usize - 1].member_id);
-        let opened = self
-            .injector
-            .cluster
-            .member(number)
-            .disk()
-            .open(DATABASE, false)
-            .await;
-        let is_gone = opened
-            .is_err_and(|it| matches!(it.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory));
-        if TimeHandle::current().elapsed() >= until {
-            self.unreachable = None;
-        } else {
+    fn check_unreachable(&mut self) {
+        self.unreachable
+            .take_if(|(_, until)| TimeHandle::current().elapsed() >= *until);
+        if let Some((number, _)) = self.unreachable {
+            let is_fenced = self
+                .injector
+                .cluster
+                .member(number)
+                .disk()
+                .has_file(EtcdFiles::Pending.snap());
             assert!(
-                !(is_switched && is_gone),
+                !is_fenced,
                 "n{number} has shut etcd out, although nobody can call it"
             );
         }
