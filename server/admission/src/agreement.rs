@@ -80,8 +80,16 @@ impl Admission {
     /// Returns the answer of this member, when it is durable.
     async fn accept(&self, request: Request) -> Result<Acceptor, Status> {
         let mut directory = self.directory.lock().await;
-        let acceptor = request.answer(self.origin_state(), directory.identity().acceptor);
-        let refusal = || Status::failed_precondition("this member has other data, or an origin");
+        let identity = directory.identity();
+        let noted = identity
+            .founders
+            .values()
+            .copied()
+            .chain([self.directory_id]);
+        let acceptor = request.answer(self.origin_state(), noted, identity.acceptor);
+        let refusal = || {
+            Status::failed_precondition("this member has other data, an origin, or a new directory")
+        };
         let acceptor = acceptor.ok_or_else(refusal)?;
         let recorded = directory.record_acceptor(acceptor).await;
         recorded.map_err(|error| Status::unavailable(error.to_string()))?;

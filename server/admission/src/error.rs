@@ -67,7 +67,8 @@ pub enum AdmissionError {
          which it may have voted, so it cannot start with this one; if that very directory was \
          moved, move it back (not an older copy of it), otherwise run `etcdctl member remove \
          {member_id:x}` and add the member again (if the cluster was never formed, empty the data \
-         directories of all its members)"
+         directories of all its members; if it has lost its majority, start a member that has its data \
+         with --force-new-cluster)"
     )]
     Replaced {
         /// The member that does not start.

@@ -160,8 +160,20 @@ impl Attempt {
 impl Request {
     /// Returns the answer of a founder, which must be durable before it is sent. There is none if the
     /// founder has other data, or an origin.
-    pub fn answer(self, own: OriginState, acceptor: Acceptor) -> Option<Acceptor> {
-        (own == OriginState::Undecided(self.data)).then(|| acceptor.after(self.ballot, self.nonce))
+    ///
+    /// `noted` are its own directory ID and those that it has recorded. It has recorded that of the asking
+    /// founder, unless it has lost its directory since, and with it its promises. In a takeover, no
+    /// introduction comes before the agreement.
+    pub fn answer(
+        self,
+        own: OriginState,
+        mut noted: impl Iterator<Item = DirectoryId>,
+        acceptor: Acceptor,
+    ) -> Option<Acceptor> {
+        let is_known =
+            self.data == InitialData::Etcd || noted.any(|it| it.get() == self.ballot.directory_id);
+        let takes_part = is_known && own == OriginState::Undecided(self.data);
+        takes_part.then(|| acceptor.after(self.ballot, self.nonce))
     }
 }
 

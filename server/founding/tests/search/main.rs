@@ -202,23 +202,47 @@ fn four_of_five_serve_when_one_of_the_first_three_is_lost() {
 }
 
 #[test]
-#[ignore = "takes minutes; ci/test --all runs it"]
-fn more_rounds_writes_and_lost_directories() {
+#[ignore = "takes long; ci/test --all runs it"]
+fn two_founders_compete() {
     search(World {
-        round_max: 2,
+        proposers_max: 2,
         ..empty()
     });
+}
+
+#[test]
+#[ignore = "takes long; ci/test --all runs it"]
+fn a_founder_loses_its_directory() {
     search(World {
+        proposers_max: 1,
         losses_left: 1,
         ..empty()
     });
+}
+
+#[test]
+#[ignore = "takes long; ci/test --all runs it"]
+fn etcd_writes_during_the_takeover() {
     search(World {
-        writes_left: 0b11,
+        writes_left: 0b1,
+        ..etcd()
+    });
+}
+
+#[test]
+#[ignore = "takes long; ci/test --all runs it"]
+fn a_takeover_needs_a_second_round() {
+    search(World {
         round_max: 2,
         ..etcd()
     });
+}
+
+#[test]
+#[ignore = "takes long; ci/test --all runs it"]
+fn a_directory_is_lost_during_the_takeover() {
     search(World {
-        writes_left: 0b1,
+        proposers_max: 1,
         losses_left: 1,
         ..etcd()
     });

@@ -2,13 +2,16 @@
 
 use std::collections::HashSet;
 
-use quorate_founding::{application, takeover};
+use quorate_founding::{
+    application::{self, Refusal},
+    takeover,
+};
 use quorate_ids::MemberId;
 
 use crate::{
     fingerprint,
     protocol::{Call, Checked, Said, check},
-    world::{Directory, MACHINES_MAX, Process, World},
+    world::{Directory, MACHINES_MAX, Process, World, member_id},
 };
 
 /// Limit on the steps of one member in a row, and on the turns of all members.
@@ -80,13 +83,26 @@ impl Operator {
         }
         for peer_id in said.iter().flatten().flat_map(to_stop) {
             let (mut world, peer) = (world.clone(), peer_id.get() as usize - 1);
+            if !world.all().contains(&peer) || !world.runs_quorate(peer) {
+                continue;
+            }
             world.stop(peer);
             if self.follow(world).is_ok() {
                 return Ok(());
             }
         }
-        // Members that take part but have no leader are a matter of Raft, and of `quorate doctor`.
-        let may_force = world.all().all(is_done) || said.iter().flatten().any(advises_force);
+        // A majority without a leader has lost the chosen member. The protocol has ended then, and only the
+        // manual says what to do.
+        // The message of this refusal names the flag.
+        let is_replaced = |it: usize| {
+            matches!(
+                world.machines[it].directory.refusal,
+                Some(Refusal::Replaced(_))
+            )
+        };
+        let may_force = world.all().any(is_replaced)
+            || world.all().any(|it| world.has_majority(it))
+            || said.iter().flatten().any(advises_force);
         check(
             may_force && !world.forbids_force,
             "a message names a step that works",
@@ -101,6 +117,9 @@ fn to_stop(said: &Said) -> Vec<MemberId> {
         Said::Takeover(Objection(peer_id) | OtherLineage(peer_id) | NoLeader { peer_id, .. })
         | Said::Application(application::Waiting::PeerHasData(peer_id)) => vec![*peer_id],
         Said::Takeover(Contradiction { newer_id, older_id }) => vec![*older_id, *newer_id],
+        Said::Application(application::Waiting::SeveralLineages) => {
+            (0..MACHINES_MAX).map(member_id).collect()
+        }
         Said::Takeover(_) | Said::Application(_) => Vec::new(),
     }
 }
@@ -132,7 +151,7 @@ impl World {
     }
 
     /// Gives each refused member the directory of etcd that it has overlooked, if there is any, and restores
-    /// empty members if they ask for that.
+    /// or empties members if their messages ask for that.
     fn with_correct_directories(&self, said: &[Option<Said>]) -> Option<Self> {
         let mut world = self.clone();
         let asks =
@@ -149,6 +168,15 @@ impl World {
             if let Some(etcd) = world.machines[machine].overlooked.take() {
                 world.give(machine, Directory::of(etcd));
             }
+        }
+        // The message of this refusal says to empty all directories if the cluster was never formed.
+        let mut directories = self.machines.iter().map(|it| &it.directory);
+        let is_replaced = |it: &Directory| matches!(it.refusal, Some(Refusal::Replaced(_)));
+        if directories.clone().any(is_replaced)
+            && directories.all(|it| it.etcd.is_none() && !it.has_had_leader)
+        {
+            self.all()
+                .for_each(|machine| world.give(machine, Directory::empty()));
         }
         (world != *self).then_some(world)
     }

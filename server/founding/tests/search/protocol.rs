@@ -294,7 +294,12 @@ impl World {
         let ask = |world: &mut Self, peer: usize| {
             let is_running = world.runs_quorate(peer);
             let directory = &mut world.machines[peer].directory;
-            let answer = request.answer(directory.origin_state, directory.acceptor);
+            let noted = directory
+                .in_identity
+                .into_iter()
+                .flatten()
+                .chain(directory.id);
+            let answer = request.answer(directory.origin_state, noted, directory.acceptor);
             directory.acceptor = answer.filter(|_| is_running && directory.id.is_some())?;
             Some((member_id(peer), directory.acceptor))
         };
