@@ -101,12 +101,15 @@ class Text(Case):
             (b"a\xff\xc3(\xed\xa0\x80z", r"a\xff\xc3(\xed\xa0\x80z"),
             ("ü\u202e&=#%41?z".encode(), r"ü\xe2\x80\xae&=#%41?z"),
         ]:
+            # A member keeps ten slow requests each second, and here those of an open page are slow, too.
+            self.page.goto("about:blank")
+            self.page.wait_for_timeout(1100)
             lease = self.store.queue(given, given)
             self.store.put(given, given, lease=lease)
-            self.shows_as_text("locks", shown + " Election")
-            self.shows_as_text("leases", shown, id=f"{lease:x}")
             self.shows_as_text("activity", "KV/Put " + shown)
             self.shows(shown + "/", within="Largest prefixes")
+            self.shows_as_text("locks", shown + " Election")
+            self.shows_as_text("leases", shown, id=f"{lease:x}")
             self.shows_as_text("keys", shown)
             self.follow(shown)
             self.follow("Text")
