@@ -97,8 +97,9 @@ pub fn judge_call(
     }
 }
 
-/// Returns the origin that `--force-new-cluster` makes after `previous`. If the member has no others to
-/// remove, it keeps the predecessor that it has, whose members are still told that they were removed.
+/// Returns the origin that `--force-new-cluster` makes after `previous`. If the member was forced before and
+/// is still alone, the new origin refers to the same old cluster. So the members of that cluster are still
+/// told that they were removed.
 pub fn forced(previous: OriginState, has_others: bool, nonce: u64) -> OriginState {
     let data = match previous {
         OriginState::Known(Origin {

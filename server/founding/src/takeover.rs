@@ -38,8 +38,9 @@
 //!
 //! # No second cluster arises
 //!
-//! Different members can win among different reports. But the supporters of any two winners overlap, so
-//! the agreement chooses one nonce, and its promises are durable. Raft begins with one state, which only
+//! Two members that have received different reports can both see themselves as the winner. But each needs a
+//! majority, and the two majorities overlap. So the agreement chooses one nonce, and its promises are durable.
+//! Raft begins with one state, which only
 //! the chosen member has. No member takes part before it is [admitted](crate::application).
 //!
 //! # Limits

@@ -79,7 +79,7 @@ impl Endpoint {
         })
     }
 
-    /// Connects from this address of the machine, instead of one that the system chooses.
+    /// Sets the source address of connections. With `None`, the system chooses it.
     #[must_use]
     pub fn with_local_addr(self, local_addr: Option<IpAddr>) -> Self {
         Self { local_addr, ..self }

@@ -97,7 +97,7 @@ fn empty() -> World {
     World::new(&[Directory::empty(); 3])
 }
 
-/// Switches these machines, and lets them go as far as they can.
+/// Starts Quorate on these machines, and runs the protocol without faults for four turns each.
 fn switch(world: &mut World, machines: &[usize]) {
     machines.iter().for_each(|it| world.start(*it));
     for machine in machines.repeat(4) {

@@ -24,8 +24,8 @@ pub(crate) enum Move {
     Empty(usize),
     /// The directory is replaced by a copy from before all writes.
     SetBack(usize),
-    /// These members of etcd elect a leader, which appends a write. If it is committed, only the leader
-    /// knows that.
+    /// These members of etcd elect a leader, which appends one write. If the write is committed, the
+    /// followers have it, but only the leader knows that it is committed.
     Write {
         group: Group,
         is_committed: bool,

@@ -80,7 +80,7 @@ impl EtcdPaths {
     }
 }
 
-/// Returns the name that the value of `--wal-dir` has on any disk.
+/// Returns `--wal-dir` as an absolute path, or `None` if the flag is missing or empty.
 pub(crate) fn absolute_wal_dir(wal_dir: Option<&Path>) -> Option<String> {
     let wal_dir = wal_dir.filter(|it| !it.as_os_str().is_empty())?;
     let absolute = path::absolute(wal_dir).unwrap_or_else(|_| wal_dir.to_owned());

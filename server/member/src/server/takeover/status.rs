@@ -1,4 +1,4 @@
-//! Answers the members that take over a cluster of etcd, and notices which of them can call this one.
+//! Tells other members how far this one is in a takeover, and records which of them have called it.
 
 use std::{
     collections::BTreeSet,
