@@ -213,7 +213,7 @@ impl Members {
         let mut members = self.clone();
         match change {
             MemberChange::Found { members: founders } => {
-                if !self.is_empty() {
+                if !self.is_empty() || !self.removed.is_empty() {
                     return Err(MemberError::IdExists);
                 }
                 let founders = founders.iter().cloned();
