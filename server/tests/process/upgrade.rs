@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// Environment variable with the path of the newest release.
-const NEWEST: &str = "QUORATE_NEWEST";
+pub(crate) const NEWEST: &str = "QUORATE_NEWEST";
 
 /// Environment variable with the path of the second newest release.
 const PREVIOUS: &str = "QUORATE_PREVIOUS";
@@ -31,7 +31,7 @@ const WRITES: usize = 100;
 /// Time limit until the cluster has noticed the upgrade. Its members must have been connected for 5 s.
 const LIMIT: Duration = Duration::from_secs(30);
 
-fn program(variable: &str) -> PathBuf {
+pub(crate) fn program(variable: &str) -> PathBuf {
     env::var_os(variable).expect("ci/upgrade sets it").into()
 }
 

@@ -1,20 +1,14 @@
 //! Members are switched with wrong or older directories, in a second attempt, or while one fails.
 
-use std::fs;
+use std::{fs, process::Command};
 
-use quorate_proto::{
-    authpb::{Permission, permission},
-    etcdserverpb::{
-        AuthEnableRequest, AuthRoleAddRequest, AuthRoleGrantPermissionRequest, AuthUserAddRequest,
-        AuthUserGrantRoleRequest, Compare, DeleteRangeRequest, RequestOp, TxnRequest, request_op,
-    },
-};
+use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
 use super::{Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, export, switch};
 use crate::{
     harness::{
         Acknowledged, Client, Member, QUORATE, Writers, assert_kept, copy_directory, eventually,
-        put, run,
+        run,
     },
     snapshots::execute,
 };
@@ -105,7 +99,7 @@ fn the_way_back_does_not_replay_the_log_in_wal_dir() {
         }
         switch(member);
         member
-            .wait_for_log("no longer used, and can be removed")
+            .wait_for_log("the files of etcd are no longer used")
             .await;
         member.serves().await;
         let key = "deleted".into();
@@ -174,7 +168,17 @@ fn a_late_member_keeps_the_writes_that_older_copies_lack() {
         assert!(said.contains("were started on older copies"), "{said}");
         assert_untouched(late);
 
+        let file = directory.join("newer.db");
+        let exported = export(&cluster.members[2..], &file, &["--allow-minority"]).await;
+        exported.expect("exported");
+
         cluster.members[..2].iter_mut().for_each(Member::kill);
+        let mut compare = Command::new(QUORATE);
+        compare
+            .args(["member", "compare"])
+            .args(cluster.members.iter().map(Member::data_dir));
+        let compared = execute(compare).await.expect("compared");
+        assert!(compared.contains("Not compared"), "{compared}");
         cluster.members[2].add_flags(&["--force-new-cluster"]);
         cluster.members[2].start();
         cluster.members[2].serves().await;
@@ -248,87 +252,5 @@ fn four_of_five_serve_although_one_of_the_first_three_has_failed() {
         assert_untouched(&cluster.members[2]);
         switch(&mut cluster.members[3]);
         assert_all_kept(&acknowledged, &cluster).await;
-    });
-}
-
-/// Turns authentication on. The user `u` may read and write from `b` to `d`.
-async fn restrict(client: &Client) {
-    for name in ["root", "u"] {
-        let (user, role) = (name.to_owned(), name.to_owned());
-        let add = AuthUserAddRequest {
-            name: user.clone(),
-            password: "p".into(),
-            ..Default::default()
-        };
-        client.call(add).await.expect("added");
-        client
-            .call(AuthRoleAddRequest { name: role.clone() })
-            .await
-            .expect("added");
-        client
-            .call(AuthUserGrantRoleRequest { user, role })
-            .await
-            .expect("granted");
-    }
-    let perm = Some(Permission {
-        perm_type: permission::Type::Readwrite.into(),
-        key: "b".into(),
-        range_end: "d".into(),
-    });
-    client
-        .call(AuthRoleGrantPermissionRequest {
-            name: "u".into(),
-            perm,
-        })
-        .await
-        .expect("granted");
-    client.call(AuthEnableRequest {}).await.expect("enabled");
-}
-
-#[test]
-fn etcd_judges_a_reversed_range_at_the_end_of_its_log() {
-    let Some(etcd) = Etcd::find() else { return };
-    run(async |directory| {
-        let flags = ["--backend-batch-interval=1h", "--bcrypt-cost=4"];
-        let mut cluster = etcd.start(&directory, 1, &flags).await;
-        let member = &mut cluster.members[0];
-        restrict(member.client()).await;
-        let client = member.client().clone();
-        let log_in =
-            async |user| client.with_token(Some(&client.log_in(user, "p").await.expect("a token")));
-        let reversed = Compare {
-            key: "c".into(),
-            range_end: "a".into(),
-            ..Default::default()
-        };
-        let request = Some(request_op::Request::RequestPut(put("b", "x")));
-        let ops = vec![RequestOp { request }];
-        let txn = TxnRequest {
-            compare: vec![reversed],
-            success: ops.clone(),
-            failure: ops,
-        };
-        // The answer depends on the shape of its tree of permissions.
-        let is_allowed = log_in("u").await.call(txn).await.is_ok();
-
-        member.kill();
-        member.set_program(QUORATE.as_ref());
-        assert!(
-            member
-                .fails_to_start()
-                .await
-                .contains("start etcd and stop it with SIGTERM")
-        );
-        for program in [etcd.server.as_path(), QUORATE.as_ref()] {
-            member.set_program(program);
-            member.start();
-            eventually("a login", LIMIT, async || {
-                client.log_in("u", "p").await.ok()
-            })
-            .await;
-            let found = log_in("root").await.get("b").await.expect("read");
-            assert_eq!(found.is_some(), is_allowed);
-            member.stop().await;
-        }
     });
 }

@@ -1,11 +1,14 @@
 //! Quorate is started on the directories of etcd, and the procedures of etcd's operators are used on it.
 
+mod doctor;
 mod kills;
 mod mistakes;
 mod networks;
+mod permissions;
 mod refusals;
 mod runbooks;
 mod switching;
+mod upgrade;
 
 use std::{
     env,

@@ -1,15 +1,10 @@
-//! Peer URLs that cannot be reached, and the check before a takeover.
-
-use std::{path::Path, process::Command};
+//! Peer URLs that cannot be reached.
 
 use quorate_proto::etcdserverpb::MemberUpdateRequest;
 use tokio::{net::TcpListener, task::JoinSet};
 
-use super::{Etcd, LIMIT, assert_all_kept, assert_untouched, switch};
-use crate::{
-    harness::{Cluster, FAST, Member, Port, QUORATE, Writers, eventually, run},
-    snapshots::execute,
-};
+use super::{Etcd, LIMIT, assert_all_kept, assert_untouched, doctor::doctor, switch};
+use crate::harness::{Cluster, FAST, Member, Port, QUORATE, Writers, eventually, run};
 
 /// Starts a cluster whose members advertise these URLs.
 async fn start_with(cluster: &mut Cluster, urls: &[Vec<String>]) {
@@ -193,61 +188,5 @@ fn an_unreachable_founder_says_what_helps() {
             status.contains("200").then_some(())
         })
         .await;
-    });
-}
-
-/// Runs `quorate doctor --before-takeover` with the flags of a member, and some more.
-async fn doctor(member: &Member, own_flags: &[&str], more: &[&str]) -> Result<String, String> {
-    let mut command = Command::new(QUORATE);
-    command
-        .env_clear()
-        .arg("doctor")
-        .args(own_flags)
-        .arg("--before-takeover");
-    command.args(member.command().get_args()).args(more);
-    execute(command).await
-}
-
-#[test]
-fn the_doctor_says_whether_a_takeover_would_work() {
-    let Some(etcd) = Etcd::find() else { return };
-    run(async |directory| {
-        let mut cluster = etcd.start(&directory, 3, &[]).await;
-        let member = &cluster.members[0];
-        member.client().put("a", "b").await.expect("put");
-        let said = doctor(member, &["--strict"], &[])
-            .await
-            .expect("no warning");
-        assert!(
-            said.contains("can be taken over") && said.contains("3 members"),
-            "{said}"
-        );
-        let data_dir = |path: &Path| format!("--data-dir={}", path.display());
-        for (flag, expected) in [
-            ("--no-such-flag".to_owned(), "[flags]"),
-            (data_dir(&directory), "Give --data-dir \""),
-            (
-                data_dir(&directory.join("missing")),
-                "Give the --data-dir of etcd",
-            ),
-            (
-                "--auth-token=jwt,sign-method=RS256,priv-key=/missing".to_owned(),
-                "[certificates]",
-            ),
-            ("--take-over-etcd=false".to_owned(), "[data]"),
-        ] {
-            let said = doctor(member, &[], &[&flag]).await.expect_err(expected);
-            assert!(said.contains(expected), "{said}");
-        }
-        assert!(!directory.join("missing").exists());
-        assert_untouched(member);
-        cluster.members[1..].iter_mut().for_each(Member::kill);
-        let said = doctor(&cluster.members[0], &[], &[])
-            .await
-            .expect_err("no majority");
-        assert!(
-            said.contains("2 failures") && !said.contains("can be taken over"),
-            "{said}"
-        );
     });
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 
-use super::{Etcd, LIMIT, export, switch};
+use super::{Etcd, LIMIT, doctor::doctor, export, switch};
 use crate::{
     full_disk::Mounted,
     harness::{Cluster, Member, QUORATE, eventually, run},
@@ -74,6 +74,8 @@ fn a_takeover_needs_space_beside_the_files_of_etcd() {
             (fs::metadata(&spare).ok()?.len() > 0).then_some(())
         })
         .await;
+        let said = doctor(member, &[], &[]).await.expect_err("a failure");
+        assert!(said.contains("[free-space]"), "{said}");
         assert_refused(&etcd, member, &[], "MB beside its files, but only").await;
         mounted.resize(240);
         switch(member);

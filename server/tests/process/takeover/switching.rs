@@ -100,7 +100,7 @@ fn a_single_member_is_taken_over_at_once_with_everything() {
         assert_eq!(ids(after.header), ids(before.header));
         assert!(after.raft_term > before.raft_term, "{after:?}");
         member
-            .wait_for_log("no longer used, and can be removed")
+            .wait_for_log("the files of etcd are no longer used")
             .await;
         member.stop().await;
         assert!(member.files().join("etcd/snap/db").exists());

@@ -128,6 +128,17 @@ impl Certs {
         self.sign(name, &params(client));
     }
 
+    /// Creates a certificate for both ends of a connection, with the name of its host.
+    pub(super) fn issue_for_peer(&self, host: &str) {
+        let mut peer = params(&Client {
+            common_name: None,
+            hosts: &[host],
+        });
+        let usages = &mut peer.extended_key_usages;
+        usages.push(ExtendedKeyUsagePurpose::ServerAuth);
+        self.sign(host, &peer);
+    }
+
     fn sign(&self, name: &str, params: &CertificateParams) {
         let key = KeyPair::generate().expect("a key");
         let cert = params.signed_by(&key, &self.authority);

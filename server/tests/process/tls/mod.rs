@@ -1,5 +1,6 @@
 //! TLS on both ports. Most tests also run with etcd if it is available.
 
+mod addresses;
 mod certs;
 mod http_urls;
 pub(crate) mod kinds;

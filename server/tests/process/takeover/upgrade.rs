@@ -1,0 +1,63 @@
+//! Members of the newest release take part. `ci/upgrade` builds it.
+
+use std::path::Path;
+
+use super::{Etcd, assert_all_kept};
+use crate::{
+    harness::{Cluster, FAST, QUORATE, Writers, run},
+    upgrade::{NEWEST, program},
+};
+
+/// Calls `test` with three programs. The first two are a majority, and the third comes late.
+fn with_each_mixture(test: impl AsyncFn(&Path, [&Path; 3])) {
+    let newest = program(NEWEST);
+    let (old, new) = (newest.as_path(), Path::new(QUORATE));
+    for programs in [
+        [old, old, new],
+        [new, new, old],
+        [old, new, new],
+        [new, old, old],
+    ] {
+        run(async |directory| test(&directory, programs).await);
+    }
+}
+
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn etcd_is_taken_over_together_with_the_newest_release() {
+    let Some(etcd) = Etcd::find() else { return };
+    with_each_mixture(async |directory, programs| {
+        let mut cluster = etcd.start(directory, 3, &[]).await;
+        let writers = Writers::start(&cluster.clients(), 1, "w/");
+        for (member, program) in cluster.members.iter_mut().zip(programs) {
+            writers.write(20).await;
+            member.kill();
+            member.set_program(program);
+            member.start();
+        }
+        assert_all_kept(&writers.stop().await, &cluster).await;
+    });
+}
+
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn a_cluster_is_founded_and_joined_together_with_the_newest_release() {
+    with_each_mixture(async |directory, programs| {
+        let mut cluster = Cluster::stopped(directory, 3, FAST);
+        let founders = cluster.members[..2].iter();
+        let list: Vec<String> = founders
+            .map(|it| format!("{}={}", it.name(), it.peer_url()))
+            .collect();
+        for (member, program) in cluster.members.iter_mut().zip(programs) {
+            member.set_program(program);
+            member.add_flags(&[&format!("--initial-cluster={}", list.join(","))]);
+        }
+        cluster.members[0].start();
+        cluster.members[1].start();
+        let writers = Writers::start(&cluster.clients()[..2], 1, "w/");
+        writers.write(20).await;
+        let url = cluster.members[0].peer_url();
+        cluster.members[2].join(&url).await;
+        assert_all_kept(&writers.stop().await, &cluster).await;
+    });
+}

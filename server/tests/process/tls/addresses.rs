@@ -1,0 +1,132 @@
+//! A host with several addresses. Each test runs again in a network namespace of its own.
+
+use std::{env, path::Path, process::Command, thread, time::Duration};
+
+use super::certs::Certs;
+use crate::harness::{Client, Cluster, FAST, Port, Process, eventually, programs, run, skip};
+
+/// Environment variable that is set in the namespace.
+const INSIDE: &str = "QUORATE_TEST_NAMESPACE";
+
+/// Gives the host these addresses. The default route has the first one.
+const SETUP: &str = r#"PATH=$PATH:/usr/sbin:/sbin && ip link set lo up &&
+    for n in 1 2 3; do ip address add 10.9.0.$n/32 dev lo; done &&
+    ip route add default dev lo src 10.9.0.1 && exec "$@""#;
+
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// Returns whether this is the namespace. If not, runs the calling test there.
+fn is_in_namespace() -> bool {
+    if env::var_os(INSIDE).is_some() {
+        return true;
+    }
+    let inside = |program: &Path| {
+        let mut command = Command::new("unshare");
+        command.args([
+            "--user",
+            "--map-root-user",
+            "--net",
+            "sh",
+            "-c",
+            SETUP,
+            "sh",
+        ]);
+        command.arg(program).env(INSIDE, "1");
+        command
+    };
+    if !inside("true".as_ref())
+        .output()
+        .is_ok_and(|it| it.status.success())
+    {
+        skip(
+            "test with several addresses",
+            "needs network namespaces and `ip`",
+        );
+        return false;
+    }
+    // Nothing can be downloaded in the namespace.
+    programs().for_each(drop);
+    let mut test = inside(&env::current_exe().expect("a path"));
+    let output = test
+        .args([
+            "--exact",
+            thread::current().name().expect("that of the test"),
+        ])
+        .output();
+    let output = output.expect("started");
+    let said = String::from_utf8_lossy(&output.stdout);
+    assert!(said.contains("ok. 1 passed"), "{said}");
+    false
+}
+
+#[test]
+fn a_member_that_listens_everywhere_announces_the_default_route() {
+    if !is_in_namespace() {
+        return;
+    }
+    run(async |directory| {
+        let (client_port, peer_port) = (Port::free(), Port::free());
+        let mut ids = Vec::new();
+        for (name, program) in programs() {
+            let mut command = Command::new(program);
+            command
+                .arg("--data-dir")
+                .arg(directory.join(name))
+                .args(FAST)
+                .args([
+                    format!("--listen-peer-urls=http://0.0.0.0:{}", peer_port.number()),
+                    format!("--listen-client-urls={}", client_port.url()),
+                    format!("--advertise-client-urls={}", client_port.url()),
+                ]);
+            let process = Process::spawn(&mut command, &directory.join(format!("{name}.log")));
+            let client = Client::new(client_port.number());
+            let listed =
+                eventually("it serves", LIMIT, async || client.member_list().await.ok()).await;
+            let expected = format!("http://10.9.0.1:{}", peer_port.number());
+            assert_eq!(listed[0].peer_ur_ls, [expected], "{name}");
+            ids.push(listed[0].id);
+            process.kill();
+        }
+        assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
+    });
+}
+
+/// The reference release of etcd does not have this feature gate.
+#[test]
+fn members_call_from_the_address_in_their_certificate() {
+    if !is_in_namespace() {
+        return;
+    }
+    run(async |directory| {
+        let (certs, mut cluster) = (
+            Certs::new(&directory),
+            Cluster::stopped(&directory, 2, FAST),
+        );
+        let mut entries = Vec::new();
+        for (member, host) in cluster.members.iter_mut().zip(["10.9.0.2", "10.9.0.3"]) {
+            certs.issue_for_peer(host);
+            let url = format!("https://{host}:{}", member.peer_port());
+            entries.push(format!("{}={url}", member.name()));
+            member.run_in(&directory);
+            member.add_flags(&[
+                &format!("--listen-peer-urls={url}"),
+                &format!("--initial-advertise-peer-urls={url}"),
+                &format!("--peer-cert-file={host}.pem"),
+                &format!("--peer-key-file={host}.key"),
+                "--peer-trusted-ca-file=ca.pem",
+                "--peer-client-cert-auth",
+            ]);
+        }
+        for member in &mut cluster.members {
+            member.add_flags(&[&format!("--initial-cluster={}", entries.join(","))]);
+            member.start();
+        }
+        cluster.members[0].wait_for_log("rejected connection").await;
+        for member in &mut cluster.members {
+            member.kill();
+            member.add_flags(&["--feature-gates=SetMemberLocalAddr=true"]);
+            member.start();
+        }
+        cluster.leader().await;
+    });
+}
