@@ -8,6 +8,7 @@ use quorate_founding::{
     Origin, OriginState,
     application::{Application, Holding, Refusal, Step},
     introduction::Answer,
+    start::Source,
 };
 use quorate_ids::MemberId;
 use quorate_proto::peer::{IntroduceRequest, StandingRequest};
@@ -32,17 +33,6 @@ const USUAL_ATTEMPTS_MAX: u32 = 5;
 /// Reason for waiting after that.
 const NO_AGREEMENT: &str = "the founders have not agreed on the origin of the cluster yet";
 
-/// How a member comes to its cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Entrance {
-    /// It may form a new cluster.
-    Founding,
-    /// A running cluster has listed it.
-    Joining,
-    /// It has the data of etcd, and an origin.
-    TakingOver,
-}
-
 impl Admission {
     /// Waits until this member may take part in the cluster of these `members`, and returns its
     /// origin state there.
@@ -52,28 +42,24 @@ impl Admission {
     pub async fn wait_for_admission(
         &self,
         members: &Members,
-        entrance: Entrance,
+        source: Source,
     ) -> Result<OriginState, AdmissionError> {
-        let asked = self.ask(members, entrance).await;
+        let asked = self.ask(members, source).await;
         if let Err(refused) = &asked {
             self.remember(refused).await;
         }
         asked
     }
 
-    async fn ask(
-        &self,
-        members: &Members,
-        entrance: Entrance,
-    ) -> Result<OriginState, AdmissionError> {
+    async fn ask(&self, members: &Members, source: Source) -> Result<OriginState, AdmissionError> {
         let (member_id, own) = (self.member_id, self.origin_state());
-        let is_founder = entrance != Entrance::Joining;
+        let is_founder = source.may_found();
         let mut application =
             Application::new(member_id, self.directory_id, own, members, is_founder);
         let (mut said, mut round, mut attempts) = (String::new(), 0, 0);
         loop {
             let mut pause = ASK_INTERVAL;
-            let (answers, holdings) = self.ask_all(&application, members, entrance).await;
+            let (answers, holdings) = self.ask_all(&application, members, source).await;
             self.check_not_removed()?;
             let reason = match application.answered(&answers, &holdings) {
                 Step::AskAgain => continue,
@@ -119,11 +105,11 @@ impl Admission {
         &self,
         application: &Application,
         members: &Members,
-        entrance: Entrance,
+        source: Source,
     ) -> (Vec<Answer>, Vec<(MemberId, Holding)>) {
         let request = IntroduceRequest {
             note: application.wants_note(),
-            has_etcd_data: entrance == Entrance::TakingOver,
+            has_etcd_data: source == Source::TakenOver,
             ..self.introduction.clone()
         };
         let ask = async |peer_id| match self.introduce_to(peer_id, &request, ANSWER_TIMEOUT).await {

@@ -1,53 +1,65 @@
-//! `--force-new-cluster`: after the majority is lost, a member continues without the others.
-//! That begins a new lineage.
-//!
-//! The flag may stay in the configuration of a service. It must not remove members that were added
-//! later, so it has an effect only once, until the member was started without it.
+//! Carries out the [steps of a start](quorate_founding::start) with or without `--force-new-cluster`.
 
 use std::io;
 
-use quorate_founding::lineage;
+use quorate_founding::{
+    lineage,
+    start::{Refusal, Source, Start, Step},
+};
 use quorate_storage::StorageError;
 
 use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
 
 impl Admission {
+    async fn start(&self, has_flag: bool) -> Start {
+        let directory = self.directory.lock().await;
+        let identity = directory.identity();
+        Start {
+            has_flag,
+            was_forced: identity.was_forced,
+            is_forcing: identity.is_forcing,
+            is_displaced: identity.is_displaced,
+        }
+    }
+
     /// Whether the flag has an effect at this start. A start without it gives it its effect back, even if
     /// that start fails: the flag may be the remedy.
     pub async fn is_forced(&self, has_flag: bool) -> bool {
-        let mut directory = self.directory.lock().await;
-        match (has_flag, directory.identity().was_forced) {
-            (_, false) => return has_flag,
+        let start = self.start(has_flag).await;
+        match (start.was_forced, has_flag) {
+            (false, _) => {}
             (true, true) => tracing::warn!(
                 "--force-new-cluster has no effect, because it was also set at the last start; remove \
                  the flag; after a start without it, even one that fails, it has an effect again"
             ),
             // If this fails, the end of the start tries again.
-            (false, true) => _ = directory.record_forced(false).await,
+            (true, false) => _ = self.record_forced(false).await,
         }
-        false
+        start.is_forced()
     }
 
-    /// Whether this member, which was started with the flag, is to continue without the others.
+    /// Whether this member is to continue without the others.
     ///
     /// # Errors
-    /// Another member takes part in the cluster, or knows that this one was removed.
-    pub async fn removes_others(&self) -> Result<bool, AdmissionError> {
-        let identity = self.directory.lock().await.identity().clone();
-        if identity.is_forcing {
-            return Ok(true);
-        }
-        if identity.was_forced {
-            return Ok(false);
-        }
-        let (others, introduction) = (self.others(), &self.introduction);
-        let answers = self.introduce(&others, introduction, ANSWER_TIMEOUT).await;
-        self.check_not_removed()?;
-        match answers.first() {
-            Some((answer, _)) => Err(AdmissionError::OthersAreRunning {
-                peer_id: answer.peer_id,
-            }),
-            None => Ok(true),
+    /// The start is refused, or another member answers.
+    pub async fn leaves_others(
+        &self,
+        has_flag: bool,
+        source: Source,
+    ) -> Result<bool, AdmissionError> {
+        let step = self.start(has_flag).await.next(source);
+        match step.map_err(|it| AdmissionError::of_start(it, &self.introduction.name))? {
+            Step::Stay => Ok(false),
+            Step::Leave => Ok(true),
+            Step::LeaveUnlessAnswered => {
+                let (others, introduction) = (self.others(), &self.introduction);
+                let answers = self.introduce(&others, introduction, ANSWER_TIMEOUT).await;
+                self.check_not_removed()?;
+                let running = answers.first().map(|(answer, _)| answer.peer_id);
+                running.map_or(Ok(true), |peer_id| {
+                    Err(AdmissionError::OthersAreRunning { peer_id })
+                })
+            }
         }
     }
 
@@ -66,21 +78,23 @@ impl Admission {
         Ok(())
     }
 
-    /// Checks that a start with the flag was not interrupted. The member then has no way back.
-    ///
-    /// # Errors
-    /// [`AdmissionError::ForceInterrupted`].
-    pub async fn check_not_forcing(&self) -> Result<(), AdmissionError> {
-        match self.directory.lock().await.identity().is_forcing {
-            true => Err(AdmissionError::ForceInterrupted),
-            false => Ok(()),
-        }
-    }
-
     /// Records whether this member was started with the flag. Call this only after the others were
     /// removed, because the flag has no effect at the next start.
     pub async fn record_forced(&self, was_forced: bool) -> Result<(), StorageError> {
         let mut directory = self.directory.lock().await;
         directory.record_forced(was_forced).await
+    }
+}
+
+impl AdmissionError {
+    /// Returns the error for the member with this name.
+    pub fn of_start(refusal: Refusal, name: &str) -> Self {
+        match refusal {
+            Refusal::ForceInterrupted => Self::ForceInterrupted,
+            Refusal::NothingToForce => Self::NothingToForce,
+            Refusal::Displaced => Self::Displaced {
+                name: name.to_owned(),
+            },
+        }
     }
 }

@@ -50,7 +50,7 @@ mod repair;
 mod restart_check;
 mod status;
 
-pub use application::{Entrance, with_jitter};
+pub use application::with_jitter;
 pub use contacts::{Contacts, OTHER_CLUSTER, OTHER_ORIGIN};
 pub use error::AdmissionError;
 pub use etcd_peer::{QUORATE_HEADER, runs_etcd_with_data};
@@ -139,6 +139,7 @@ impl Admission {
         task::spawn(self.clone().follow_upgrade(node.clone()));
         task::spawn(self.clone().keep_checking(unheard, node.clone(), on_fatal));
         task::spawn(self.clone().ask_while_leaderless(node.clone()));
+        task::spawn(self.clone().explain_missing_state(node.clone()));
         task::spawn(self.clone().save_regularly(node));
     }
 

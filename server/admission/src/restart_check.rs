@@ -25,7 +25,11 @@ use std::{
     time::Duration,
 };
 
-use quorate_founding::introduction::Answer;
+use quorate_founding::{
+    introduction::Answer,
+    start::{self, Objection},
+    takeover,
+};
 use quorate_ids::MemberId;
 use quorate_node::Node;
 use quorate_runtime::clock;
@@ -45,6 +49,9 @@ const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After this many of those rounds with answers but without calls, it reports that it is unreachable.
 const ONE_WAY_ROUNDS_MAX: u64 = 5;
+
+/// After this many of those rounds, a member without a state says what it waits for.
+const STATELESS_ROUNDS_MAX: u64 = 5;
 
 /// How often the acknowledgements of other members are saved, if they have changed. Each time takes
 /// a few syncs.
@@ -120,6 +127,21 @@ impl Admission {
         }
     }
 
+    /// Says what helps if a member that has taken over etcd gets neither a leader nor the state.
+    pub(super) async fn explain_missing_state(self: Arc<Self>, node: Arc<Node>) {
+        let mut leaderless_rounds = 0;
+        while let Some(waiting) =
+            takeover::waits_for(self.origin_state(), !node.members().is_empty())
+            && !node.is_stopping()
+        {
+            leaderless_rounds = node.leader().map_or(leaderless_rounds + 1, |_| 0);
+            if leaderless_rounds == STATELESS_ROUNDS_MAX {
+                tracing::warn!("takeover: {waiting}");
+            }
+            clock::sleep(LEADERLESS_INTERVAL).await;
+        }
+    }
+
     /// Regularly saves what other members have acknowledged to this one, while the member takes
     /// part.
     pub(super) async fn save_regularly(self: Arc<Self>, node: Arc<Node>) {
@@ -169,17 +191,15 @@ impl Admission {
         found: Progress,
     ) -> Result<(), AdmissionError> {
         let (member_id, peer_id) = (self.member_id, answer.peer_id);
-        if answer.knows_another_than(self.directory_id) {
-            return Err(AdmissionError::Replaced { member_id, peer_id });
-        }
-        if found < acknowledged {
-            return Err(AdmissionError::OutOfDate {
+        match start::objection(self.directory_id, found, answer, acknowledged) {
+            None => Ok(()),
+            Some(Objection::OtherDirectory) => Err(AdmissionError::Replaced { member_id, peer_id }),
+            Some(Objection::OlderCopy) => Err(AdmissionError::OutOfDate {
                 member_id,
                 peer_id,
                 found,
                 acknowledged,
-            });
+            }),
         }
-        Ok(())
     }
 }

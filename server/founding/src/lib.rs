@@ -5,6 +5,7 @@
 //! stored and what its peers have answered, and gets a step back. Each step says what must be durable
 //! before the member sends or answers anything else.
 //!
+//! * [`start`]: a member with data returns to its cluster, or is forced to leave it.
 //! * [`takeover`]: a member with the data of etcd gets an origin.
 //! * [`application`]: a member is admitted to its cluster, and gets an origin if it has none.
 //! * [`introduction`]: what its peers answer.
@@ -18,6 +19,7 @@ pub mod introduction;
 pub mod joining;
 pub mod lineage;
 mod origin;
+pub mod start;
 pub mod takeover;
 
 pub use origin::{InitialData, NotAnOrigin, Origin, OriginState};

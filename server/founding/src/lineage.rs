@@ -122,6 +122,13 @@ pub fn began_empty(origin_state: OriginState, founders_count: usize) -> bool {
     }
 }
 
+/// Whether a member stops when the leader of another lineage with its cluster ID calls it. Only one that has
+/// founded its cluster alone and empty, and is still alone, gives way. So neither a restored cluster nor one
+/// with several members is ever stopped by a stranger.
+pub fn gives_way(origin_state: OriginState, began_alone: bool, members_count: usize) -> bool {
+    origin_state.data() == Some(InitialData::Empty) && began_alone && members_count == 1
+}
+
 /// Whether a member that has this `data` and no lineage may become part of the cluster of `peer`.
 pub(crate) fn may_join(data: InitialData, peer: OriginState) -> bool {
     match peer {

@@ -81,6 +81,13 @@ pub fn origin_of(directory_id: DirectoryId) -> OriginState {
     })
 }
 
+/// Says what a member waits for that takes part without a leader. Only the chosen one begins with a state, so
+/// the others cannot elect a leader before they have got that.
+pub fn waits_for(origin_state: OriginState, has_state: bool) -> Option<Waiting> {
+    let needs_chosen = origin_state.data() == Some(InitialData::Etcd) && !has_state;
+    needs_chosen.then_some(Waiting::ChosenMember)
+}
+
 /// What a member with the data of etcd knows.
 #[derive(Clone, Copy, Debug)]
 pub struct Takeover<'a> {

@@ -91,8 +91,6 @@ impl Operator {
                 return Ok(());
             }
         }
-        // A majority without a leader has lost the chosen member. The protocol has ended then, and only the
-        // manual says what to do.
         // The message of this refusal names the flag.
         let is_replaced = |it: usize| {
             matches!(
@@ -100,9 +98,7 @@ impl Operator {
                 Some(Refusal::Replaced(_))
             )
         };
-        let may_force = world.all().any(is_replaced)
-            || world.all().any(|it| world.has_majority(it))
-            || said.iter().flatten().any(advises_force);
+        let may_force = world.all().any(is_replaced) || said.iter().flatten().any(advises_force);
         check(
             may_force && !world.forbids_force,
             "a message names a step that works",

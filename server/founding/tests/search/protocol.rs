@@ -89,6 +89,11 @@ impl World {
             Process::Applying(application) => return self.apply(machine, application, calls),
             Process::Agreeing(attempt) => self.agree(machine, attempt, calls),
             Process::Storing(change) => self.store(machine, change),
+            Process::TakingPart if self.leader.is_none() => {
+                let directory = self.machines[machine].directory;
+                let waiting = takeover::waits_for(directory.origin_state, directory.has_state);
+                return Ok(waiting.map(Said::Takeover));
+            }
             Process::None | Process::Etcd | Process::TakingPart | Process::Failed => {}
         }
         Ok(None)

@@ -27,8 +27,8 @@ pub enum ReadError {
     InUse(String),
     /// The database has data, but the log is missing.
     #[error(
-        "{0}: no log files; if etcd ran with --wal-dir, give that flag, or make this a link to that \
-         directory; `quorate restore --skip-hash-check` reads a database without a log"
+        "{0}: no log files; if etcd ran with --wal-dir, start the member with that flag, or, for a \
+         subcommand, make this a link to that directory; `quorate restore --skip-hash-check` reads a database without a log"
     )]
     NoLog(String),
     /// It is unclear which log belongs to the database.

@@ -71,10 +71,6 @@ pub(super) async fn give_up_etcd_files(
     layout.set_etcd_aside().await?;
     let wal_dir = absolute_wal_dir(wal_dir);
     let directory = layout.retire_etcd_files(wal_dir.clone()).await?;
-    tracing::info!(
-        directory,
-        wal_dir,
-        "the files of etcd are no longer used, and can be removed"
-    );
+    tracing::info!(directory, wal_dir, "the files of etcd are no longer used");
     Ok(())
 }

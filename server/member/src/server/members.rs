@@ -3,14 +3,17 @@
 
 use std::sync::Arc;
 
-use quorate_admission::{Admission, AdmissionError, Entrance};
+use quorate_admission::{Admission, AdmissionError};
 use quorate_config::{Config, Discovery, InitialCluster, InitialMember, cli::ClusterState};
 use quorate_core::{
     StateMachine,
     command::MemberAttributes,
     members::{Member, MemberChange, Members, Role},
 };
-use quorate_founding::{OriginState, lineage};
+use quorate_founding::{
+    OriginState,
+    start::{self, Source},
+};
 use quorate_ids::DirectoryId;
 use quorate_replication::{
     peers::{Outgoing, Peers},
@@ -31,21 +34,6 @@ pub(super) struct KnownCluster {
     pub(super) source: Source,
 }
 
-/// What has determined the members.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
-    /// The flags list them as the founders of a cluster.
-    Founded,
-    /// A running cluster with this origin has listed them. This member has no data yet.
-    Joined(OriginState),
-    /// They are those of the cluster of etcd that was taken over. This member has no data yet.
-    TakenOver,
-    /// They are in the data directory.
-    Stored,
-    /// This member has removed all others from an existing cluster.
-    Forced,
-}
-
 impl KnownCluster {
     fn joined(members: Members, origin_state: OriginState) -> Self {
         Self {
@@ -64,12 +52,7 @@ impl KnownCluster {
         if let Source::Joined(origin_state) = self.source {
             admission.record_origin_state(origin_state).await?;
         }
-        let entrance = match self.source {
-            Source::Joined(_) => Entrance::Joining,
-            Source::TakenOver => Entrance::TakingOver,
-            Source::Founded | Source::Stored | Source::Forced => Entrance::Founding,
-        };
-        let origin_state = admission.wait_for_admission(&self.members, entrance);
+        let origin_state = admission.wait_for_admission(&self.members, self.source);
         Ok(admission.record_origin_state(origin_state.await?).await?)
     }
 
@@ -82,16 +65,10 @@ impl KnownCluster {
         admission: &Admission,
     ) -> Result<Self, StartError> {
         peers.follow(&self.members);
-        let may_force = config.force_new_cluster && self.source != Source::Founded;
-        if may_force && admission.removes_others().await? {
-            self.force(peers, admission).await?;
+        let has_flag = config.force_new_cluster;
+        if admission.leaves_others(has_flag, self.source).await? {
+            self.force(config, peers, admission).await?;
         }
-        if !config.force_new_cluster {
-            admission.check_not_forcing().await?;
-            // Even if this start fails, the flag has an effect again.
-            admission.record_forced(false).await?;
-        }
-        admission.check_not_displaced().await?;
         if !peers.origin_state().has_lineage() {
             self.admit(peers, admission).await?;
         }
@@ -99,14 +76,15 @@ impl KnownCluster {
     }
 
     /// Begins a new lineage in which this member is the only one.
-    async fn force(&mut self, peers: &Peers, admission: &Admission) -> Result<(), StartError> {
-        let id = peers.member_id().get();
-        let alone = self.members.with(&MemberChange::RemoveOthers { id });
-        let (Ok(alone), Source::Stored) = (alone, self.source) else {
-            return Err(AdmissionError::NothingToForce.into());
-        };
+    async fn force(
+        &mut self,
+        config: &Config,
+        peers: &Peers,
+        admission: &Admission,
+    ) -> Result<(), StartError> {
+        let alone = start::alone(&self.members, self.source, peers.member_id());
+        let alone = alone.map_err(|it| AdmissionError::of_start(it, &config.name))?;
         let has_others = self.members.len() > 1;
-        // The origin comes first: the entry that removes the others must never be in the old lineage.
         let left = admission.leave_lineage(has_others).await;
         left.map_err(StartError::System)?;
         if has_others {
@@ -124,8 +102,10 @@ impl KnownCluster {
     /// The members of the founding entry, if a member with this origin state and an empty log is to write
     /// it.
     pub(super) fn founders(&self, origin_state: OriginState) -> Vec<Member> {
-        let began_empty = lineage::began_empty(origin_state, self.members.len());
-        match self.source == Source::Founded && began_empty {
+        match self
+            .source
+            .writes_founding_entry(origin_state, self.members.len())
+        {
             true => self.members.iter().cloned().collect(),
             false => Vec::new(),
         }

@@ -5,6 +5,7 @@ use std::{io, sync::Arc};
 use quorate_auth::Auth;
 use quorate_config::Config;
 use quorate_core::{StateMachine, limits::WatchLimits};
+use quorate_founding::start::Source;
 use quorate_ids::{DirectoryId, Index};
 use quorate_node::{KnownUsers, Node, NodeOptions, Surroundings};
 use quorate_replication::{
@@ -16,11 +17,7 @@ use quorate_runtime::clock;
 use quorate_storage::{LogPosition, Storage};
 use quorate_tls::Tls;
 
-use super::{
-    Hooks, StartError, Tuning,
-    members::{KnownCluster, Source},
-    random_id,
-};
+use super::{Hooks, StartError, Tuning, members::KnownCluster, random_id};
 
 /// Restores the state from the newest checkpoint.
 pub(super) async fn restore(storage: &Storage) -> Result<StateMachine, StartError> {

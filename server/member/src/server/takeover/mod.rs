@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use quorate_admission::{Admission, AdmissionError};
 use quorate_config::Config;
-use quorate_core::{
-    StateMachine,
-    members::{MemberChange, Members},
+use quorate_core::{StateMachine, members::Members};
+use quorate_founding::{
+    start::{self, Source},
+    takeover::EtcdLog,
 };
-use quorate_founding::{InitialData, OriginState, takeover::EtcdLog};
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_net::Services;
 use quorate_replication::{
@@ -19,12 +19,7 @@ use quorate_replication::{
 use quorate_runtime::disk::{Disk, DiskFile};
 use quorate_storage::{Directory, EtcdFiles, Identity, Layout, Owner, ValueOptions};
 
-use super::{
-    StartError, Tuning, files,
-    members::{KnownCluster, Source},
-    random_id,
-    serving::Gates,
-};
+use super::{StartError, Tuning, files, members::KnownCluster, random_id, serving::Gates};
 use crate::{
     http::{self, Activity},
     import::{EtcdPaths, ImportedValues},
@@ -161,10 +156,10 @@ fn announce(activity: &Activity, step: &str) {
 /// Returns the members of the cluster that continues this log.
 fn founders(config: &Config, id: MemberId, members: &Members) -> Result<Members, AdmissionError> {
     match config.force_new_cluster {
-        true => members.with(&MemberChange::RemoveOthers { id: id.get() }),
+        true => start::alone(members, Source::Stored, id),
         false => Ok(members.clone()),
     }
-    .map_err(|_| AdmissionError::NothingToForce)
+    .map_err(|it| AdmissionError::of_start(it, &config.name))
 }
 
 impl Takeover {
@@ -180,17 +175,17 @@ impl Takeover {
     pub(super) async fn claim(&self, disk: Arc<dyn Disk>) -> Result<Directory, StartError> {
         let directory_id = DirectoryId(random_id().map_err(StartError::System)?);
         let mut directory = Directory::claim(disk, &self.owner, directory_id).await?;
-        let data = match (&self.way, directory.identity().origin_state()) {
-            (Way::Restore(hash), _) => InitialData::Restored(*hash),
-            (Way::Choice(_), OriginState::Undecided(InitialData::Empty)) => InitialData::Etcd,
-            (Way::Choice(_), OriginState::Undecided(InitialData::Restored(_))) => {
-                return Err(AdmissionError::ForceInterrupted.into());
-            }
-            (Way::Choice(_), _) => return Ok(directory),
+        let restored = match self.way {
+            Way::Restore(hash) => Some(hash),
+            Way::Choice(_) => None,
         };
-        directory
-            .record_origin_state(OriginState::Undecided(data))
-            .await?;
+        let stored = directory.identity().origin_state();
+        let wanted = start::with_etcd_data(stored, restored);
+        let wanted = wanted.map_err(|it| AdmissionError::of_start(it, &self.owner.name))?;
+        // Storing it again would drop what the member has promised.
+        if wanted != stored {
+            directory.record_origin_state(wanted).await?;
+        }
         Ok(directory)
     }
 
