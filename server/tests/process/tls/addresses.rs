@@ -74,6 +74,8 @@ fn a_member_that_listens_everywhere_announces_the_default_route() {
                 .arg(directory.join(name))
                 .args(FAST)
                 .args([
+                    // With the default name, etcd keeps `localhost` in its list of members, and fails.
+                    "--name=a".to_owned(),
                     format!("--listen-peer-urls=http://0.0.0.0:{}", peer_port.number()),
                     format!("--listen-client-urls={}", client_port.url()),
                     format!("--advertise-client-urls={}", client_port.url()),
