@@ -18,7 +18,7 @@ impl Members {
     pub(super) fn execute(&mut self, change: &MemberChange) -> Result<(), MemberError> {
         match change {
             MemberChange::Found { members } => {
-                if !self.all.is_empty() {
+                if !self.all.is_empty() || !self.removed.is_empty() {
                     return Err(MemberError::IdExists);
                 }
                 for member in members {
