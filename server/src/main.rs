@@ -57,7 +57,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Inspect(command) => finish(tools::run(tools::inspect::run(command))),
         Subcommand::Man(_) => success(cli::manual()),
         Subcommand::Member(MemberCommand::Compare { directories }) => {
-            finish(process::compare(&directories).map(print))
+            finish(tools::run(tools::compare::run(directories)))
         }
         Subcommand::Member(MemberCommand::Replace { member, flags }) => {
             run_member(iter::once(format!("--replace={member}").into()).chain(flags.flags))

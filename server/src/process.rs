@@ -7,7 +7,7 @@ use std::{
     io,
     net::Ipv4Addr,
     panic,
-    path::{Path, PathBuf},
+    path::Path,
     process,
     sync::{
         Arc,
@@ -204,37 +204,6 @@ pub(crate) fn run_gateway(command: &GatewayCommand) -> Result<(), ProxyError> {
     });
     runtime.shutdown_background();
     ended
-}
-
-/// Compares the data directories of stopped members. Returns a table and a recommendation.
-///
-/// # Errors
-/// A directory is in use, or cannot be read.
-pub(crate) fn compare(directories: &[PathBuf]) -> Result<String, StartError> {
-    let runtime = task::main_thread().map_err(StartError::System)?;
-    let compared = runtime.block_on(async {
-        let (mut found, mut without_data) = (Vec::new(), Vec::new());
-        for directory in directories {
-            // Opening it would create it.
-            if !directory.is_dir() {
-                return Err(StartError::NoData(directory.clone()));
-            }
-            let disk = Arc::new(RealDisk::open(directory)?);
-            match server::inspect(directory.clone(), disk).await {
-                Err(no_data @ StartError::NoData(_)) => without_data.push(no_data),
-                inspected => found.push(inspected?),
-            }
-        }
-        if found.is_empty() && !without_data.is_empty() {
-            return Err(without_data.remove(0));
-        }
-        let notes = without_data.iter().map(|it| {
-            format!("\nNot compared: {it}. If it has that of etcd, `quorate export` reads it.\n")
-        });
-        Ok(server::compare(&found) + &notes.collect::<String>())
-    });
-    runtime.shutdown_background();
-    compared
 }
 
 async fn run_member(

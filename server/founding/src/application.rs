@@ -82,7 +82,9 @@ pub enum Refusal {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Waiting {
     /// Too few founders answer.
-    #[error("a majority of the members must be reachable; start the others")]
+    #[error(
+        "a majority of the members must be reachable; check --data-dir, and then start the others"
+    )]
     NoMajority,
     /// Only founders answer, but the member is none.
     #[error("no member of the existing cluster answers; start them")]

@@ -31,7 +31,7 @@ mod takeover;
 
 pub use crate::metrics::Metrics;
 pub use error::StartError;
-pub use inspection::{Survivor, compare, inspect, is_same_lineage, stored_state};
+pub use inspection::{Survivor, is_same_lineage, stored_state};
 pub use options::{Hooks, Tuning};
 pub use quorate_admission::{AdmissionError, runs_etcd_with_data};
 pub use restore::{RestoreError, RestoredMember};

@@ -25,7 +25,8 @@ fn a_member_that_has_lost_its_directory_is_refused() {
             assert!(line.contains(&begin), "{line}");
             let remedy = format!(
                 "if that very directory was moved, move it back (not an older copy of it), \
-                 otherwise run `etcdctl member remove {id:x}`"
+                 otherwise start all other members, empty this directory and use \
+                 `quorate member replace {id:x}`"
             );
             assert!(line.contains(&remedy), "{line}");
         }

@@ -3,52 +3,28 @@
 //! Every acknowledged write is in the most advanced log of a majority, as in an election. Its last entries
 //! may not be committed, but no client was told that they failed.
 //!
-//! A member whose takeover has not begun or is unfinished has only the log of etcd. It has acknowledged
-//! nothing to Quorate, so it counts as one with an empty log. If no member has more, the rule of the
-//! takeover chooses among these logs.
+//! If all members have only the log of etcd, the rule of the takeover chooses among these logs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    path::{self, Path, PathBuf},
+    path::{self, PathBuf},
     process::ExitCode,
     sync::Arc,
 };
 
 use quorate_config::cli::ExportCommand;
-use quorate_core::StateMachine;
-use quorate_founding::{
-    InitialData, OriginState,
-    takeover::{EtcdLog, Mark, winner},
-};
-use quorate_ids::{ClusterId, MemberId};
-use quorate_member::server::{AnyValues, StartError, Survivor, is_same_lineage, stored_state};
-use quorate_runtime::disk::{Overlay, RealDisk};
-use quorate_snapshot::ReadValue;
-use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY, Space, Unreadable, ValueOptions, Values};
+use quorate_founding::takeover::winner;
+use quorate_ids::MemberId;
+use quorate_storage::Unreadable;
 
-use super::{Result, at, data_dir, etcd_dir, salvage, say, snapshot_file};
+use super::{
+    Result, at, salvage, say, snapshot_file,
+    stopped::{self, Stopped, open_values, read},
+};
 
 /// What to do if a directory is damaged.
-const SALVAGE: &str =
-    "add the directories of other members, or give --salvage to save what is left";
-
-/// A stopped member.
-struct Stopped {
-    directory: PathBuf,
-    cluster_id: ClusterId,
-    /// `None` if it has only the log of etcd.
-    origin_state: Option<OriginState>,
-    /// In Quorate, a change of the members counts as soon as it is in the log.
-    log: EtcdLog,
-    /// Whether the end of its log is damaged.
-    has_lost_end: bool,
-    /// Whether it has other data than its cluster.
-    has_diverged: bool,
-}
-
-/// The state after all entries of a log, and the values that it refers to.
-type State = (StateMachine, ReadValue);
+const SALVAGE: &str = "give --salvage";
 
 /// Runs `quorate export`.
 pub async fn run(command: ExportCommand) -> Result<ExitCode> {
@@ -62,7 +38,7 @@ pub async fn run(command: ExportCommand) -> Result<ExitCode> {
     let (mut members, mut last) = (BTreeMap::new(), None);
     for directory in &command.directories {
         drop(last.take());
-        let (id, member, state) = read(directory, &all_values).await?;
+        let (id, member, state) = read(directory, &all_values, SALVAGE).await?;
         check_fits(id, &member, &members)?;
         members.insert(id, member);
         last = Some((id, state));
@@ -71,7 +47,7 @@ pub async fn run(command: ExportCommand) -> Result<ExitCode> {
     let directory = &members[&id].directory;
     let (state, values) = match last.filter(|(read, _)| *read == id) {
         Some((_, state)) => state,
-        None => read(directory, &all_values).await?.2,
+        None => read(directory, &all_values, SALVAGE).await?.2,
     };
     let read = move |reference| {
         let own = values(reference);
@@ -87,26 +63,9 @@ pub async fn run(command: ExportCommand) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Opens the value files of all directories, because each may have what another one has lost. What is wrong
-/// with a directory is reported when it is read.
-async fn open_values(directories: &[PathBuf]) -> AnyValues {
-    data_dir::allow_open_files();
-    let mut all = AnyValues::default();
-    for directory in directories.iter().filter(|_| directories.len() > 1) {
-        let files = match directory.join(IDENTITY_FILE).exists() {
-            true => directory.clone(),
-            false => directory.join(MEMBER_DIRECTORY),
-        };
-        let disk = Arc::new(Overlay::new(Arc::new(RealDisk::read_only(&files))));
-        let opened = Values::open(disk, ValueOptions::default(), Space::default());
-        all.0.extend(opened.await);
-    }
-    all
-}
-
 fn with_remedy(error: io::Error) -> io::Error {
     match error.downcast::<Unreadable>() {
-        Ok(value) => io::Error::other(format!("{value}; {SALVAGE}")),
+        Ok(value) => io::Error::other(stopped::with_remedy(value, SALVAGE)),
         Err(error) => error,
     }
 }
@@ -135,84 +94,6 @@ fn check_output(command: &ExportCommand) -> Result {
     Err(at(output)(format!("{problem}; give another --output")).into())
 }
 
-/// Returns the ID of the member in a directory, and its state after all entries.
-async fn read(directory: &Path, values: &AnyValues) -> Result<(MemberId, Stopped, State)> {
-    let no_data =
-        || at(directory)("not a data directory of Quorate or etcd; give the one that has member/");
-    // Opening it would create it.
-    if !directory.is_dir() {
-        return Err(no_data().into());
-    }
-    let stopped = |cluster_id, origin_state, log| Stopped {
-        directory: directory.to_owned(),
-        cluster_id,
-        origin_state,
-        log,
-        has_lost_end: false,
-        has_diverged: false,
-    };
-    let disk = Arc::new(RealDisk::open(directory)?);
-    let has_etcd_files = etcd_dir::locate(directory).is_some();
-    if has_etcd_files && directory.join(IDENTITY_FILE).exists() {
-        let both =
-            "has the files of Quorate, and others of etcd in member/; move the outdated ones away";
-        return Err(at(directory)(both).into());
-    }
-    match stored_state(directory.to_owned(), disk.clone(), &values.0).await {
-        Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
-            let log = log_of(&found, &state);
-            let member = Stopped {
-                has_lost_end: found.has_lost_end,
-                has_diverged: found.has_diverged,
-                ..stopped(found.cluster_id, Some(found.origin_state), log)
-            };
-            Ok((found.member_id, member, (state, Arc::new(values.reader()))))
-        }
-        Ok(_) | Err(StartError::NoData(_)) => {
-            let found = etcd_dir::find(directory).await?.ok_or_else(no_data)?;
-            if found.is_corrupt {
-                let corrupt = "etcd has the alarm CORRUPT, so its data may be damaged, or outdated after \
-                               `quorate migrate`; give the directory of the copy, or resolve the alarm";
-                return Err(at(directory)(corrupt).into());
-            }
-            let state = found
-                .data
-                .data
-                .finish(found.log.after.iter().cloned().collect());
-            let state = (
-                state.map_err(at(directory))?,
-                found.data.values.into_source(),
-            );
-            let member = stopped(ClusterId(found.owner.cluster_id), None, found.log);
-            Ok((MemberId(found.owner.member_id), member, state))
-        }
-        Err(StartError::Storage(error)) if error.is_damage() => Err(format!(
-            "{}; leave this directory out, or give --salvage",
-            error.finding()
-        )
-        .into()),
-        Err(StartError::Restore(error)) => Err(at(directory)(format!("{error}; {SALVAGE}")).into()),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Describes the log of Quorate like one of etcd. `state` is that after all entries.
-fn log_of(found: &Survivor, state: &StateMachine) -> EtcdLog {
-    let (term, index) = found
-        .last
-        .map_or((0, 0), |it| (it.term, it.entry_index().get()));
-    EtcdLog {
-        last: Mark {
-            term,
-            index,
-            revision: found.revision,
-        },
-        committed: Mark::default(),
-        before: state.members().clone(),
-        after: state.members().clone(),
-    }
-}
-
 fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stopped>) -> Result {
     for (other_id, other) in others {
         if let Some(diverged) = [member, other].iter().find(|it| it.has_diverged) {
@@ -220,17 +101,12 @@ fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stoppe
                            --allow-minority, and the others without it";
             return Err(at(&diverged.directory)(problem).into());
         }
-        let is_same = match (member.origin_state, other.origin_state) {
-            (Some(one), Some(other)) => is_same_lineage(one, other),
-            (Some(OriginState::Known(origin)), None) | (None, Some(OriginState::Known(origin))) => {
-                origin.data == InitialData::Etcd
-            }
-            (one, other) => one == other,
-        };
         let problem = if other.cluster_id != member.cluster_id {
             "belong to different clusters"
-        } else if !is_same {
+        } else if !member.has_lineage_of(other) {
             "have different lineages"
+        } else if member.has_dropped_writes_of(other) || other.has_dropped_writes_of(member) {
+            "each have writes that the other lacks, because the takeover of etcd has continued an older log"
         } else if *other_id == id {
             "belong to the same member"
         } else {
@@ -244,11 +120,9 @@ fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stoppe
 
 /// Returns the member with the most advanced log.
 fn choose(members: &BTreeMap<MemberId, Stopped>, allows_minority: bool) -> Result<MemberId> {
-    let rank =
-        |(_, it): &(&MemberId, &Stopped)| (it.origin_state.is_some(), it.log.last.position());
     let (&id, newest) = members
         .iter()
-        .max_by_key(rank)
+        .max_by_key(|(_, it)| it.rank())
         .ok_or("no directory was given")?;
     let intact = members.iter().filter(|(_, it)| !it.has_lost_end);
     let ids: Vec<MemberId> = intact.map(|(id, _)| *id).collect();

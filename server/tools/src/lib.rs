@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod backup_store;
+pub mod compare;
 mod connection;
 pub mod console;
 mod data_dir;
@@ -20,6 +21,7 @@ pub mod services;
 mod signals;
 mod snapshot_file;
 mod source;
+mod stopped;
 pub mod tcp_proxy;
 mod text;
 

@@ -77,10 +77,33 @@ impl Status {
     }
 }
 
-/// Returns a member that has a cluster. No other one may go on alone then.
-pub fn running(statuses: &[Status]) -> Option<MemberId> {
-    let found = statuses.iter().find(|it| it.members().is_some());
-    found.map(|it| it.member_id)
+/// Why a member with the data of etcd must not go on alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// This peer has a cluster, of etcd or of Quorate.
+    Running(MemberId),
+    /// This peer waits for the takeover, and its log ends later, here.
+    Newer(MemberId, Mark),
+}
+
+/// Decides whether a member whose log ends at `last` may be forced. The peers in `with_etcd` run etcd.
+///
+/// # Errors
+/// The member must change nothing.
+pub fn may_force(last: Mark, statuses: &[Status], with_etcd: &[MemberId]) -> Result<(), Obstacle> {
+    let with_cluster = statuses.iter().filter(|it| it.members().is_some());
+    if let Some(peer_id) = with_cluster.map(|it| &it.member_id).chain(with_etcd).next() {
+        return Err(Obstacle::Running(*peer_id));
+    }
+    let logs = statuses
+        .iter()
+        .filter_map(|it| Some((it.member_id, it.log.as_ref()?)));
+    let newer = logs
+        .filter(|(_, log)| log.last.position() > last.position() || !last.covers(log.committed));
+    let newest = newer.max_by_key(|(_, log)| log.last.position());
+    newest.map_or(Ok(()), |(peer_id, log)| {
+        Err(Obstacle::Newer(peer_id, log.last))
+    })
 }
 
 /// Whether the chosen member and these others are a majority of the `voters` that can vote.

@@ -11,13 +11,13 @@ pub enum Waiting {
     /// Too few voters run Quorate.
     #[error(
         "waiting until a majority of etcd's members runs Quorate; still missing: {0}; if they are lost, \
-         start one member with --force-new-cluster"
+         start the member that `quorate member compare` recommends with --force-new-cluster"
     )]
     Majority(Absent),
     /// No log wins, although all voters answer.
     #[error(
         "no log can be chosen, because etcd was stopped during a change of its members; go back to etcd, \
-         or start one member with --force-new-cluster"
+         or start the member that `quorate member compare` recommends with --force-new-cluster"
     )]
     MemberChange,
     /// Another member's log wins.
@@ -27,7 +27,7 @@ pub enum Waiting {
     #[error(
         "member {peer_id:x} answers, but has not reached this member at {peer_urls}; open the way, or give \
          this member a URL that the others can reach with `etcdctl member update {member_id:x} \
-         --peer-urls=URL`"
+         --peer-urls=URL`; if no cluster serves, start etcd again for that"
     )]
     NotCalled {
         /// The peer.
@@ -39,8 +39,8 @@ pub enum Waiting {
     },
     /// A peer has a lineage that this member cannot join.
     #[error(
-        "member {0:x} has another lineage; stop it if its cluster is no longer wanted, or move this directory \
-         away and use `quorate member replace`"
+        "member {0:x} has another lineage, which may lack all data of etcd; stop it if it has a wrong --data-dir \
+         or its cluster is no longer wanted, or move this directory away and use `quorate member replace`"
     )]
     OtherLineage(MemberId),
     /// A peer has recorded another directory of this member.
@@ -65,7 +65,8 @@ pub enum Waiting {
     /// The origin is known, but no member has its state.
     #[error(
         "waiting for the member whose log was chosen; start it; if it is lost, `quorate export` a majority of \
-         the directories and restore that, or start one member with --force-new-cluster"
+         the directories and restore that, or start the member that `quorate member compare` recommends with \
+         --force-new-cluster"
     )]
     ChosenMember,
     /// The cluster has a leader, but that or too many other voters do not answer.
@@ -77,7 +78,7 @@ pub enum Waiting {
     /// The cluster has no leader, and too few members for one.
     #[error(
         "member {peer_id:x} has taken over etcd, but has no leader; still missing: {absent}; start them, or stop \
-         that member if it is left from an earlier takeover; if they are lost, start it with \
+         that member if it is left from an earlier takeover; if they are lost, start member {peer_id:x} with \
          --force-new-cluster, and add the others again with empty directories and --join"
     )]
     NoLeader {

@@ -124,6 +124,7 @@ impl StartError {
         matches!(
             self,
             Self::AdmissionError(AdmissionError::Removed)
+                | Self::Takeover(TakeoverError::Removed(_))
                 | Self::Storage(StorageError::Retired { .. })
         )
     }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use quorate_admission::NOT_JOINED;
 use quorate_config::{InitialCluster, InitialMember, JoinConfig, ids};
 use quorate_core::{
     Error,
@@ -18,7 +19,7 @@ use quorate_node::{Changed, NodeError, member_request, member_result, members_fr
 use quorate_proto::peer::MembersRequest;
 use quorate_replication::peers::{Dialer, Outgoing};
 use quorate_runtime::clock;
-use tonic::Code;
+use tonic::{Code, Status};
 
 /// Time limit for the answer of each member.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,11 +75,13 @@ pub enum JoinError {
     /// No other member has answered.
     #[error(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from the \
-         given URLs ({reason}); --initial-cluster or --join must contain a running member of the cluster"
+         given URLs ({reason}); {remedy}"
     )]
     NoAnswer {
         /// The last error.
         reason: String,
+        /// What to do.
+        remedy: &'static str,
     },
     /// The data directory belongs to another cluster.
     #[error(
@@ -291,9 +294,14 @@ pub(super) async fn members(
 async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinError> {
     let dialer = Dialer::of_applicant(None, OriginState::Missing, outgoing);
     let mut reason = "it lists no other member".to_owned();
+    let mut remedy = "--initial-cluster or --join must contain a running member of the cluster";
     for url in urls {
         let mut rpc = dialer.dial("", &[url.to_string()]).rpc();
         let answer = clock::timeout(ANSWER_TIMEOUT, rpc.members(MembersRequest {})).await;
+        if matches!(&answer, Ok(Err(status)) if is_without_leader(status)) {
+            remedy = "a member runs, but has no leader; start the other members, or, if a majority is lost, \
+                      start the one that `quorate member compare` recommends with --force-new-cluster";
+        }
         reason = match answer {
             Ok(Ok(answer)) => {
                 let answer = answer.into_inner();
@@ -317,7 +325,13 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
         };
         tracing::warn!(reason, "a member does not tell the members of its cluster");
     }
-    Err(JoinError::NoAnswer { reason })
+    Err(JoinError::NoAnswer { reason, remedy })
+}
+
+/// Whether a running member has answered that it cannot tell its cluster now.
+fn is_without_leader(status: &Status) -> bool {
+    let errors = [NodeError::Timeout, NodeError::NoLeader];
+    status.message() == NOT_JOINED || errors.iter().any(|it| it.to_string() == status.message())
 }
 
 fn mismatch_error(mismatch: Mismatch<'_>, members: &Members) -> JoinError {

@@ -20,6 +20,14 @@ async fn write(members: &[Member], prefix: &str) -> Acknowledged {
     writers.stop().await
 }
 
+async fn compare(members: &[Member]) -> String {
+    let mut command = Command::new(QUORATE);
+    command
+        .args(["member", "compare"])
+        .args(members.iter().map(Member::data_dir));
+    execute(command).await.expect("compared")
+}
+
 #[test]
 fn members_with_wrong_directories_found_no_empty_cluster() {
     let Some(etcd) = Etcd::find() else { return };
@@ -173,12 +181,10 @@ fn a_late_member_keeps_the_writes_that_older_copies_lack() {
         exported.expect("exported");
 
         cluster.members[..2].iter_mut().for_each(Member::kill);
-        let mut compare = Command::new(QUORATE);
-        compare
-            .args(["member", "compare"])
-            .args(cluster.members.iter().map(Member::data_dir));
-        let compared = execute(compare).await.expect("compared");
-        assert!(compared.contains("Not compared"), "{compared}");
+        let all = export(&cluster.members, &directory.join("all.db"), &[]).await;
+        assert!(all.expect_err("no log has all").contains("an older log"));
+        let compared = compare(&cluster.members).await;
+        assert!(compared.contains("m3 has more of etcd's log"), "{compared}");
         cluster.members[2].add_flags(&["--force-new-cluster"]);
         cluster.members[2].start();
         cluster.members[2].serves().await;
@@ -252,5 +258,36 @@ fn four_of_five_serve_although_one_of_the_first_three_has_failed() {
         assert_untouched(&cluster.members[2]);
         switch(&mut cluster.members[3]);
         assert_all_kept(&acknowledged, &cluster).await;
+    });
+}
+
+#[test]
+fn no_member_is_forced_beside_etcd_or_a_later_log() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let mut cluster = etcd.start(&directory, 5, &[]).await;
+        cluster.members[0].kill();
+        let acknowledged = write(&cluster.members[1..2], "w/").await;
+        let older = &mut cluster.members[0];
+        older.set_program(QUORATE.as_ref());
+        older.add_flags(&["--force-new-cluster"]);
+        let said = older.fails_to_start().await;
+        assert!(said.contains("is running"), "{said}");
+
+        cluster.members.truncate(2);
+        switch(&mut cluster.members[1]);
+        cluster.members[1].wait_for_log(WAITING).await;
+        let said = cluster.members[0].fails_to_start().await;
+        assert!(said.contains("has a later log of etcd"), "{said}");
+        cluster.members.iter().for_each(assert_untouched);
+
+        cluster.members[1].kill();
+        let compared = compare(&cluster.members).await;
+        assert!(compared.contains("m2 has the newest data"), "{compared}");
+        let newer = &mut cluster.members[1];
+        newer.add_flags(&["--force-new-cluster"]);
+        newer.start();
+        newer.serves().await;
+        assert_kept(&acknowledged, newer).await;
     });
 }

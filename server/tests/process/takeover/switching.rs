@@ -215,6 +215,7 @@ fn the_last_member_goes_on_alone_if_it_is_forced() {
             other.start();
             assert!(other.ends(LIMIT).await.success());
             assert!(other.log().contains("has been permanently removed"));
+            assert!(other.log().contains("the files of etcd are kept"));
         }
     });
 }

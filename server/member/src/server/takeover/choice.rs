@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_admission::{Admission, AdmissionError, with_jitter};
+use quorate_admission::{Admission, with_jitter};
 use quorate_config::Config;
 use quorate_core::{
     members::{MemberChange, Members},
@@ -90,8 +90,11 @@ impl Choice {
             match self.takeover(&statuses).may_fence(&callers) {
                 Ok(()) => return Ok(()),
                 Err(halt) => {
-                    self.halt(halt, "; nothing was changed, so etcd can be started again")
-                        .await?
+                    self.halt(
+                        halt,
+                        "; this directory is unchanged, so etcd still accepts it",
+                    )
+                    .await?
                 }
             }
         }
@@ -178,7 +181,7 @@ impl Choice {
     async fn halt(&mut self, halt: Halt, remark: &str) -> Result<(), StartError> {
         let waiting = match halt {
             Halt::Wait(waiting) => waiting,
-            Halt::Removed => return Err(AdmissionError::Removed.into()),
+            Halt::Removed => return Err(TakeoverError::Removed(self.log.last.revision).into()),
             Halt::Ahead { peer_id, chosen } => {
                 let committed = self.log.committed;
                 return Err(TakeoverError::Ahead {

@@ -5,6 +5,7 @@ use std::{io, path::PathBuf};
 use quorate_config::Config;
 use quorate_founding::takeover::Mark;
 use quorate_ids::MemberId;
+use quorate_replication::peers::MEMBER_REMOVED;
 
 use crate::import::ReadError;
 
@@ -50,8 +51,8 @@ pub enum TakeoverError {
         "this member has writes that etcd has committed (up to revision {}, index {}), but the cluster of member \
          {peer_id:x} has continued an older log (index {}), so its members were started on older copies; the \
          files of etcd are kept, and may have the only copy; save them with `quorate export --allow-minority`; \
-         then stop the others and start this member with --force-new-cluster, which drops the writes since the \
-         takeover, or move this directory away and use `quorate member replace`",
+         then stop the others for good and start this member with --force-new-cluster, which drops the writes \
+         since the takeover, or move this directory away and use `quorate member replace`",
         committed.revision,
         committed.index,
         chosen.index
@@ -64,6 +65,26 @@ pub enum TakeoverError {
         /// What this member knows to be committed.
         committed: Mark,
     },
+    /// The member is to go on alone, but another one has more data.
+    #[error(
+        "--force-new-cluster: member {peer_id:x} has a later log of etcd (index {index}) than this one (index \
+         {own_index}); remove the flag here, and start that member with it; to give up its writes, stop it"
+    )]
+    Behind {
+        /// That member.
+        peer_id: MemberId,
+        /// The end of its log.
+        index: u64,
+        /// The end of this member's log.
+        own_index: u64,
+    },
+    /// The cluster does not list the member.
+    #[error(
+        "{MEMBER_REMOVED}, or another member was started with --force-new-cluster; the files of etcd are kept \
+         (up to revision {0}), and may have writes that the cluster lacks; save them with `quorate export \
+         --allow-minority`; then move this directory away, and add the member again with --join"
+    )]
+    Removed(i64),
     /// The files of Quorate cannot be written.
     #[error("cannot store the data of etcd: {0}")]
     Write(io::Error),

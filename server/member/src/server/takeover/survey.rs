@@ -6,13 +6,19 @@ use std::{
     time::Duration,
 };
 
-use quorate_admission::{AdmissionError, Contacts, OTHER_CLUSTER, status_from_wire};
-use quorate_core::members::Members;
-use quorate_founding::takeover::{self, EtcdLog, Status, UNDECIDED};
+use futures_util::future::join_all;
+use quorate_admission::{
+    AdmissionError, Contacts, OTHER_CLUSTER, runs_etcd_with_data, status_from_wire,
+};
+use quorate_core::members::{Member, Members};
+use quorate_founding::takeover::{self, EtcdLog, Obstacle, Status, UNDECIDED};
+use quorate_ids::MemberId;
 use quorate_proto::peer::StandingRequest;
 use quorate_replication::peers::{Outgoing, Peers, TakeoverRpc};
 use quorate_runtime::{clock, task};
 use quorate_storage::Owner;
+
+use super::{StartError, TakeoverError};
 
 /// Pause between two calls to a member. Writes have stopped when the last member of a majority starts, so
 /// it is short.
@@ -88,15 +94,39 @@ impl Survey {
         self.0.calls().values().any(is_recent)
     }
 
-    /// Checks that no member of this log takes part in a cluster.
-    pub(super) async fn check_that_none_runs(&self, log: &EtcdLog) -> Result<(), AdmissionError> {
+    /// Asks the other members in this log whether this one may go on alone.
+    pub(super) async fn check_force(&self, log: &EtcdLog) -> Result<(), StartError> {
         self.ask_all(&log.after);
+        let runs_etcd = async |member: &Member| {
+            let peer = self.0.peers.dial(&member.name, &member.peer_urls);
+            runs_etcd_with_data(&peer)
+                .await
+                .ok()?
+                .then_some(MemberId(member.id))
+        };
+        let others = log
+            .after
+            .iter()
+            .filter(|it| it.id != self.0.owner.member_id.get());
+        let with_etcd = join_all(others.map(runs_etcd)).await;
+        let with_etcd: Vec<MemberId> = with_etcd.into_iter().flatten().collect();
         while self.awaits_first_answer(Duration::MAX) {
             clock::sleep(ASK_INTERVAL).await;
         }
-        match takeover::running(&self.statuses()) {
-            Some(peer_id) => Err(AdmissionError::OthersAreRunning { peer_id }),
-            None => Ok(()),
+        match takeover::may_force(log.last, &self.statuses(), &with_etcd) {
+            Ok(()) => Ok(()),
+            Err(Obstacle::Running(peer_id)) => {
+                Err(AdmissionError::OthersAreRunning { peer_id }.into())
+            }
+            Err(Obstacle::Newer(peer_id, last)) => {
+                let (index, own_index) = (last.index, log.last.index);
+                Err(TakeoverError::Behind {
+                    peer_id,
+                    index,
+                    own_index,
+                }
+                .into())
+            }
         }
     }
 }

@@ -1,0 +1,144 @@
+//! `quorate member compare`: shows how much data stopped members have, so that an operator can choose one of
+//! them after the majority of a cluster was lost.
+
+use std::path::PathBuf;
+
+use super::{
+    Result, say,
+    stopped::{self, Stopped},
+};
+
+/// Runs `quorate member compare`.
+pub async fn run(directories: Vec<PathBuf>) -> Result {
+    let values = stopped::open_values(&directories).await;
+    let (mut ids, mut members) = (Vec::new(), Vec::new());
+    for directory in &directories {
+        let (id, member, _) =
+            stopped::read(directory, &values, "use `quorate export --salvage`").await?;
+        ids.push(id);
+        members.push(member);
+    }
+    say(format!(
+        "{:<16}  {:<16}  {:>6}  {:>10}  {:>10}  DIRECTORY",
+        "NAME", "ID", "TERM", "LOG INDEX", "REVISION"
+    ));
+    for (id, member) in ids.iter().zip(&members) {
+        let (name, last, directory) = (&member.name, member.log.last, member.directory.display());
+        say(format!(
+            "{name:<16}  {id:<16x}  {:>6}  {:>10}  {:>10}  {directory}",
+            last.term, last.index, last.revision
+        ));
+    }
+    for remark in members.iter().filter_map(remark).chain(verdict(&members)) {
+        say(format!("\n{remark}"));
+    }
+    Ok(())
+}
+
+fn remark(member: &Stopped) -> Option<String> {
+    let fact = match (member.has_lost_end, member.origin_state) {
+        (true, _) => "has lost the end of its log, which may have had acknowledged writes",
+        (false, None) => "has only the log of etcd",
+        (false, Some(_)) => return None,
+    };
+    Some(format!("{} {fact}.", member.name))
+}
+
+/// Says which member has the newest data, or why none has all of it.
+fn verdict(members: &[Stopped]) -> Option<String> {
+    let best = members.iter().max_by_key(|it| it.rank())?;
+    if members.iter().any(|it| it.cluster_id != best.cluster_id) {
+        return Some("These members belong to different clusters.".to_owned());
+    }
+    let is_dropped = |other: &&Stopped| members.iter().any(|it| it.has_dropped_writes_of(other));
+    let (other, reason) = if let Some(other) = members.iter().find(|it| it.has_diverged) {
+        (
+            other,
+            "has stopped because it has other data than its cluster",
+        )
+    } else if let Some(other) = members.iter().find(|it| !it.has_lineage_of(best)) {
+        (other, "has another lineage")
+    } else if let Some(other) = members.iter().find(is_dropped) {
+        (
+            other,
+            "has more of etcd's log than the takeover has continued",
+        )
+    } else {
+        return Some(format!(
+            "{} has the newest data. If the majority of the cluster is lost, start it with --force-new-cluster.",
+            best.name
+        ));
+    };
+    Some(format!(
+        "{} {reason}, so a longer log need not have all of its writes. Compare the keys with `quorate inspect`, \
+         and choose yourself.",
+        other.name
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_founding::takeover::{EtcdLog, Mark};
+    use quorate_ids::ClusterId;
+
+    use super::*;
+
+    /// A member of etcd has no origin.
+    fn member(name: &str, origin: Option<&str>, term: u64, index: u64) -> Stopped {
+        let last = Mark {
+            term,
+            index,
+            revision: 3,
+        };
+        Stopped {
+            directory: name.into(),
+            name: name.to_owned(),
+            cluster_id: ClusterId(2),
+            origin_state: origin.map(|it| it.parse().unwrap()),
+            log: EtcdLog {
+                last,
+                committed: origin.map_or(last, |_| Mark::default()),
+                before: Default::default(),
+                after: Default::default(),
+            },
+            chosen: None,
+            has_lost_end: name == "c",
+            has_diverged: false,
+        }
+    }
+
+    #[track_caller]
+    fn assert_says(members: &[Stopped], expected: &str) {
+        let said = verdict(members).unwrap();
+        assert!(said.starts_with(expected), "{said}");
+    }
+
+    #[test]
+    fn recommends_the_log_with_the_latest_term_and_index() {
+        let logs = [("a", 2, 9), ("b", 3, 7), ("c", 3, 6)];
+        let mut members = logs.map(|(name, term, index)| member(name, Some("none"), term, index));
+        assert_says(&members, "b has the newest data");
+        assert!(
+            remark(&members[2])
+                .unwrap()
+                .starts_with("c has lost the end")
+        );
+        members[0].origin_state = "forced:0/1".parse().ok();
+        assert_says(&members, "a has another lineage");
+        members[2].has_diverged = true;
+        assert_says(&members, "c has stopped");
+        members[0].cluster_id = ClusterId(7);
+        assert_says(&members, "These members belong to different clusters");
+    }
+
+    #[test]
+    fn a_log_of_quorate_wins_only_if_it_continues_those_of_etcd() {
+        let mut members = vec![member("a", None, 2, 5), member("b", None, 2, 9)];
+        assert_says(&members, "b has the newest data");
+        members.push(member("d", Some("etcd/1"), 3, 1));
+        members[2].chosen = Some(members[1].log.last);
+        assert_says(&members, "d has the newest data");
+        members[2].chosen = Some(members[0].log.last);
+        assert_says(&members, "b has more of etcd's log");
+    }
+}

@@ -1,0 +1,177 @@
+//! Reads the data directory of a stopped member.
+//!
+//! A member whose takeover has not begun or is unfinished has only the log of etcd. It has acknowledged
+//! nothing to Quorate, so it counts as one with an empty log.
+
+use std::{
+    fmt::Display,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use quorate_core::StateMachine;
+use quorate_founding::{
+    InitialData, OriginState,
+    takeover::{EtcdLog, Mark},
+};
+use quorate_ids::{ClusterId, MemberId};
+use quorate_member::server::{AnyValues, StartError, Survivor, is_same_lineage, stored_state};
+use quorate_runtime::disk::{Overlay, RealDisk};
+use quorate_snapshot::ReadValue;
+use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY, Space, ValueOptions, Values};
+
+use super::{Result, at, data_dir, etcd_dir};
+
+/// A stopped member.
+pub(super) struct Stopped {
+    pub(super) directory: PathBuf,
+    pub(super) name: String,
+    pub(super) cluster_id: ClusterId,
+    /// `None` if it has only the log of etcd.
+    pub(super) origin_state: Option<OriginState>,
+    /// In Quorate, a change of the members counts as soon as it is in the log.
+    pub(super) log: EtcdLog,
+    /// The end of etcd's log that its cluster has continued, if it knows that.
+    pub(super) chosen: Option<Mark>,
+    /// Whether the end of its log is damaged.
+    pub(super) has_lost_end: bool,
+    /// Whether it has other data than its cluster.
+    pub(super) has_diverged: bool,
+}
+
+impl Stopped {
+    /// The order of logs. One of Quorate continues those of etcd.
+    pub(super) fn rank(&self) -> (bool, (u64, u64)) {
+        (self.origin_state.is_some(), self.log.last.position())
+    }
+
+    /// Whether the cluster of this member has gone on without writes that etcd has committed in the `other`.
+    pub(super) fn has_dropped_writes_of(&self, other: &Self) -> bool {
+        self.chosen
+            .is_some_and(|it| !it.covers(other.log.committed))
+    }
+
+    /// Whether the logs of both can be compared, if they have the same cluster ID.
+    pub(super) fn has_lineage_of(&self, other: &Self) -> bool {
+        match (self.origin_state, other.origin_state) {
+            (Some(one), Some(other)) => is_same_lineage(one, other),
+            (Some(OriginState::Known(origin)), None) | (None, Some(OriginState::Known(origin))) => {
+                origin.data == InitialData::Etcd
+            }
+            (one, other) => one == other,
+        }
+    }
+}
+
+/// The state after all entries of a log, and the values that it refers to.
+pub(super) type State = (StateMachine, ReadValue);
+
+/// Opens the value files of all directories, because each may have what another one has lost. What is wrong
+/// with a directory is reported when it is read.
+pub(super) async fn open_values(directories: &[PathBuf]) -> AnyValues {
+    data_dir::allow_open_files();
+    let mut all = AnyValues::default();
+    for directory in directories.iter().filter(|_| directories.len() > 1) {
+        let files = match directory.join(IDENTITY_FILE).exists() {
+            true => directory.clone(),
+            false => directory.join(MEMBER_DIRECTORY),
+        };
+        let disk = Arc::new(Overlay::new(Arc::new(RealDisk::read_only(&files))));
+        let opened = Values::open(disk, ValueOptions::default(), Space::default());
+        all.0.extend(opened.await);
+    }
+    all
+}
+
+/// Says what to do if a value is damaged.
+pub(super) fn with_remedy(error: impl Display, salvage: &str) -> String {
+    format!("{error}; add the directories of other members, or {salvage} to save what is left")
+}
+
+/// Returns the ID of the member in a directory, and its state after all entries. `salvage` says how to get
+/// `quorate export --salvage`.
+pub(super) async fn read(
+    directory: &Path,
+    values: &AnyValues,
+    salvage: &str,
+) -> Result<(MemberId, Stopped, State)> {
+    let no_data =
+        || at(directory)("not a data directory of Quorate or etcd; give the one that has member/");
+    // Opening it would create it.
+    if !directory.is_dir() {
+        return Err(no_data().into());
+    }
+    let stopped = |name, cluster_id, origin_state, log| Stopped {
+        directory: directory.to_owned(),
+        name,
+        cluster_id,
+        origin_state,
+        log,
+        chosen: None,
+        has_lost_end: false,
+        has_diverged: false,
+    };
+    let disk = Arc::new(RealDisk::open(directory)?);
+    let has_etcd_files = etcd_dir::locate(directory).is_some();
+    if has_etcd_files && directory.join(IDENTITY_FILE).exists() {
+        let both =
+            "has the files of Quorate, and others of etcd in member/; move the outdated ones away";
+        return Err(at(directory)(both).into());
+    }
+    match stored_state(directory.to_owned(), disk.clone(), &values.0).await {
+        Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
+            let log = log_of(&found, &state);
+            let member = Stopped {
+                has_lost_end: found.has_lost_end,
+                has_diverged: found.has_diverged,
+                chosen: found.chosen,
+                ..stopped(found.name, found.cluster_id, Some(found.origin_state), log)
+            };
+            Ok((found.member_id, member, (state, Arc::new(values.reader()))))
+        }
+        Ok(_) | Err(StartError::NoData(_)) => {
+            let found = etcd_dir::find(directory).await?.ok_or_else(no_data)?;
+            if found.is_corrupt {
+                let corrupt = "etcd has the alarm CORRUPT, so its data may be damaged, or outdated after \
+                               `quorate migrate`; give the directory of the copy, or resolve the alarm";
+                return Err(at(directory)(corrupt).into());
+            }
+            let state = found
+                .data
+                .data
+                .finish(found.log.after.iter().cloned().collect());
+            let state = (
+                state.map_err(at(directory))?,
+                found.data.values.into_source(),
+            );
+            let own = found.log.after.get(found.owner.member_id);
+            let name = own.map(|it| it.name.clone()).unwrap_or_default();
+            let member = stopped(name, ClusterId(found.owner.cluster_id), None, found.log);
+            Ok((MemberId(found.owner.member_id), member, state))
+        }
+        Err(StartError::Storage(error)) if error.is_damage() => Err(format!(
+            "{}; leave this directory out, or {salvage}",
+            error.finding()
+        )
+        .into()),
+        Err(StartError::Restore(error)) => Err(at(directory)(with_remedy(error, salvage)).into()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Describes the log of Quorate like one of etcd. `state` is that after all entries.
+fn log_of(found: &Survivor, state: &StateMachine) -> EtcdLog {
+    let (term, index) = found
+        .last
+        .map_or((0, 0), |it| (it.term, it.entry_index().get()));
+    EtcdLog {
+        last: Mark {
+            term,
+            index,
+            revision: found.revision,
+        },
+        committed: Mark::default(),
+        before: state.members().clone(),
+        after: state.members().clone(),
+    }
+}
