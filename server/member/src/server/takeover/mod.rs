@@ -104,11 +104,6 @@ pub(super) async fn prepare(
     let survey = Survey::new(owner.clone(), outgoing.clone());
     let way = if config.force_new_cluster {
         survey.check_force(&log).await?;
-        tracing::warn!(
-            revision = log.last.revision,
-            "--force-new-cluster: going on alone with this member's log of etcd; the cluster will lack the \
-             writes that only other members have"
-        );
         Way::Restore(source.hash().await?)
     } else if source.is_restored {
         term = FOUNDING_TERM;

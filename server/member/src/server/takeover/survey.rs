@@ -114,7 +114,14 @@ impl Survey {
             clock::sleep(ASK_INTERVAL).await;
         }
         match takeover::may_force(log.last, &self.statuses(), &with_etcd) {
-            Ok(()) => Ok(()),
+            Ok(()) => {
+                tracing::warn!(
+                    revision = log.last.revision,
+                    "--force-new-cluster: going on alone with this member's log of etcd; the cluster will lack the \
+                     writes that only other members have"
+                );
+                Ok(())
+            }
             Err(Obstacle::Running(peer_id)) => {
                 Err(AdmissionError::OthersAreRunning { peer_id }.into())
             }
