@@ -3,7 +3,7 @@
 use futures_util::stream;
 use quorate_ids::MemberId;
 use quorate_proto::peer::Proposal;
-use quorate_replication::peers::Peers;
+use quorate_replication::peers::{Outgoing, Peers};
 use tonic::Code;
 
 use super::support::{Member, put};
@@ -14,7 +14,7 @@ pub(super) async fn invalid_commands_are_not_written_to_the_log(member: Member) 
         node.cluster_id(),
         MemberId(1),
         node.peers().origin_state(),
-        None,
+        Outgoing::default(),
     );
     let mut rpc = peers
         .dial("one", &[format!("http://{}:2380", member.addr.ip())])
