@@ -8,17 +8,16 @@ use crate::{
     upgrade::{NEWEST, program},
 };
 
-/// Calls `test` with three programs. The first two are a majority, and the third comes late.
-fn with_each_mixture(test: impl AsyncFn(&Path, [&Path; 3])) {
+/// Calls `test` with the programs of each mixture: `o` is the release, and `n` this version. The first two are a
+/// majority, and the third comes late.
+fn with_each(mixtures: &[&str], test: impl AsyncFn(&Path, Vec<&Path>)) {
     let newest = program(NEWEST);
-    let (old, new) = (newest.as_path(), Path::new(QUORATE));
-    for programs in [
-        [old, old, new],
-        [new, new, old],
-        [old, new, new],
-        [new, old, old],
-    ] {
-        run(async |directory| test(&directory, programs).await);
+    let program = |letter| match letter {
+        'o' => newest.as_path(),
+        _ => Path::new(QUORATE),
+    };
+    for mixture in mixtures {
+        run(async |directory| test(&directory, mixture.chars().map(program).collect()).await);
     }
 }
 
@@ -26,23 +25,27 @@ fn with_each_mixture(test: impl AsyncFn(&Path, [&Path; 3])) {
 #[ignore = "needs an older server; ci/upgrade runs it"]
 fn etcd_is_taken_over_together_with_the_newest_release() {
     let Some(etcd) = Etcd::find() else { return };
-    with_each_mixture(async |directory, programs| {
-        let mut cluster = etcd.start(directory, 3, &[]).await;
-        let writers = Writers::start(&cluster.clients(), 1, "w/");
-        for (member, program) in cluster.members.iter_mut().zip(programs) {
-            writers.write(20).await;
-            member.kill();
-            member.set_program(program);
-            member.start();
-        }
-        assert_all_kept(&writers.stop().await, &cluster).await;
-    });
+    with_each(
+        &["oon", "nno", "onn", "noo"],
+        async |directory, programs| {
+            let mut cluster = etcd.start(directory, 3, &[]).await;
+            let writers = Writers::start(&cluster.clients(), 1, "w/");
+            for (member, program) in cluster.members.iter_mut().zip(programs) {
+                writers.write(20).await;
+                member.kill();
+                member.set_program(program);
+                member.start();
+            }
+            assert_all_kept(&writers.stop().await, &cluster).await;
+        },
+    );
 }
 
 #[test]
 #[ignore = "needs an older server; ci/upgrade runs it"]
 fn a_cluster_is_founded_and_joined_together_with_the_newest_release() {
-    with_each_mixture(async |directory, programs| {
+    // Founders of this version raise the cluster version, so the release could not join them.
+    with_each(&["oon", "onn", "noo"], async |directory, programs| {
         let mut cluster = Cluster::stopped(directory, 3, FAST);
         let founders = cluster.members[..2].iter();
         let list: Vec<String> = founders
