@@ -39,6 +39,7 @@ const SUITES: &[(&str, &str)] = &[
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),
     ("layout", "-p quorate-storage --lib layout::"),
     ("checkpoints", "-p quorate-storage --lib checkpoint::"),
+    ("value files", "-p quorate-storage --lib values::"),
     ("ports", "-p quorate-net --lib a_port_that_stops"),
     ("model", "-p quorate-model"),
     ("damage", "-p quorate-server --test damage"),
