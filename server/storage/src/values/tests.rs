@@ -323,7 +323,8 @@ fn refuses_a_newer_format() {
 #[test]
 fn cleaning_ends_although_many_files_have_a_value_that_nobody_repairs() {
     run(async {
-        let member = Member::with(1, 0..91).await;
+        // With this many values, the copies end in a small file.
+        let member = Member::with(1, 0..92).await;
         for number in 1..=9 {
             assert!(member.disk.flip_bits(&file::name(number), 400, 1));
         }
