@@ -47,10 +47,11 @@ const LATE_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a member without a leader asks whether it was removed.
 const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After this many of those rounds with answers but without calls, it reports that it is unreachable.
+/// A member without a leader reports that it is unreachable if, for this many intervals, its peers answer it
+/// but none calls it.
 const ONE_WAY_ROUNDS_MAX: u64 = 5;
 
-/// After this many of those rounds, a member without a state says what it waits for.
+/// A member that has neither a state nor a leader logs what it waits for after this many intervals.
 const STATELESS_ROUNDS_MAX: u64 = 5;
 
 /// How often the acknowledgements of other members are saved, if they have changed. Each time takes

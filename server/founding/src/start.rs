@@ -66,7 +66,7 @@ pub enum Step {
 pub enum Refusal {
     /// It has left its lineage, but may not have removed the other members yet.
     ForceInterrupted,
-    /// It has no data with which it could continue alone.
+    /// `--force-new-cluster` is set, but the stored data does not list this member.
     NothingToForce,
     /// It has founded a second cluster.
     Displaced,

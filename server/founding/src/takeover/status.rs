@@ -63,7 +63,8 @@ impl Status {
         known.is_some_and(|known| Some(*known) != directory_id)
     }
 
-    /// What this status means to an empty founder with this cluster ID and these peer URLs.
+    /// Returns whether this peer has data that forbids an empty member to found a cluster. `cluster_id` and
+    /// `peer_urls` are those of the empty member.
     pub fn holding(&self, cluster_id: ClusterId, peer_urls: &[String]) -> Option<Holding> {
         let mut listed = self.members().into_iter().flat_map(Members::iter);
         let lists_it = listed.any(|it| it.peer_urls.iter().any(|url| peer_urls.contains(url)));
@@ -80,9 +81,9 @@ impl Status {
 /// Why a member with the data of etcd must not go on alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// This peer has a cluster, of etcd or of Quorate.
+    /// This peer runs etcd, or belongs to a cluster of Quorate.
     Running(MemberId),
-    /// This peer waits for the takeover, and its log ends later, here.
+    /// This peer waits for the takeover, and has a later log. The mark is the end of that log.
     Newer(MemberId, Mark),
 }
 

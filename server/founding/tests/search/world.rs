@@ -124,7 +124,7 @@ pub(crate) struct Machine {
     pub(crate) process: Process,
     /// The highest round that the process has seen.
     pub(crate) round: u64,
-    /// Counts the directories, so that each gets another ID.
+    /// The number of directories created so far, which gives each one a unique ID.
     pub(crate) generation: u64,
     /// The files of etcd in another directory than `--data-dir`.
     pub(crate) overlooked: Option<Etcd>,
@@ -157,7 +157,7 @@ pub(crate) fn member_id(machine: usize) -> MemberId {
 }
 
 impl World {
-    /// Machines with the data of etcd run etcd, and the others Quorate.
+    /// A machine begins with etcd if it has the data of etcd, and otherwise with Quorate.
     pub(crate) fn new(directories: &[Directory]) -> Self {
         let machine = |directory: &Directory| Machine {
             directory: *directory,
