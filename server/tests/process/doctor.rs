@@ -211,15 +211,17 @@ fn a_single_member_without_upkeep_has_warnings() {
 #[test]
 fn a_lack_of_quota_or_memory_is_found() {
     run(async |directory| {
-        for (limit, value_bytes, finding) in [
+        for (limit, value_bytes, first_puts, finding) in [
             (
                 "--quota-backend-bytes=1000000",
                 50_000,
+                12,
                 "warning little-space",
             ),
             (
                 "--memory-limit=67108864",
                 1_000_000,
+                46,
                 "warning little-memory",
             ),
         ] {
@@ -233,6 +235,10 @@ fn a_lack_of_quota_or_memory_is_found() {
             member.start();
             member.serves().await;
             let put = async || member.client().put("a", vec![0; value_bytes]).await;
+            // Far from the warning, the doctor would only take time.
+            for _ in 0..first_puts {
+                put().await.expect("there is space");
+            }
             eventually(finding, LIMIT, async || {
                 put().await.expect("the warning comes before the limit");
                 let found = findings(doctor(&member.client_url(), &[])).await;
