@@ -114,19 +114,18 @@ fn promotions_and_snapshots_between_members_are_counted() {
         let mut cluster = with_spare(&directory, 1).await;
         cluster.members[0].add_flags(&["--snapshot-catchup-entries=0"]);
         cluster.members[0].crash().await;
+        let [leader, learner] = [0, 1].map(|at| cluster.members[at].client().clone());
+        // Once the learner is added, the leader may keep the entries that it is sending to it.
+        let trim = async || leader.call(DefragmentRequest {}).await.ok();
+        eventually("the log is trimmed", LIMIT, trim).await;
         let url = cluster.members[1].peer_url();
         let id = add_second(&mut cluster, url, true).await;
-        let [leader, learner] = [0, 1].map(|at| cluster.members[at].client().clone());
         let promote = async || leader.call(MemberPromoteRequest { id }).await.ok();
         assert!(promote().await.is_none(), "it does not run yet");
         assert_eq!(
             leader.metric("etcd_server_learner_promote_failures").await,
             1.0
         );
-        leader
-            .call(DefragmentRequest {})
-            .await
-            .expect("a checkpoint");
         cluster.members[1].start();
         eventually("the learner is promoted", LIMIT, promote).await;
         for (member, name) in [
