@@ -109,6 +109,32 @@ pub fn alone(members: &Members, source: Source, id: MemberId) -> Result<Members,
     alone.ok_or(Refusal::NothingToForce)
 }
 
+/// How the data of etcd becomes the first state of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Beginning {
+    /// The member goes on alone, [if it may](crate::takeover::may_force).
+    Forced,
+    /// All founders were restored from one snapshot, so there is no log to choose. The terms begin again.
+    Restored,
+    /// The member carries out all steps of the [takeover](crate::takeover).
+    Takeover,
+    /// An earlier start has shut etcd out, so the member goes on with the choice of a log.
+    Resumed,
+}
+
+impl Beginning {
+    /// Decides for a member with or without `--force-new-cluster`. The data `is_restored` if etcd has not run since
+    /// `etcdutl snapshot restore`, and `is_fenced` if etcd refuses it.
+    pub fn of(has_flag: bool, is_restored: bool, is_fenced: bool) -> Self {
+        match (has_flag, is_restored, is_fenced) {
+            (true, ..) => Self::Forced,
+            (false, true, _) => Self::Restored,
+            (false, false, false) => Self::Takeover,
+            (false, false, true) => Self::Resumed,
+        }
+    }
+}
+
 /// Returns the origin state of a member with the data of etcd that has `stored` so far. `restored` is the hash
 /// of its data if it skips the [takeover](crate::takeover), because it was restored or is forced.
 ///
@@ -171,6 +197,22 @@ mod tests {
                 is_displaced: facts.contains("displaced"),
             };
             assert_eq!(start.next(source), expected, "{facts}, {source:?}");
+        }
+    }
+
+    #[test]
+    fn only_forced_and_restored_data_skip_the_takeover() {
+        for (facts, expected) in [
+            ("", Beginning::Takeover),
+            ("fenced", Beginning::Resumed),
+            ("restored", Beginning::Restored),
+            ("restored fenced", Beginning::Restored),
+            ("flag restored", Beginning::Forced),
+            ("flag fenced", Beginning::Forced),
+        ] {
+            let [flag, restored, fenced] =
+                ["flag", "restored", "fenced"].map(|it| facts.contains(it));
+            assert_eq!(Beginning::of(flag, restored, fenced), expected, "{facts}");
         }
     }
 

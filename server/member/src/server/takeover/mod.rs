@@ -7,7 +7,7 @@ use quorate_admission::{Admission, AdmissionError};
 use quorate_config::Config;
 use quorate_core::{StateMachine, members::Members};
 use quorate_founding::{
-    start::{self, Source},
+    start::{self, Beginning, Source},
     takeover::EtcdLog,
 };
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
@@ -102,23 +102,25 @@ pub(super) async fn prepare(
     };
     let (log, mut term) = (source.log.clone(), source.term.next());
     let survey = Survey::new(owner.clone(), outgoing.clone());
-    let way = if config.force_new_cluster {
-        survey.check_force(&log).await?;
-        Way::Restore(source.hash().await?)
-    } else if source.is_restored {
-        term = FOUNDING_TERM;
-        Way::Restore(source.hash().await?)
-    } else {
-        serve_peers(
-            gates,
-            TakeoverStatus::Read(callers.clone(), owner.clone(), log.clone()),
-            &activity,
-        );
-        let mut choice = Choice::new(config, owner.clone(), log, survey, activity.clone());
-        if found == EtcdFiles::InPlace {
-            choice.wait_for_others(&callers).await?;
+    let is_fenced = found != EtcdFiles::InPlace;
+    let way = match Beginning::of(config.force_new_cluster, source.is_restored, is_fenced) {
+        Beginning::Forced => {
+            survey.check_force(&log).await?;
+            Way::Restore(source.hash().await?)
         }
-        Way::Choice(Box::new(choice))
+        Beginning::Restored => {
+            term = FOUNDING_TERM;
+            Way::Restore(source.hash().await?)
+        }
+        beginning @ (Beginning::Takeover | Beginning::Resumed) => {
+            let status = TakeoverStatus::Read(callers.clone(), owner.clone(), log.clone());
+            serve_peers(gates, status, &activity);
+            let mut choice = Choice::new(config, owner.clone(), log, survey, activity.clone());
+            if beginning == Beginning::Takeover {
+                choice.wait_for_others(&callers).await?;
+            }
+            Way::Choice(Box::new(choice))
+        }
     };
     source::fence(layout, &source.files).await?;
     Ok(Some(Takeover {
