@@ -21,7 +21,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 46] = [
+const EXPECTED: [Expected; 47] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_member::peer_service",
@@ -43,6 +43,12 @@ const EXPECTED: [Expected; 46] = [
         "quorate_member::server::takeover::choice",
         "takeover: ",
         Reason::Lineages,
+    ),
+    // The member with the only copy of the state is down or cut off.
+    warning(
+        "quorate_admission::restart_check",
+        "takeover: waiting for the member whose log was chosen",
+        Reason::Trouble,
     ),
     // The flag takes effect, and stays in the configuration.
     warning(
