@@ -38,6 +38,11 @@ impl Lineage {
         })
     }
 
+    /// Notes that this lineage continues the log of another one.
+    pub fn continues(&self, parent: &Self) {
+        self.values.inherit(&parent.values);
+    }
+
     /// Its number in the history.
     pub fn number(&self) -> u64 {
         self.recorder.lineage()

@@ -40,11 +40,18 @@ impl KnownValues {
         }
     }
 
+    /// Adds the values of a lineage whose log is continued. A member that joins later may replay their entries, and
+    /// they must not change from zeros to their bytes then.
+    pub(super) fn inherit(&self, parent: &Self) {
+        let inherited = parent.lock().clone();
+        self.lock().extend(inherited);
+    }
+
     /// Returns the effects of an entry with their values. The result shares no stored version with the
     /// state, because it would keep the member from freeing that value.
     pub(super) fn resolve(&self, applied: &Applied) -> Applied {
         let known = self.lock();
-        // Values that the lineage has inherited are zeros, on all members.
+        // Values that the lineage has imported are zeros, on all members.
         let value = |it: Reference| {
             known
                 .get(&it)

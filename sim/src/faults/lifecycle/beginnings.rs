@@ -168,6 +168,7 @@ impl Injector {
         let promised = state.revision();
         let lineage = self.begin(Procedure::Forced, promised, &state, state.applied_index());
         self.take_over(&lineage, &state);
+        lineage.continues(&member.lineage());
         member.move_to(lineage);
         let is_forced = true;
         self.start_machine(number, Flags { is_forced, ..flags });
