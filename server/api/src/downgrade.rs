@@ -1,6 +1,7 @@
 //! Handles requests to downgrade the cluster (docs/etcd/membership.md §7.1).
 
-use quorate_core::{Command, Version, version::DowngradeError};
+use quorate_config::version::EtcdVersion;
+use quorate_core::{Command, Error, Version, version::DowngradeError};
 use quorate_node::{Node, NodeError};
 use quorate_proto::etcdserverpb::{
     DowngradeInfo, DowngradeRequest, downgrade_request::DowngradeAction,
@@ -8,7 +9,15 @@ use quorate_proto::etcdserverpb::{
 
 use super::{caller::Caller, context::Context, errors::ApiError};
 
-/// Executes the request, and returns the cluster version before it.
+/// The only target that etcd 3.7 accepts.
+const BEFORE_3_7: Version = Version {
+    major: 3,
+    minor: 6,
+    patch: 0,
+};
+
+/// Executes the request, and returns the cluster version before it. A downgrade is only recorded, as in etcd 3.5.
+/// A member that reports 3.7 refuses it, because tools would wait for its effects.
 pub(super) async fn answer(
     context: &Context,
     caller: &Caller,
@@ -21,6 +30,14 @@ pub(super) async fn answer(
             Some(parse(&request.version).ok_or(ApiError::BadDowngradeVersion)?)
         }
     };
+    let reported = context.node.options().reported_version;
+    match (reported, target) {
+        (EtcdVersion::V3_5, _) | (_, None) => {}
+        (EtcdVersion::V3_7, Some(BEFORE_3_7)) => return Err(ApiError::NoDowngrade),
+        (EtcdVersion::V3_7, Some(_)) => {
+            return Err(Error::from(DowngradeError::InvalidTarget).into());
+        }
+    }
     context.node.read_barrier().await?;
     let check = |state: &quorate_core::StateMachine| {
         if let Some(target) = target {
@@ -30,13 +47,13 @@ pub(super) async fn answer(
             .cluster_version()
             .ok_or(DowngradeError::NoClusterVersion)
     };
-    let version = context.node.with_state(check);
-    let version = version.map_err(|error| NodeError::Refused(error.into()))?;
+    let checked = context.node.with_state(check);
+    checked.map_err(|error| NodeError::Refused(error.into()))?;
     if action != DowngradeAction::Validate {
         let command = Command::Downgrade { target };
         context.propose(caller, command).await?;
     }
-    Ok(version.of_api().to_string())
+    Ok(reported.cluster().to_owned())
 }
 
 /// Returns the downgrade that is in progress.

@@ -19,6 +19,8 @@ pub enum ApiError {
     InvalidSortOption,
     /// The target of a downgrade is not a version.
     BadDowngradeVersion,
+    /// A downgrade to the previous release of etcd, which cannot read the files of Quorate.
+    NoDowngrade,
     /// An action that Downgrade does not know.
     UnknownMethod,
     /// `client-api-version` metadata that is not UTF-8.
@@ -119,6 +121,11 @@ fn code_and_text(error: &ApiError) -> (Code, &'static str) {
         ApiError::BadDowngradeVersion => (
             Code::InvalidArgument,
             "etcdserver: wrong downgrade target version format",
+        ),
+        ApiError::NoDowngrade => (
+            Code::FailedPrecondition,
+            "etcdserver: Quorate has no downgrade; to move to any release of etcd, restore a snapshot with its \
+             etcdutl; to report an older version, start the members with --report-version=3.5.30",
         ),
         ApiError::UnknownMethod => (Code::Unknown, "etcdserver: unknown method"),
         ApiError::InvalidClientApiVersion => (

@@ -182,6 +182,7 @@ impl KvService {
         if !request.is_read_only() {
             return self.write(caller, request).await;
         }
+        stages::set_read_only();
         if !serializable {
             self.0.node.read_barrier().await?;
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use quorate_proto::etcdserverpb::SnapshotResponse;
 use quorate_runtime::{clock, task};
-use quorate_snapshot::Export;
+use quorate_snapshot::{Export, SNAPSHOT_VERSION};
 use quorate_storage::Unreadable;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
@@ -87,7 +87,8 @@ impl Sending {
         let response = SnapshotResponse {
             remaining_bytes: self.left,
             blob,
-            ..Default::default()
+            version: SNAPSHOT_VERSION.to_owned(),
+            header: None,
         };
         Some((Ok(response), self))
     }

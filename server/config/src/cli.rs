@@ -16,6 +16,7 @@ mod error;
 mod export;
 mod feature_gates;
 mod gateway;
+mod go;
 mod inspect;
 mod installed;
 mod migrate;
@@ -39,7 +40,8 @@ pub use dns::DnsFlags;
 pub use duration::GoDuration;
 pub use error::UsageError;
 pub use export::ExportCommand;
-pub(crate) use feature_gates::is_enabled as is_feature_enabled;
+pub(crate) use feature_gates::{COMPACT_HASH_CHECK, INITIAL_CORRUPT_CHECK, SET_MEMBER_LOCAL_ADDR};
+pub use feature_gates::{FeatureGates, Gate, Stage};
 pub use gateway::{GatewayAction, GatewayCommand};
 pub use inspect::{InspectCommand, Inspection};
 pub use installed::{completions, manual};
@@ -54,10 +56,13 @@ pub use tls::TlsFlags;
 pub use values::{ClusterState, CompactionMode, MetricsLevel, UrlList};
 pub use yaml::FILE_BYTES_MAX;
 
-use crate::{LogFormat, LogLevel};
+use crate::{LogFormat, LogLevel, version::EtcdVersion};
 
 /// Default of `--listen-client-urls` and `--advertise-client-urls`.
 pub(crate) const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
+
+/// Default of `--tls-min-version`, which also applies if it is empty.
+pub(crate) const DEFAULT_TLS_MIN_VERSION: &str = "TLS1.2";
 
 /// Default limit for the size of a client request, in bytes.
 const DEFAULT_MAX_REQUEST_BYTES: usize = 1536 * 1024;
@@ -105,11 +110,18 @@ pub struct Options {
     /// URLs to listen on for other members [default: http://localhost:2380]
     #[arg(long, value_name = "URLS", help_heading = MEMBER, value_parser = UrlList::parse)]
     pub listen_peer_urls: Option<UrlList>,
+    /// Allow a listen URL with the port of another one that has the address 0.0.0.0
+    #[arg(long, value_name = "BOOL", help_heading = MEMBER, default_value_t = false,
+          action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    pub socket_reuse_port: bool,
     /// Interval between heartbeats of the leader, in milliseconds
-    #[arg(long, value_name = "MS", help_heading = MEMBER, default_value_t = 100)]
+    #[arg(long, value_name = "MS", help_heading = MEMBER, default_value_t = 100,
+          value_parser = go::integer::<u64>)]
     pub heartbeat_interval: u64,
     /// Time without a leader before an election, in milliseconds; at least 5 heartbeat intervals
-    #[arg(long, value_name = "MS", help_heading = MEMBER, default_value_t = 1000)]
+    #[arg(long, value_name = "MS", help_heading = MEMBER, default_value_t = 1000,
+          value_parser = go::integer::<u64>)]
     pub election_timeout: u64,
     /// Interval for progress notifications to idle watchers; at least 100ms [default: 10m]
     #[arg(long, value_name = "TIME", help_heading = MEMBER, default_value = "0s",
@@ -117,11 +129,13 @@ pub struct Options {
     pub watch_progress_notify_interval: GoDuration,
     /// Number of log entries that are kept for slow members after a checkpoint
     #[arg(long, value_name = "ENTRIES", help_heading = MEMBER, default_value_t = 5000,
-          alias = "experimental-snapshot-catchup-entries")]
+          alias = "experimental-snapshot-catchup-entries",
+          value_parser = go::integer::<u64>)]
     pub snapshot_catchup_entries: u64,
     /// Write a checkpoint after this many applied entries, too, while the state is below 64 MiB
     /// [default: by the size of the log]
-    #[arg(long, value_name = "ENTRIES", help_heading = MEMBER)]
+    #[arg(long, value_name = "ENTRIES", help_heading = MEMBER,
+          value_parser = go::integer::<u64>)]
     pub snapshot_count: Option<u64>,
 
     /// URLs announced to other members [default: http://localhost:2380, or the default route's address if --listen-peer-urls has 0.0.0.0]
@@ -157,13 +171,15 @@ pub struct Options {
     pub strict_reconfig_check: bool,
     /// Maximum number of learners
     #[arg(long, value_name = "COUNT", help_heading = CLUSTERING, default_value_t = 1,
-          alias = "experimental-max-learners")]
+          alias = "experimental-max-learners",
+          value_parser = go::integer::<usize>)]
     pub max_learners: usize,
 
     /// Data size at which writes are refused and an alarm is raised; 0 means 2 GiB, negative no
     /// limit
     #[arg(long, value_name = "BYTES", help_heading = LIMITS, default_value_t = 0,
-          allow_negative_numbers = true)]
+          allow_negative_numbers = true,
+          value_parser = go::integer::<i64>)]
     pub quota_backend_bytes: i64,
     /// Whether old revisions are compacted by time or by number
     #[arg(long, value_name = "MODE", help_heading = LIMITS, default_value = "periodic")]
@@ -173,10 +189,12 @@ pub struct Options {
     pub auto_compaction_retention: String,
     /// Maximum size of a client request
     #[arg(long, value_name = "BYTES", help_heading = LIMITS,
-          default_value_t = DEFAULT_MAX_REQUEST_BYTES)]
+          default_value_t = DEFAULT_MAX_REQUEST_BYTES,
+          value_parser = go::integer::<usize>)]
     pub max_request_bytes: usize,
     /// Maximum number of operations in a transaction
-    #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = DEFAULT_MAX_TXN_OPS)]
+    #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = DEFAULT_MAX_TXN_OPS,
+          value_parser = go::integer::<usize>)]
     pub max_txn_ops: usize,
     /// Maximum number of keys that the compares of a transaction may examine; it may read ten times as
     /// many
@@ -188,7 +206,8 @@ pub struct Options {
     #[arg(long, value_name = "BYTES", help_heading = LIMITS, default_value_t = 0)]
     pub memory_limit: u64,
     /// Maximum number of open calls and streams per client connection
-    #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = u32::MAX)]
+    #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = u32::MAX,
+          value_parser = go::integer::<u32>)]
     pub max_concurrent_streams: u32,
     /// Minimum interval between pings of a client; connections with more pings are closed
     #[arg(long, value_name = "TIME", help_heading = LIMITS, default_value = "5s")]
@@ -239,10 +258,12 @@ pub struct Options {
     #[arg(long, value_name = "KIND", help_heading = AUTH, default_value = "simple")]
     pub auth_token: String,
     /// Lifetime of unused simple tokens, in seconds; 0 means the default
-    #[arg(long, value_name = "SECONDS", help_heading = AUTH, default_value_t = 300)]
+    #[arg(long, value_name = "SECONDS", help_heading = AUTH, default_value_t = 300,
+          value_parser = go::integer::<u64>)]
     pub auth_token_ttl: u64,
     /// Cost of password hashes, from 4 to 31; other values mean 10
-    #[arg(long, value_name = "COST", help_heading = AUTH, default_value_t = 10)]
+    #[arg(long, value_name = "COST", help_heading = AUTH, default_value_t = 10,
+          value_parser = go::integer::<u32>)]
     pub bcrypt_cost: u32,
 
     /// Minimum level of logged messages; panic and fatal mean error
@@ -293,13 +314,19 @@ pub struct Options {
     pub distributed_tracing_instance_id: String,
     /// How many of a million requests are traced; clients decide for those in their own traces
     #[arg(long, value_name = "COUNT", help_heading = TRACES, default_value_t = 0,
-          alias = "experimental-distributed-tracing-sampling-rate")]
+          alias = "experimental-distributed-tracing-sampling-rate",
+          value_parser = go::integer::<u32>)]
     pub distributed_tracing_sampling_rate: u32,
 
-    /// Feature gates of etcd, as NAME=BOOL,NAME=BOOL; only InitialCorruptCheck and SetMemberLocalAddr have an effect
-    #[arg(long, value_name = "GATES", help_heading = OTHER, default_value = "",
-          hide_default_value = true, value_parser = feature_gates::check)]
-    pub feature_gates: String,
+    /// Feature gates of etcd, as NAME=BOOL,NAME=BOOL; CompactHashCheck, InitialCorruptCheck and SetMemberLocalAddr
+    /// have an effect, the others give a warning
+    #[arg(long, value_name = "GATES", help_heading = OTHER, value_parser = FeatureGates::parse)]
+    feature_gates: Vec<FeatureGates>,
+    /// Was replaced by the feature gate CompactHashCheck in etcd 3.6
+    #[arg(long, hide = true, action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_value_t = false, default_missing_value = "true",
+          value_parser = BoolishValueParser::new())]
+    pub experimental_compact_hash_check_enabled: bool,
     /// Was replaced by the feature gate InitialCorruptCheck in etcd 3.6
     #[arg(long, hide = true, action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_value_t = false, default_missing_value = "true",
@@ -315,6 +342,13 @@ pub struct Options {
     #[arg(long, value_name = "TIME", help_heading = OTHER, default_value = "0s",
           alias = "experimental-corrupt-check-time")]
     pub corrupt_check_time: GoDuration,
+    /// The same interval with the feature gate CompactHashCheck; the shorter one counts
+    #[arg(long, value_name = "TIME", help_heading = OTHER, default_value = "1m",
+          alias = "experimental-compact-hash-check-time")]
+    pub compact_hash_check_time: GoDuration,
+    /// The version of etcd that this member reports, also with --version
+    #[arg(long, value_name = "VERSION", help_heading = OTHER, default_value = "3.7.4")]
+    pub report_version: EtcdVersion,
     /// File with flags as YAML; flags on the command line take precedence
     #[arg(long, value_name = "FILE", help_heading = OTHER)]
     pub config_file: Option<String>,
@@ -327,6 +361,11 @@ pub struct Options {
 }
 
 impl Options {
+    /// The gates of all `--feature-gates` together.
+    pub fn feature_gates(&self) -> FeatureGates {
+        FeatureGates::merged(&self.feature_gates)
+    }
+
     /// The data directory, given or by default.
     pub fn data_dir(&self) -> PathBuf {
         let given = self.data_dir.clone().filter(|path| !path.is_empty());

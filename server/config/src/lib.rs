@@ -8,7 +8,10 @@ use quorate_core::members::Rules;
 use quorate_net::url::{ListenAddr, Url, UrlError};
 use quorate_runtime::memory;
 
-use crate::cli::{Invocation, MetricsLevel, Options, Sources};
+use crate::{
+    cli::{FeatureGates, Invocation, MetricsLevel, Options, Sources},
+    version::EtcdVersion,
+};
 
 pub mod cli;
 pub mod ids;
@@ -131,6 +134,10 @@ pub struct Config {
     pub has_gateway: bool,
     /// Whether the console is wanted. It is served only together with the gateway.
     pub wants_console: bool,
+    /// The version of etcd that clients see.
+    pub reported_version: EtcdVersion,
+    /// The feature gates, for the metrics. Their effects are in the other fields.
+    pub feature_gates: FeatureGates,
     /// Warnings to be logged, about flags that have no effect or an unexpected one.
     pub warnings: Vec<String>,
 }
@@ -247,22 +254,24 @@ impl Config {
     /// Validates the flags and derives the settings that depend on several of them.
     pub fn new(options: Options) -> Result<Self, ConfigError> {
         check_name(&options.name)?;
-        let keep_alive = KeepAlive::new(&options);
-        let slow_requests = slow_requests(&options);
         let (heartbeat_interval, election_timeout) = check_intervals(&options)?;
         let traces = traces(&options)?;
-        let corruption_check = CorruptionCheckConfig::new(&options);
         let urls = Urls::new(&options)?;
         let (data_dir, mode) = (options.data_dir(), options.auto_compaction_mode);
         let initial = initial(&options, &urls)?;
         check_join(&options, &initial)?;
-        let join = options.join.map(|urls| JoinConfig {
+        let join = options.join.clone().map(|urls| JoinConfig {
             urls: urls.0,
-            replaced: options.replace,
+            replaced: options.replace.clone(),
         });
         let has_gateway = options.enable_grpc_gateway;
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
         Ok(Self {
+            keep_alive: KeepAlive::new(&options),
+            slow_requests: slow_requests(&options),
+            corruption_check: CorruptionCheckConfig::new(&options),
+            feature_gates: options.feature_gates(),
+            reported_version: options.report_version,
             data_dir,
             takes_over_etcd: options.take_over_etcd,
             allows_nested_data: options.allow_nested_data,
@@ -286,7 +295,6 @@ impl Config {
             max_txn_keys: options.max_txn_keys,
             memory_limit_bytes: memory_limit_bytes(options.memory_limit),
             concurrent_streams_max: streams_max(options.max_concurrent_streams),
-            keep_alive,
             progress: ProgressInterval::new(options.watch_progress_notify_interval.0),
             auth: AuthConfig::new(
                 &options.auth_token,
@@ -301,10 +309,8 @@ impl Config {
                 is_strict: options.strict_reconfig_check,
                 learners_max: options.max_learners,
             },
-            slow_requests,
             has_fixed_members: false,
             locks_memory: options.memory_mlock,
-            corruption_check,
             traces,
             backup: BackupConfig::new(options.backup)?,
             dns: DnsConfig::new(options.dns)?,

@@ -13,7 +13,7 @@ use super::{
     ConfigError, Initial,
     urls::{ListenUrl, Urls},
 };
-use crate::cli::TlsFlags;
+use crate::cli::{DEFAULT_TLS_MIN_VERSION, TlsFlags};
 
 /// Subdirectory of the data directory for automatic certificates.
 const FIXTURES: &str = "fixtures";
@@ -53,6 +53,8 @@ pub struct Listen {
     pub accepts_tls: bool,
     /// Whether gRPC calls without TLS are refused, because they would get around client certificates.
     pub refuses_plain_grpc: bool,
+    /// Whether another listener has the same port, and one of both has all addresses.
+    pub shares_port: bool,
 }
 
 /// Reason why the TLS flags are invalid.
@@ -144,12 +146,12 @@ impl Ports {
         let dials_tls = peers.has_certificate() || initial.has_tls();
         Ok(Self {
             clients: PortConfig {
-                listen: listeners(client_urls, is_guarded),
+                listen: listeners(urls, client_urls, is_guarded),
                 tls: uses_tls.then_some(clients),
             },
-            metrics: listeners(&urls.listen_metrics, false),
+            metrics: listeners(urls, &urls.listen_metrics, false),
             peers: PortConfig {
-                listen: listeners(peer_urls, false),
+                listen: listeners(urls, peer_urls, false),
                 tls: dials_tls.then_some(peers),
             },
             warnings,
@@ -158,7 +160,10 @@ impl Ports {
 }
 
 fn protocol(flags: &TlsFlags) -> Result<Protocol, ProtocolError> {
-    let min: TlsVersion = flags.tls_min_version.parse()?;
+    let min: TlsVersion = match flags.tls_min_version.as_str() {
+        "" => DEFAULT_TLS_MIN_VERSION.parse()?,
+        version => version.parse()?,
+    };
     let max = match flags.tls_max_version.as_str() {
         "" => None,
         version => Some(version.parse()?),
@@ -353,7 +358,7 @@ fn guards_clients(
 }
 
 /// Combines URLs with and without TLS for the same address into one listener.
-fn listeners(urls: &[ListenUrl], is_guarded: bool) -> Vec<Listen> {
+fn listeners(all: &Urls, urls: &[ListenUrl], is_guarded: bool) -> Vec<Listen> {
     let mut listeners: Vec<Listen> = Vec::new();
     for listen in urls {
         let (addr, is_tls) = (&listen.addr, listen.url.is_tls());
@@ -372,6 +377,7 @@ fn listeners(urls: &[ListenUrl], is_guarded: bool) -> Vec<Listen> {
                 accepts_plain: !is_tls,
                 accepts_tls: is_tls,
                 refuses_plain_grpc,
+                shares_port: all.shares_port(addr),
             }),
         }
     }

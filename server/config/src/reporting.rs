@@ -8,8 +8,10 @@ pub enum LogLevel {
     /// Details for developers.
     Debug,
     /// Normal operation.
+    #[value(alias = "")]
     Info,
     /// Problems that may need attention.
+    #[value(alias = "warning")]
     Warn,
     /// Failures.
     Error,
@@ -27,6 +29,7 @@ pub enum LogFormat {
     /// Readable lines, with colours on a terminal.
     Console,
     /// One JSON object per line.
+    #[value(alias = "")]
     Json,
 }
 

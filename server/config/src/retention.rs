@@ -27,7 +27,10 @@ pub(super) fn retention(
     text: &str,
 ) -> Result<Option<Retention>, RetentionError> {
     let invalid = || RetentionError(text.to_owned());
-    let number = text.parse::<u32>().ok();
+    let number = match text {
+        "" => Some(0),
+        _ => text.parse::<u32>().ok(),
+    };
     let retention = match (mode, number) {
         (_, Some(0)) => return Ok(None),
         (CompactionMode::Revision, Some(count)) => Retention::Revisions(count.into()),
@@ -54,6 +57,7 @@ mod tests {
         let time = |seconds| Ok(Some(Retention::Time(Duration::from_secs(seconds))));
         assert_eq!(periodic("0"), Ok(None));
         assert_eq!(periodic("0s"), Ok(None));
+        assert_eq!(periodic(""), Ok(None));
         assert_eq!(periodic("2"), time(7200));
         assert_eq!(periodic("1h30m"), time(5400));
         assert_eq!(revision("1000"), Ok(Some(Retention::Revisions(1000))));

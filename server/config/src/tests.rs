@@ -31,6 +31,7 @@ fn listen(addr: &str, accepts_plain: bool, accepts_tls: bool) -> Listen {
         accepts_plain,
         accepts_tls,
         refuses_plain_grpc: false,
+        shares_port: false,
     }
 }
 
@@ -351,6 +352,7 @@ fn one_address_can_accept_both_http_and_https() {
         accepts_plain: true,
         accepts_tls: false,
         refuses_plain_grpc: false,
+        shares_port: false,
     };
     let listening = [listen("127.0.0.1:1", true, true), socket];
     assert_eq!(config.clients.listen, listening);
@@ -431,4 +433,56 @@ fn knows_whether_other_hosts_reach_the_peer_port_without_a_certificate() {
         let peers = Config::from_flags(flags).unwrap().peers;
         assert_eq!(peers.is_open_to_other_hosts(), expected, "{url} {more:?}");
     }
+}
+
+fn of_flags(flags: &str) -> Config {
+    Config::from_flags(flags.split_whitespace()).unwrap()
+}
+
+#[test]
+fn the_gate_for_compactions_turns_on_the_comparison_of_keys() {
+    for (flags, seconds) in [
+        ("--compact-hash-check-time=5s", None),
+        ("--feature-gates=CompactHashCheck=true", Some(60)),
+        (
+            "--feature-gates=AllAlpha=true --compact-hash-check-time=0",
+            Some(60),
+        ),
+        (
+            "--feature-gates=CompactHashCheck=true --corrupt-check-time=7s",
+            Some(7),
+        ),
+        (
+            "--experimental-compact-hash-check-enabled --experimental-compact-hash-check-time=5s --corrupt-check-time=1h",
+            Some(5),
+        ),
+    ] {
+        let interval = of_flags(flags).corruption_check.interval;
+        assert_eq!(interval.map(|it| it.as_secs()), seconds, "{flags}");
+    }
+}
+
+#[test]
+fn values_are_read_as_in_go() {
+    let config = of_flags(
+        "--quota-backend-bytes=8_589_934_592 --log-level= --log-format= --metrics= --tls-min-version= \
+         --auto-compaction-mode= --auto-compaction-retention= \
+         --listen-client-urls=http://127.0.0.1:1 --advertise-client-urls=",
+    );
+    assert_eq!(config.quota_bytes, Some(8 << 30));
+    assert_eq!(
+        config.advertise_client_urls[0].as_str(),
+        "http://localhost:2379"
+    );
+}
+
+#[test]
+fn only_overlapping_listeners_share_their_port() {
+    let urls = "--advertise-client-urls= --listen-client-urls=http://0.0.0.0:1,http://127.0.0.1:1,http://127.0.0.1:2";
+    let shared = |flag: &str| {
+        let listen = of_flags(&format!("{urls} {flag}")).clients.listen;
+        listen.iter().map(|it| it.shares_port).collect::<Vec<_>>()
+    };
+    assert_eq!(shared(""), [false; 3]);
+    assert_eq!(shared("--socket-reuse-port"), [true, true, false]);
 }

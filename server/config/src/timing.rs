@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::cli::{Options, is_feature_enabled};
+use crate::cli::{COMPACT_HASH_CHECK, INITIAL_CORRUPT_CHECK, Options};
 
 /// Defaults of gRPC for Go, which apply if a flag is 0.
 const MIN_TIME_UNSET: Duration = Duration::from_secs(5 * 60);
@@ -11,6 +11,9 @@ const TIMEOUT_UNSET: Duration = Duration::from_secs(20);
 
 /// Minimum ping interval of gRPC for Go.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// Applies if `--compact-hash-check-time` is 0.
+const COMPACT_HASH_CHECK_DEFAULT: Duration = Duration::from_secs(60);
 
 const PROGRESS_DEFAULT: Duration = Duration::from_secs(600);
 const PROGRESS_MIN: Duration = Duration::from_millis(100);
@@ -58,11 +61,20 @@ pub struct CorruptionCheckConfig {
 }
 
 impl CorruptionCheckConfig {
+    /// etcd has two regular checks, of all keys and of those that were compacted. Here, one serves both.
     pub(super) fn new(options: &Options) -> Self {
-        let is_enabled = is_feature_enabled(&options.feature_gates, "InitialCorruptCheck");
+        let gates = options.feature_gates();
+        let unless_zero = |time: Duration| Some(time).filter(|it| !it.is_zero());
+        let of_gate = (options.experimental_compact_hash_check_enabled
+            || gates.is_enabled(COMPACT_HASH_CHECK))
+        .then(|| {
+            unless_zero(options.compact_hash_check_time.0).unwrap_or(COMPACT_HASH_CHECK_DEFAULT)
+        });
+        let intervals = [unless_zero(options.corrupt_check_time.0), of_gate];
         Self {
-            is_initial: options.experimental_initial_corrupt_check || is_enabled,
-            interval: Some(options.corrupt_check_time.0).filter(|interval| !interval.is_zero()),
+            is_initial: options.experimental_initial_corrupt_check
+                || gates.is_enabled(INITIAL_CORRUPT_CHECK),
+            interval: intervals.into_iter().flatten().min(),
         }
     }
 }

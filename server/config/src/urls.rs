@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use quorate_net::url::{ListenAddr, Url};
 
 use super::ConfigError;
-use crate::cli::{DEFAULT_CLIENT_URL, Options, UrlList, is_feature_enabled};
+use crate::cli::{DEFAULT_CLIENT_URL, Options, SET_MEMBER_LOCAL_ADDR, UrlList};
 
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
@@ -24,6 +24,8 @@ pub(super) struct Urls {
     pub(super) advertise_client: Vec<Url>,
     pub(super) advertise_peer: Vec<Url>,
     pub(super) peer_local_addr: Option<IpAddr>,
+    /// `--socket-reuse-port`.
+    may_overlap: bool,
 }
 
 /// A listen URL and its address.
@@ -57,6 +59,7 @@ impl Urls {
         let advertise_peer = or_default(advertise_peer, DEFAULT_PEER_URL);
         Ok(Self {
             listen_client,
+            may_overlap: options.socket_reuse_port,
             peer_local_addr: member_local_addr(options, &advertise_peer),
             listen_peer: listen_urls(
                 "listen-peer-urls",
@@ -71,6 +74,20 @@ impl Urls {
                 or_default(advertise_client_given, DEFAULT_CLIENT_URL),
             )?,
             advertise_peer: advertised("initial-advertise-peer-urls", advertise_peer)?,
+        })
+    }
+
+    /// Whether a listener may share its port with another one of this member. etcd lets all listeners do so, but then
+    /// a second member with the same ports starts, too, and gets a part of the connections.
+    pub(super) fn shares_port(&self, addr: &ListenAddr) -> bool {
+        let Some(own) = addr.tcp().filter(|it| self.may_overlap && it.port() != 0) else {
+            return false;
+        };
+        let all = [&self.listen_client, &self.listen_peer, &self.listen_metrics];
+        let mut others = all.into_iter().flatten().filter_map(|it| it.addr.tcp());
+        others.any(|other| {
+            let has_wildcard = own.ip().is_unspecified() || other.ip().is_unspecified();
+            other != own && other.port() == own.port() && has_wildcard
         })
     }
 }
@@ -111,7 +128,7 @@ fn default_address() -> Option<IpAddr> {
 
 /// Returns the address from which etcd connects to its peers with the feature gate `SetMemberLocalAddr`.
 fn member_local_addr(options: &Options, advertised: &[Url]) -> Option<IpAddr> {
-    if !is_feature_enabled(&options.feature_gates, "SetMemberLocalAddr") {
+    if !options.feature_gates().is_enabled(SET_MEMBER_LOCAL_ADDR) {
         return None;
     }
     let mut addresses = advertised

@@ -1,19 +1,53 @@
 //! Version numbers of the server.
 
-/// The etcd version whose API is provided. Clients use it to decide which features are available.
-pub const ETCD_VERSION: &str = "3.5.30";
+/// The release of etcd that a member calls itself. Clients choose features by it. It changes no other answer, and
+/// neither the [cluster version](quorate_core::Version) by which members agree on formats.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum EtcdVersion {
+    #[default]
+    #[value(name = "3.7.4")]
+    #[expect(missing_docs, reason = "clap would show it in the help")]
+    V3_7,
+    #[value(name = "3.5.30")]
+    #[expect(missing_docs, reason = "clap would show it in the help")]
+    V3_5,
+}
+
+impl EtcdVersion {
+    /// The version of a member. It has no suffix, because Patroni parses integers.
+    pub fn server(self) -> &'static str {
+        match self {
+            Self::V3_7 => "3.7.4",
+            Self::V3_5 => "3.5.30",
+        }
+    }
+
+    /// The version of a cluster of such members.
+    pub fn cluster(self) -> &'static str {
+        match self {
+            Self::V3_7 => "3.7.0",
+            Self::V3_5 => "3.5.0",
+        }
+    }
+
+    /// The version of their files, which 3.5 does not report.
+    pub fn storage(self) -> Option<&'static str> {
+        (self != Self::V3_5).then(|| self.cluster())
+    }
+}
 
 /// The version of Quorate.
 pub const QUORATE_VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The output of `--version`, in the format of etcd, because tools parse the first line.
-pub fn text() -> String {
+pub fn text(reported: EtcdVersion) -> String {
     format!(
-        "etcd Version: {ETCD_VERSION}\n\
+        "etcd Version: {etcd}\n\
          Git SHA: {sha}\n\
          Rust Version: {rust}\n\
          OS/Arch: {os}/{arch}\n\
          Quorate Version: {QUORATE_VERSION}\n",
+        etcd = reported.server(),
         sha = option_env!("QUORATE_GIT_SHA").unwrap_or("Not provided"),
         rust = env!("CARGO_PKG_RUST_VERSION"),
         os = std::env::consts::OS,
@@ -36,16 +70,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn newest_cluster_version_has_this_api() {
-        let version = quorate_core::Version::LATEST.of_api().to_string();
-        let api = version.strip_suffix('0').expect("it ends with 0");
-        assert!(ETCD_VERSION.starts_with(api));
-    }
-
-    #[test]
     fn first_line_is_that_of_etcd() {
-        let text = text();
-        assert_eq!(text.lines().next(), Some("etcd Version: 3.5.30"));
+        let text = text(EtcdVersion::default());
+        assert_eq!(text.lines().next(), Some("etcd Version: 3.7.4"));
         assert_eq!(text.lines().count(), 5);
         assert!(text.ends_with(&format!("Quorate Version: {QUORATE_VERSION}\n")));
     }

@@ -38,7 +38,7 @@ pub use restore::{RestoreError, RestoredMember};
 pub use salvage::{AnyValues, Losses, SalvageError, Salvaged, salvage};
 pub use takeover::{Preview, TakeoverError, load_credentials, preview};
 
-use crate::stage::Stage;
+use crate::{request_times::RequestTimes, stage::Stage};
 use certificates::Certificates;
 use members::attributes;
 use options::node_options;
@@ -154,9 +154,11 @@ async fn start_member(
     task::spawn(tidying);
 
     let end_streams = Signal::new();
-    let calls = client_calls(config, &node, &end_streams);
+    let times = Arc::new(RequestTimes::new(node.metrics().clone()));
+    let calls = client_calls(config, &node, times.clone(), &end_streams);
     let dns = serving::start_dns(config, &tuning, &node, dns_ports, &end_streams)?;
-    let metrics = Metrics::new(node.clone(), calls, &storage, certificates.ports(), dns);
+    let tls = certificates.ports();
+    let metrics = Metrics::new(config, node.clone(), calls, times, &storage, tls, dns);
     let clients = gates.clients.serve(client_services(config, &metrics));
     let monitoring = gates.monitoring.serve(monitoring_services(metrics.clone()));
     task::spawn(watch_for_failure(node.clone(), on_fatal.clone()));

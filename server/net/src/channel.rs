@@ -207,6 +207,16 @@ impl Channel {
             .all(|is_closed| is_closed)
     }
 
+    /// Dials unless there is a connection, and waits for the outcome.
+    pub async fn connect(&self) {
+        _ = self.0.connection().await;
+    }
+
+    /// Whether there is a connection.
+    pub fn is_up(&self) -> bool {
+        matches!(&*self.0.link(), Link::Up(connection) if !connection.sender.is_closed())
+    }
+
     /// Whether the last dial has failed.
     pub fn is_down(&self) -> bool {
         matches!(*self.0.link(), Link::Down { .. })

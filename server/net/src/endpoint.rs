@@ -19,7 +19,7 @@ use super::{
     refusals::Refusals,
     transport::{Session, Transport},
 };
-use crate::url::Url;
+use crate::url::{Url, without_zone};
 
 /// The `:authority` of requests over a Unix socket.
 const LOCALHOST: &str = "localhost";
@@ -104,7 +104,7 @@ impl Endpoint {
             return Ok(Transport::Plain(stream));
         };
         let authority = self.authority();
-        let host = authority.host().trim_matches(['[', ']']).to_owned();
+        let host = without_zone(authority.host().trim_matches(['[', ']'])).to_owned();
         let name = ServerName::try_from(host).map_err(io::Error::other)?;
         let handshake = TlsConnector::from(tls.client()).connect(name, Peeked::new(stream));
         let connected = clock::timeout(timeout, handshake).await;

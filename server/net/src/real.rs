@@ -17,7 +17,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tower::Service;
 
 use super::{connections::CONNECTIONS_WAITING_MAX, endpoint::Address, socket::Socket};
-use crate::url::ListenAddr;
+use crate::url::{ListenAddr, ZONE_SEPARATOR};
 
 /// TCP keep-alive: how long a connection is idle before the first probe, and the time between
 /// probes, as in Go. Without it, nobody would notice that a firewall has dropped the connection.
@@ -49,9 +49,17 @@ impl Listener {
     /// # Errors
     /// The address is in use, does not belong to this machine, or needs a privilege.
     pub async fn bind(addr: impl Into<ListenAddr>) -> io::Result<Self> {
-        match addr.into() {
+        Self::bind_with(addr.into(), false).await
+    }
+
+    /// Like [`Self::bind`]. Listeners may overlap if each `shares_port`; the more specific one gets a connection.
+    ///
+    /// # Errors
+    /// As for [`Self::bind`].
+    pub async fn bind_with(addr: ListenAddr, shares_port: bool) -> io::Result<Self> {
+        match addr {
             ListenAddr::Tcp(addr) => {
-                let socket = TcpListener::from_std(listen_to_all(addr)?)?;
+                let socket = TcpListener::from_std(listen_to_all(addr, shares_port)?)?;
                 let addr = socket.local_addr()?.into();
                 let socket = Bound::Tcp(socket);
                 Ok(Self { socket, addr })
@@ -116,25 +124,26 @@ const NO_IPV6: [i32; 2] = [
 ];
 
 /// Listens on `addr`, or on all addresses of both families if it is unspecified.
-fn listen_to_all(addr: SocketAddr) -> io::Result<std::net::TcpListener> {
+fn listen_to_all(addr: SocketAddr, shares_port: bool) -> io::Result<std::net::TcpListener> {
     if !addr.ip().is_unspecified() {
-        return listen(addr);
+        return listen(addr, shares_port);
     }
     let any = SocketAddr::from((Ipv6Addr::UNSPECIFIED, addr.port()));
-    listen(any).or_else(|error| match error.raw_os_error() {
+    listen(any, shares_port).or_else(|error| match error.raw_os_error() {
         // The kernel may not support IPv6.
-        Some(code) if NO_IPV6.contains(&code) => listen(addr),
+        Some(code) if NO_IPV6.contains(&code) => listen(addr, shares_port),
         _ => Err(error),
     })
 }
 
-fn listen(addr: SocketAddr) -> io::Result<std::net::TcpListener> {
+fn listen(addr: SocketAddr, shares_port: bool) -> io::Result<std::net::TcpListener> {
     let socket =
         socket2::Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
     if addr.is_ipv6() {
         socket.set_only_v6(!addr.ip().is_unspecified())?;
     }
     socket.set_reuse_address(true)?;
+    socket.set_reuse_port(shares_port)?;
     socket.set_nonblocking(true)?;
     socket.bind(&addr.into())?;
     socket.listen(i32::try_from(CONNECTIONS_WAITING_MAX).unwrap_or(i32::MAX))?;
@@ -211,7 +220,9 @@ where
     HttpConnector<R>: Service<Uri, Response = TokioIo<TcpStream>, Error: Error + 'static>,
 {
     connector.set_connect_timeout(Some(timeout));
-    let uri = Uri::builder().scheme("http").authority(authority.as_str());
+    // The resolver takes the zone of an IPv6 address without the escape.
+    let authority = authority.as_str().replace(ZONE_SEPARATOR, "%");
+    let uri = Uri::builder().scheme("http").authority(authority);
     let uri = uri.path_and_query("/").build().map_err(io::Error::other)?;
     let connected = clock::timeout(RESOLVE_TIMEOUT + timeout, connector.call(uri)).await;
     let connected = connected.map_err(|clock::Elapsed| io::ErrorKind::TimedOut)?;

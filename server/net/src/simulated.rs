@@ -68,6 +68,14 @@ impl Listener {
         Ok(Self { socket, addr })
     }
 
+    /// Like [`Self::bind`]: simulated listeners cannot overlap.
+    ///
+    /// # Errors
+    /// As for [`Self::bind`].
+    pub async fn bind_with(addr: ListenAddr, _shares_port: bool) -> io::Result<Self> {
+        Self::bind(addr).await
+    }
+
     /// The bound address, with the actual port if port 0 was requested.
     pub fn local_addr(&self) -> ListenAddr {
         self.addr.into()

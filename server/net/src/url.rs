@@ -7,6 +7,9 @@ use std::{
     path::{Path, PathBuf},
 };
 
+/// Precedes the zone of an IPv6 address in a URL (RFC 6874).
+pub(crate) const ZONE_SEPARATOR: &str = "%25";
+
 /// A peer or client URL. The original text is kept because member IDs are hashes of it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Url {
@@ -18,7 +21,7 @@ pub struct Url {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Place {
     Tcp {
-        /// IPv6 addresses have no brackets here.
+        /// IPv6 addresses have no brackets here, and their zone follows a `%`.
         host: String,
         port: u16,
     },
@@ -68,10 +71,9 @@ impl Url {
     /// this with the corresponding messages of etcd.
     pub fn parse(text: &str) -> Result<Self, UrlError> {
         let text = text.trim();
-        let (scheme, rest) = text
-            .split_once("://")
-            .ok_or_else(|| UrlError::Scheme(text.to_owned()))?;
-        let scheme = scheme.to_ascii_lowercase();
+        let (given_scheme, rest) =
+            split_scheme(text).ok_or_else(|| UrlError::Scheme(text.to_owned()))?;
+        let scheme = given_scheme.to_ascii_lowercase();
         let (is_tls, place) = match &*scheme {
             "http" => (false, parse_host(text, rest)?),
             "https" => (true, parse_host(text, rest)?),
@@ -80,7 +82,7 @@ impl Url {
             _ => return Err(UrlError::Scheme(text.to_owned())),
         };
         Ok(Self {
-            text: format!("{scheme}://{rest}"),
+            text: format!("{scheme}{}", &text[given_scheme.len()..]),
             is_tls,
             place,
         })
@@ -112,19 +114,17 @@ impl Url {
         }
     }
 
-    /// The address or name of the host, without brackets. `None` for a Unix socket.
+    /// The address or name of the host, without brackets and zone. `None` for a Unix socket.
     pub fn host(&self) -> Option<&str> {
         match &self.place {
-            Place::Tcp { host, .. } => Some(host),
+            Place::Tcp { host, .. } => Some(without_zone(host)),
             Place::Unix(_) => None,
         }
     }
 
     /// The original `host:port`, or the path of a Unix socket.
     pub fn authority(&self) -> &str {
-        self.text
-            .split_once("://")
-            .map_or("", |(_, authority)| authority)
+        split_scheme(&self.text).map_or("", |(_, authority)| authority)
     }
 
     /// The address to listen on. The host has to be an IP address or `localhost`.
@@ -235,6 +235,15 @@ fn known_ip(host: &str) -> Option<IpAddr> {
     host.parse().ok()
 }
 
+/// Returns the scheme, and what follows its `://`. An absolute path may also be written as `unix:/path`.
+fn split_scheme(text: &str) -> Option<(&str, &str)> {
+    let is_socket = |(scheme, rest): &(&str, &str)| {
+        matches!(*scheme, "unix" | "unixs") && rest.starts_with('/')
+    };
+    text.split_once("://")
+        .or_else(|| text.split_once(':').filter(is_socket))
+}
+
 /// Parses the part after `http://`.
 fn parse_host(text: &str, rest: &str) -> Result<Place, UrlError> {
     if let Some(end) = rest.find(['/', '?', '#']) {
@@ -246,12 +255,16 @@ fn parse_host(text: &str, rest: &str) -> Result<Place, UrlError> {
         });
     }
     let (host, port) = split_host_port(text, rest)?;
-    if !host.chars().all(is_host_character) {
+    let parts: Vec<&str> = match host.contains(':') {
+        true => host.splitn(2, ZONE_SEPARATOR).collect(),
+        false => vec![host],
+    };
+    if host.ends_with(ZONE_SEPARATOR) || !parts.concat().chars().all(is_host_character) {
         return Err(UrlError::Extra(text.to_owned()));
     }
     let port = parse_port(port).ok_or_else(|| UrlError::Port(text.to_owned()))?;
     Ok(Place::Tcp {
-        host: host.to_owned(),
+        host: parts.join("%"),
         port,
     })
 }
@@ -270,12 +283,17 @@ fn split_host_port<'a>(text: &str, authority: &'a str) -> Result<(&'a str, &'a s
     let parts = match authority.strip_prefix('[') {
         Some(bracketed) => bracketed
             .split_once("]:")
-            .filter(|(host, _)| host.parse::<std::net::Ipv6Addr>().is_ok()),
+            .filter(|(host, _)| without_zone(host).parse::<std::net::Ipv6Addr>().is_ok()),
         None => authority
             .rsplit_once(':')
             .filter(|(host, _)| !host.contains(':')),
     };
     parts.ok_or_else(|| UrlError::HostPort(text.to_owned()))
+}
+
+/// Removes the zone from an IPv6 address.
+pub(crate) fn without_zone(host: &str) -> &str {
+    host.split_once('%').map_or(host, |(address, _)| address)
 }
 
 fn is_host_character(c: char) -> bool {

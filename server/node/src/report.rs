@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_config::version::{ETCD_VERSION, QUORATE_VERSION};
+use quorate_config::version::QUORATE_VERSION;
 use quorate_core::{View, alarm::AlarmKind};
 use quorate_doctor::{Answer, NoReport};
 use quorate_ids::MemberId;
@@ -53,7 +53,7 @@ impl Node {
             size_bytes: status.db_size_bytes,
             quota_bytes: status.quota_bytes.unwrap_or(0),
             alarms: alarms.collect::<Vec<_>>(),
-            version: ETCD_VERSION.to_owned(),
+            version: self.options.reported_version.server().to_owned(),
             details: Some(self.details(&view).await),
             hash: hash(view.clone(), hash_revision).await,
         }

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_config::Retention;
+use quorate_config::{Retention, version::EtcdVersion};
 use quorate_core::Error;
 use quorate_ids::{ClusterId, Index, MemberId, Term};
 use quorate_runtime::clock::Instant;
@@ -86,6 +86,8 @@ pub struct RequestLimits {
 pub struct NodeOptions {
     /// How often the leader compares the keys of all members. `None` disables this.
     pub corruption_check_interval: Option<Duration>,
+    /// The version of etcd that clients see.
+    pub reported_version: EtcdVersion,
     /// Cluster id.
     pub cluster_id: ClusterId,
     /// Id of this member.

@@ -15,6 +15,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use http::{Response, uri::Authority};
 use quorate_core::members::Members;
 use quorate_founding::OriginState;
@@ -247,6 +248,11 @@ impl Peers {
         others.map(|(_, client)| client.clone()).collect()
     }
 
+    /// Dials the members to which this one has no connection, and waits for the outcomes.
+    pub async fn connect_all(&self) {
+        join_all(self.others().iter().map(|peer| peer.channel.connect())).await;
+    }
+
     /// Returns the client for a member if it is known.
     pub fn get(&self, id: MemberId) -> Option<PeerClient> {
         self.clients().get(&id).cloned()
@@ -290,6 +296,11 @@ impl PeerClient {
     /// Whether the host of the peer refuses a new connection.
     pub(crate) async fn is_refused(&self) -> bool {
         self.channel.is_refused().await
+    }
+
+    /// Whether this member has a connection to the peer.
+    pub fn is_up(&self) -> bool {
+        self.channel.is_up()
     }
 
     /// Whether the last attempt to connect has failed.

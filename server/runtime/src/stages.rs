@@ -34,6 +34,7 @@ thread_local! {
 pub struct Stages {
     begun: Vec<(&'static str, Instant)>,
     key: Option<Bytes>,
+    is_read_only: bool,
 }
 
 impl Stages {
@@ -41,7 +42,10 @@ impl Stages {
     pub fn new(name: &'static str, at: Instant) -> Self {
         let mut begun = Vec::with_capacity(STAGES_USUAL);
         begun.push((name, at));
-        Self { begun, key: None }
+        Self {
+            begun,
+            ..Self::default()
+        }
     }
 
     /// Returns the name, the begin and the end of each stage, if the request has ended at `end`.
@@ -68,6 +72,11 @@ impl Stages {
         self.key.as_deref()
     }
 
+    /// Whether the request is a transaction that cannot write.
+    pub fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
     fn begin(&mut self, name: &'static str, at: Instant) {
         let is_new = self.begun.last().is_none_or(|(last, _)| *last != name);
         if is_new && self.begun.len() < STAGES_MAX {
@@ -89,6 +98,11 @@ pub fn begin_at(name: &'static str, at: Instant) {
 /// Records the first key that the request is about.
 pub fn set_key(key: &Bytes) {
     change(|stages| stages.key = Some(key.clone()));
+}
+
+/// Records that the request is a transaction that cannot write.
+pub fn set_read_only() {
+    change(|stages| stages.is_read_only = true);
 }
 
 fn change(change: impl FnOnce(&mut Stages)) {

@@ -28,8 +28,8 @@ use crate::{
     buckets::{self, Lease, Member, RevisionKey},
 };
 
-/// The version that every etcd since 3.5 can read.
-const CLUSTER_VERSION: &str = "3.5.0";
+/// The version that every etcd since 3.5 can read. etcd panics at one above its own.
+pub const SNAPSHOT_VERSION: &str = "3.5.0";
 
 /// A small bucket, sorted before it is written.
 type Content = Vec<(Vec<u8>, Vec<u8>)>;
@@ -77,7 +77,7 @@ impl Export {
             (buckets::USERS, users(view)),
             (
                 buckets::CLUSTER,
-                vec![(b"clusterVersion".to_vec(), CLUSTER_VERSION.into())],
+                vec![(b"clusterVersion".to_vec(), SNAPSHOT_VERSION.into())],
             ),
             (buckets::LEASE, leases(view)),
             (buckets::MEMBERS, members(view)),

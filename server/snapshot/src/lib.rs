@@ -15,7 +15,7 @@ pub use bolt::{
     write::{ExportError, KEY_BYTES_MAX as NAME_BYTES_MAX},
 };
 pub use digest::{DIGEST_BYTES, DigestCheck, DigestError};
-pub use export::{Export, ReadValue};
+pub use export::{Export, ReadValue, SNAPSHOT_VERSION};
 pub use import::{ImportError, Snapshot};
 pub use members::{EtcdMembers, V2Store};
 pub use wal::{Wal, WalEntry, WalError, WalOwner, WalPosition, WalState, WalWriter};

@@ -102,7 +102,7 @@ fn member_reports_status_health_and_version() {
         assert_eq!(members[0].name, "m1");
         assert_eq!(members[0].id, status.leader);
         assert_eq!(status.header.expect("a header").member_id, status.leader);
-        assert_eq!(status.version, "3.5.30");
+        assert_eq!(status.version, "3.7.4");
         assert!(status.raft_applied_index > 0 && status.raft_term > 0);
         assert!(status.errors.is_empty());
 
@@ -113,7 +113,7 @@ fn member_reports_status_health_and_version() {
             (ok.to_owned(), healthy.to_owned())
         );
         eventually("a cluster version", LIMIT, async || {
-            let version = r#"{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}"#;
+            let version = r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#;
             (client.http_get("/version").await == (ok.to_owned(), version.to_owned())).then_some(())
         })
         .await;

@@ -13,7 +13,7 @@ mod websockets;
 use quorate_proto::etcdserverpb::ResponseHeader;
 use tonic::Status;
 
-use crate::harness::{Client, Cluster, FAST, programs, run};
+use crate::harness::{Client, Cluster, FAST, programs, run, version_flags};
 
 /// Requests with their answers, one per line.
 #[derive(Default)]
@@ -56,7 +56,7 @@ fn text(bytes: &[u8]) -> String {
 fn compare(expected: &str, session: impl AsyncFn(&Client, &mut Transcript)) {
     for (name, program) in programs() {
         run(async |directory| {
-            let flags = [FAST, &["--log-level=error"]].concat();
+            let flags = [FAST, &["--log-level=error"], version_flags(name)].concat();
             let cluster = Cluster::start_program(&program, &directory, 1, &flags).await;
             let mut transcript = Transcript::default();
             session(cluster.members[0].client(), &mut transcript).await;

@@ -3,7 +3,9 @@
 
 use std::path::Path;
 
-use crate::harness::{Cluster, Etcdctl, FAST, Port, QUORATE, assert_same, peers, run};
+use crate::harness::{
+    Cluster, Etcdctl, FAST, Port, QUORATE, assert_same, peers, run, version_flags,
+};
 
 #[test]
 fn keys_and_transactions() {
@@ -32,7 +34,7 @@ fn compare(members: usize, session: impl AsyncFn(&mut Etcdctl)) {
         ] {
             let place = directory.join(name);
             std::fs::create_dir(&place).expect("writable");
-            let flags = [FAST, &["--log-level=error"]].concat();
+            let flags = [FAST, &["--log-level=error"], version_flags(name)].concat();
             let cluster = Cluster::start_on(program, &place, ports, &flags).await;
             // Always the same member, because answers contain its id.
             let endpoint = cluster.members[0].client_url();

@@ -4,7 +4,7 @@ use std::{io::Read as _, time::Duration};
 
 use flate2::read::GzDecoder;
 use quorate_proto::etcdserverpb::{
-    CompactionRequest, DefragmentRequest, RangeRequest, SnapshotRequest,
+    CompactionRequest, DefragmentRequest, RangeRequest, SnapshotRequest, TxnRequest,
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -12,7 +12,7 @@ use tokio::{
 };
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, FAST_ALONE, Port, eventually, programs, run};
+use crate::harness::{Client, Cluster, FAST, FAST_ALONE, Port, eventually, programs, run};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -40,6 +40,60 @@ fn old_revisions_are_compacted_automatically() {
 }
 
 #[test]
+fn each_member_shows_its_connections_also_between_followers() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let all_have = async |cluster: &Cluster, peers: f64| {
+            for member in cluster.running() {
+                let client = member.client();
+                let has = async || {
+                    (client.metric("etcd_network_active_peers").await == peers).then_some(())
+                };
+                eventually("the number of connections", LIMIT, has).await;
+                assert_eq!(client.metric("etcd_network_known_peers").await, 3.0);
+            }
+        };
+        all_have(&cluster, 2.0).await;
+        let follower = (cluster.leader().await + 1) % 3;
+        cluster.members[follower].kill();
+        all_have(&cluster, 1.0).await;
+        cluster.members[follower].start();
+        cluster.members[follower].serves().await;
+        all_have(&cluster, 2.0).await;
+    });
+}
+
+#[test]
+fn calls_and_gates_have_the_metrics_of_the_current_etcd() {
+    run(async |directory| {
+        let flags = [FAST_ALONE, &["--feature-gates=CompactHashCheck=true"]].concat();
+        let cluster = Cluster::start(&directory, 1, &flags).await;
+        let client = cluster.members[0].client();
+        client.put("a", "1").await.expect("put");
+        client
+            .call(TxnRequest::default())
+            .await
+            .expect("a transaction");
+        client
+            .call(RangeRequest::default())
+            .await
+            .expect_err("no key");
+        let (_, page) = client.http_get("/metrics").await;
+        for line in [
+            r#"etcd_server_request_duration_seconds_count{success="true",type="Put"} 1"#,
+            r#"etcd_server_request_duration_seconds_count{success="true",type="ReadonlyTxn"} 1"#,
+            r#"etcd_server_request_duration_seconds_count{success="false",type="Range"} 1"#,
+            r#"etcd_server_range_duration_seconds_count{success="false"} 1"#,
+            r#"etcd_server_feature_enabled{name="CompactHashCheck",stage="ALPHA"} 1"#,
+            r#"etcd_server_feature_enabled{name="InitialCorruptCheck",stage="ALPHA"} 0"#,
+            r#"etcd_server_version{server_version="3.7.4"} 1"#,
+        ] {
+            assert!(page.lines().any(|it| it == line), "{line}");
+        }
+    });
+}
+
+#[test]
 fn metrics_urls_serve_health_checks_only() {
     run(async |directory| {
         let port = Port::free();
@@ -50,6 +104,7 @@ fn metrics_urls_serve_health_checks_only() {
             ("/livez", "200 OK"),
             ("/readyz", "200 OK"),
             ("/health", "200 OK"),
+            ("//health", "307 Temporary Redirect"),
             ("/version", "404 Not Found"),
             ("/v3/kv/range", "404 Not Found"),
         ] {

@@ -11,6 +11,11 @@ import (
 )
 
 func kv(ctx context.Context, c *clientv3.Client) error {
+	strict, err := clientv3.New(clientv3.Config{Endpoints: endpoints, DialTimeout: patience, RejectOldCluster: true})
+	if err != nil {
+		return err
+	}
+	strict.Close()
 	put, err := c.Put(ctx, "kv/a", "1")
 	if err != nil {
 		return err

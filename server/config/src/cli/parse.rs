@@ -19,10 +19,12 @@ use super::{
     config_file::{self, Accepts, FileFlags},
     overrides, subcommand, unneeded,
 };
-use crate::version;
+use crate::version::{self, EtcdVersion};
 
 /// A variable without a flag, by which etcd can be started on other architectures.
 const UNSUPPORTED_ARCH: &str = "ETCD_UNSUPPORTED_ARCH";
+
+const WAL_DIR_NOTE: &str = "--wal-dir is only read by the takeover of etcd; Quorate's log is in --data-dir, which needs the faster disk";
 
 /// Action requested by the command line.
 #[derive(Debug)]
@@ -88,7 +90,8 @@ pub fn parse<A: Into<OsString>>(
         Err(error) => return Err(refusal(&error)),
     };
     if matches.get_flag("version") {
-        return Ok(Invocation::Print(version::text()));
+        let reported = reported_version(arguments, &matches, sources)?;
+        return Ok(Invocation::Print(version::text(reported)));
     }
     let given = Given::new(arguments, &matches, sources)?;
     let (options, notes) = given.options()?;
@@ -105,6 +108,31 @@ pub fn parse<A: Into<OsString>>(
             .chain(notes)
             .collect(),
     })
+}
+
+/// Returns the value of `--report-version`. As in etcd, `--version` works although other variables or the
+/// configuration file are wrong.
+fn reported_version(
+    arguments: Vec<OsString>,
+    matches: &ArgMatches,
+    sources: &Sources<'_>,
+) -> Result<EtcdVersion, UsageError> {
+    let mut environment = sources.environment.clone();
+    environment.retain(|name, _| matches!(&**name, "ETCD_REPORT_VERSION" | "ETCD_CONFIG_FILE"));
+    let sources = Sources {
+        environment: &environment,
+        ..*sources
+    };
+    let flags = match Given::new(arguments.clone(), matches, &sources) {
+        Ok(given) => [given.file, given.environment, given.command_line].concat(),
+        Err(UsageError::File { .. }) => arguments,
+        Err(error) => return Err(error),
+    };
+    let matches = matches_of(&flags).map_err(|error| refusal(&error))?;
+    Ok(matches
+        .get_one("report_version")
+        .copied()
+        .unwrap_or_default())
 }
 
 /// Returns the help of the whole program.
@@ -177,11 +205,14 @@ impl Given {
         let notes = unneeded::notes(&matches);
         let mut notes = notes.map_err(|(flag, advice)| UsageError::Refused { flag, advice })?;
         let mut options = Options::from_arg_matches(&matches).map_err(|error| refusal(&error))?;
-        // Only on the command line, etcd requires the one with the other.
-        if self.path.is_some()
-            && options.listen_client_urls.is_some()
-            && options.advertise_client_urls.is_none()
-        {
+        notes.extend(options.feature_gates().notes());
+        if options.wal_dir.as_ref().is_some_and(|it| !it.is_empty()) {
+            notes.push(WAL_DIR_NOTE.to_owned());
+        }
+        // etcd requires the one with the other only on the command line, where an empty value is enough.
+        let advertised = options.advertise_client_urls.as_ref();
+        let is_default = advertised.map_or(self.path.is_some(), |urls| urls.0.is_empty());
+        if is_default && options.listen_client_urls.is_some() {
             options.advertise_client_urls = UrlList::parse(DEFAULT_CLIENT_URL).ok();
             notes.push(format!(
                 "advertise-client-urls is not set, so clients are told to use {DEFAULT_CLIENT_URL}"

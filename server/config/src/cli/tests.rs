@@ -135,7 +135,7 @@ fn error_contains_the_name_of_an_invalid_variable() {
     let refused = |name, value| parse_flags(&[], &[(name, value)]).unwrap_err().to_string();
     assert_eq!(
         refused("ETCD_HEARTBEAT_INTERVAL", "abc"),
-        r#"invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: invalid digit found in string"#
+        r#"invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: not an integer such as 1000, 1_000 or 0x3e8"#
     );
     assert_eq!(
         refused("ETCD_LOG_FORMAT", "xml"),
@@ -256,7 +256,7 @@ fn rejects_invalid_arguments_with_a_single_line() {
         ),
         (
             &["--election-timeout", "x"],
-            "2: invalid value 'x' for '--election-timeout <MS>': invalid digit found in string; \
+            "2: invalid value 'x' for '--election-timeout <MS>': not an integer such as 1000, 1_000 or 0x3e8; \
              see quorate --help",
         ),
         (
@@ -323,15 +323,6 @@ fn accepts_flags_of_etcd_without_effect() {
     let refuses = |flags: &[&str]| options(flags, &[]).strict_reconfig_check;
     assert!(refuses(&[]) && refuses(&["--strict-reconfig-check"]));
     assert!(!refuses(&["--strict-reconfig-check=false"]));
-    let flags = [
-        "--feature-gates=InitialCorruptCheck=true",
-        "--experimental-initial-corrupt-check=true",
-        "-experimental-compact-hash-check-enabled",
-    ];
-    assert_eq!(
-        options(&flags, &[]).feature_gates,
-        "InitialCorruptCheck=true"
-    );
     let unknown = parse_flags(&["--feature-gates=Fast=true"], &[]).unwrap_err();
     assert!(
         unknown
@@ -339,4 +330,54 @@ fn accepts_flags_of_etcd_without_effect() {
             .contains("unrecognized feature gate: Fast"),
         "{unknown}"
     );
+}
+
+#[test]
+fn gates_add_up_and_the_last_list_of_names_counts() {
+    let flags = [
+        "--feature-gates=InitialCorruptCheck=true,SetMemberLocalAddr=true",
+        "--feature-gates=SetMemberLocalAddr=false",
+        "--peer-cert-allowed-cn=old",
+        "--peer-cert-allowed-cn=a,b",
+    ];
+    let options = options(&flags, &[]);
+    assert!(options.feature_gates().is_enabled(INITIAL_CORRUPT_CHECK));
+    assert!(!options.feature_gates().is_enabled(SET_MEMBER_LOCAL_ADDR));
+    assert_eq!(options.tls.peer_cert_allowed_cn, ["a", "b"]);
+}
+
+#[test]
+fn the_printed_version_follows_the_flag_from_any_source() {
+    let printed = |flags: &str, variables: &[(&str, &str)]| {
+        let variables = variables
+            .iter()
+            .map(|(name, value)| (name.to_string(), value.to_string()));
+        let sources = Sources {
+            environment: &variables.collect(),
+            read_file: &|path| Ok(path.replace('=', ": ").into()),
+            ..Sources::NONE
+        };
+        match parse(
+            format!("etcd --version {flags}").split_whitespace(),
+            &sources,
+        ) {
+            Ok(Invocation::Print(text)) => {
+                text.lines().next().unwrap().replace("etcd Version: ", "")
+            }
+            other => other.unwrap_err().to_string(),
+        }
+    };
+    let (old, wrong) = (
+        ("ETCD_REPORT_VERSION", "3.5.30"),
+        ("ETCD_MAX_TXN_OPS", "many"),
+    );
+    assert_eq!(printed("", &[wrong]), "3.7.4");
+    assert_eq!(printed("", &[wrong, old]), "3.5.30");
+    assert_eq!(printed("--report-version=3.5.30", &[]), "3.5.30");
+    assert_eq!(
+        printed("--config-file=report-version=3.5.30", &[]),
+        "3.5.30"
+    );
+    assert_eq!(printed("--config-file=[", &[]), "3.7.4");
+    assert!(printed("", &[("ETCD_REPORT_VERSION", "3.6.0")]).contains("3.7.4, 3.5.30"));
 }

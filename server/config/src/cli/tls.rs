@@ -25,10 +25,10 @@ pub struct TlsFlags {
     #[arg(long, value_name = "FILE", help_heading = SECURITY)]
     pub client_crl_file: Option<String>,
     /// Allowed common names in client certificates
-    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',')]
+    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',', action = ArgAction::Set)]
     pub client_cert_allowed_cn: Vec<String>,
     /// Client certificates must be valid for one of these host names
-    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',')]
+    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',', action = ArgAction::Set)]
     pub client_cert_allowed_hostname: Vec<String>,
     /// Accepted for compatibility with etcd; has no effect
     #[arg(long, value_name = "FILE", help_heading = SECURITY)]
@@ -59,10 +59,10 @@ pub struct TlsFlags {
     #[arg(long, value_name = "FILE", help_heading = SECURITY)]
     pub peer_crl_file: Option<String>,
     /// Allowed common names in member certificates
-    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',')]
+    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',', action = ArgAction::Set)]
     pub peer_cert_allowed_cn: Vec<String>,
     /// Member certificates must be valid for one of these host names
-    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',')]
+    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',', action = ArgAction::Set)]
     pub peer_cert_allowed_hostname: Vec<String>,
     /// Certificate for connections to other members [default: --peer-cert-file]
     #[arg(long, value_name = "FILE", help_heading = SECURITY)]
@@ -82,13 +82,14 @@ pub struct TlsFlags {
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub peer_skip_client_san_verification: bool,
     /// Validity of automatic certificates, in years
-    #[arg(long, value_name = "YEARS", help_heading = SECURITY, default_value_t = 1)]
+    #[arg(long, value_name = "YEARS", help_heading = SECURITY, default_value_t = 1,
+          value_parser = super::go::integer::<u16>)]
     pub self_signed_cert_validity: u16,
     /// Cipher suites for TLS 1.2 by IANA name [default: all strong ones]
-    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',')]
+    #[arg(long, value_name = "NAMES", help_heading = SECURITY, value_delimiter = ',', action = ArgAction::Set)]
     pub cipher_suites: Vec<String>,
     /// Minimum TLS version: TLS1.2 or TLS1.3
-    #[arg(long, value_name = "VERSION", help_heading = SECURITY, default_value = "TLS1.2")]
+    #[arg(long, value_name = "VERSION", help_heading = SECURITY, default_value = super::DEFAULT_TLS_MIN_VERSION)]
     pub tls_min_version: String,
     /// Maximum TLS version: TLS1.2 or TLS1.3 [default: TLS1.3]
     #[arg(long, value_name = "VERSION", help_heading = SECURITY, default_value = "",

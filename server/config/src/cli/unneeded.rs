@@ -3,6 +3,8 @@
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
 
+use super::go;
+
 /// Form of a flag's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
@@ -23,19 +25,17 @@ const UNNEEDED: &[(&str, Form, &str)] = &[
     ("backend-batch-limit", Value, NO_BBOLT),
     ("backend-bbolt-freelist-type", Value, NO_BBOLT),
     ("bootstrap-defrag-threshold-megabytes", Value, "Skipping defragmentation, which the data never needs"),
-    ("compact-hash-check-time", Value, NO_COMPACTION_CHECK),
     ("compaction-batch-limit", Value, COMPACTS_IN_STEPS),
     ("compaction-sleep-interval", Value, COMPACTS_IN_STEPS),
     ("discovery-fallback", Value, NO_V2_DISCOVERY),
     ("discovery-proxy", Value, NO_V2_DISCOVERY),
-    ("downgrade-check-time", Value, "a downgrade is only recorded, as in etcd 3.5"),
+    ("downgrade-check-time", Value, "there is no downgrade to wait for"),
     ("enable-pprof", Off, "the Linux tool perf profiles the server at any time"),
     ("enable-v2", Off, NO_V2),
-    ("experimental-compact-hash-check-enabled", Off, NO_COMPACTION_CHECK),
     ("experimental-enable-lease-checkpoint", Off, LEASES),
     ("experimental-enable-lease-checkpoint-persist", Off, LEASES),
     ("experimental-enable-v2v3", Value, NO_V2),
-    ("experimental-stop-grpc-service-on-defrag", Off, "requests are served during a defragmentation"),
+    ("experimental-stop-grpc-service-on-defrag", Off, DEFRAGMENTS_ASIDE),
     ("experimental-txn-mode-write-with-shared-buffer", On, NO_BBOLT),
     ("initial-election-tick-advance", On, "the first election is not delayed"),
     ("logger", Value, "there is one logger"),
@@ -51,7 +51,6 @@ const UNNEEDED: &[(&str, Form, &str)] = &[
     ("raft-read-timeout", Value, PINGS),
     ("raft-write-timeout", Value, PINGS),
     ("socket-reuse-address", Off, "addresses can always be used again after a restart"),
-    ("socket-reuse-port", Off, "each member needs its own ports"),
     ("unsafe-no-fsync", Off, "writes are always synced"),
     ("v2-deprecation", Value, "there is no v2 store"),
 ];
@@ -63,11 +62,11 @@ const REFUSED: &[(&str, Form, &str)] = &[
 ];
 
 const COMPACTS_IN_STEPS: &str = "compactions run in short steps between requests";
+pub(super) const DEFRAGMENTS_ASIDE: &str = "requests are served during a defragmentation";
 const DEPRECATED: &str = "is deprecated in 3.5 and will be decommissioned in 3.6.";
-const LEASES: &str = "the remaining time of leases is always replicated";
-const NO_BBOLT: &str = "there is no bbolt database";
+pub(super) const LEASES: &str = "the remaining time of leases is always replicated";
+pub(super) const NO_BBOLT: &str = "there is no bbolt database";
 const NO_V2_DISCOVERY: &str = "it only applies to --discovery";
-const NO_COMPACTION_CHECK: &str = "--corrupt-check-time compares the keys of the members";
 const NO_PROXY: &str = "there is no proxy for the v2 API";
 const NO_V2: &str = "there is no v2 API";
 const PINGS: &str = "broken connections are detected by pings";
@@ -75,9 +74,8 @@ const REMOVES_FILES: &str = "files are removed as soon as they are not needed";
 const OTHER_DISCOVERY: &str = "use --discovery-token and --discovery-endpoints, or --discovery-srv, or list all members in --initial-cluster";
 
 /// Names in etcd 3.5 and 3.6.
-const OLDER_NAMES: [&str; 5] = [
+const OLDER_NAMES: [&str; 4] = [
     "experimental-bootstrap-defrag-threshold-megabytes",
-    "experimental-compact-hash-check-time",
     "experimental-compaction-batch-limit",
     "experimental-compaction-sleep-interval",
     "experimental-downgrade-check-time",
@@ -126,10 +124,11 @@ pub(super) fn reference() -> String {
 pub(super) fn notes(matches: &ArgMatches) -> Result<Vec<String>, (&'static str, &'static str)> {
     let is_set = |name: &str, form: Form| {
         let value = matches.get_one::<String>(name).map(String::as_str);
-        !matches!(
-            (form, value),
-            (_, None | Some("")) | (Off, Some("false")) | (On, Some("true"))
-        )
+        value.is_some_and(|value| match form {
+            _ if value.is_empty() => false,
+            Off | On => go::boolean(value) != Some(form == On),
+            Value => true,
+        })
     };
     let refused = REFUSED.iter().find(|(name, form, _)| is_set(name, *form));
     if let Some((name, _, advice)) = refused {

@@ -15,6 +15,7 @@ pub enum ClusterState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum CompactionMode {
     /// Keeps the revisions of a period.
+    #[value(alias = "")]
     Periodic,
     /// Keeps a number of revisions.
     Revision,
@@ -24,6 +25,7 @@ pub enum CompactionMode {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum MetricsLevel {
     /// Everything except for the times of calls.
+    #[value(alias = "")]
     Basic,
     /// Also the time that the calls of each method take.
     Extensive,

@@ -55,7 +55,13 @@ pub(super) fn add_to(mut router: Router<Arc<Node>>) -> Router<Arc<Node>> {
         router = router.route(page, all);
         for (position, check) in checks.iter().enumerate() {
             let only = &checks[position..=position];
-            let one = get_only(move |node, _query| respond(node, None, &page[1..], only));
+            let one = get_only(move |node, query: Option<String>| {
+                // A single check cannot be excluded.
+                let query = query
+                    .filter(|it| is_verbose(it))
+                    .map(|_| "verbose".to_owned());
+                respond(node, query, &page[1..], only)
+            });
             router = router.route(&format!("{page}/{}", check.name()), one);
         }
     }
@@ -93,10 +99,14 @@ async fn respond(
         tracing::warn!(checks = lines.trim_end(), "health check failed");
         return text_error(StatusCode::SERVICE_UNAVAILABLE, &lines);
     }
-    if !parameters(&query).any(|(name, _)| name == "verbose") {
+    if !is_verbose(&query) {
         lines.clear();
     }
     (text_headers(), lines + "ok\n").into_response()
+}
+
+fn is_verbose(query: &str) -> bool {
+    parameters(query).any(|(name, _)| name == "verbose")
 }
 
 impl Check {

@@ -1,6 +1,6 @@
 //! The page `/metrics`, compressed if the client accepts that.
 
-use std::{io::Write as _, sync::Arc};
+use std::{io::Write as _, sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -9,13 +9,16 @@ use axum::{
     routing::any,
 };
 use flate2::{Compression, write::GzEncoder};
-use http::{HeaderMap, Method, header};
+use http::{HeaderMap, header};
 use quorate_metrics::Page;
-use quorate_runtime::task;
+use quorate_runtime::{clock, task};
 
-use super::only_get_is_allowed;
 use crate::metrics::Metrics;
 
+/// How long the page waits for connections to other members. One that takes longer shows on the next page.
+const CONNECT_PATIENCE: Duration = Duration::from_millis(200);
+
+/// As in etcd, it is served for any method.
 pub(super) fn page(metrics: Arc<Metrics>) -> Router {
     Router::new()
         .route("/metrics", any(answer))
@@ -23,9 +26,8 @@ pub(super) fn page(metrics: Arc<Metrics>) -> Router {
 }
 
 async fn answer(State(metrics): State<Arc<Metrics>>, request: Request) -> Response {
-    if request.method() != Method::GET {
-        return only_get_is_allowed();
-    }
+    // Followers need no connection to each other, but `etcd_network_active_peers` is to show whether they can have one.
+    _ = clock::timeout(CONNECT_PATIENCE, metrics.node.peers().connect_all()).await;
     let (kind, text) = (
         [(header::CONTENT_TYPE, Page::CONTENT_TYPE)],
         metrics.render(),

@@ -6,6 +6,7 @@ mod debug;
 mod health;
 mod metrics;
 mod peer_port;
+mod redirect;
 mod starting;
 mod version;
 
@@ -18,7 +19,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{MethodRouter, any},
 };
-use http::{HeaderName, Method, StatusCode, header};
+use http::{HeaderName, Method, StatusCode, Uri, header};
 use quorate_config::Config;
 use quorate_gateway::Gateway;
 use quorate_net::CommonName;
@@ -82,9 +83,12 @@ async fn call_gateway(node: Arc<Node>, gateway: Arc<Gateway>, request: Request) 
     gateway.answer(request).await
 }
 
-/// Returns a router that answers "not found" to everything.
+/// Returns a router that answers "not found" to every clean path.
 fn no_pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
-    Router::new().fallback(|| async { text_error(StatusCode::NOT_FOUND, "404 page not found") })
+    Router::new().fallback(async |uri: Uri| {
+        redirect::to_clean_path(&uri)
+            .unwrap_or_else(|| text_error(StatusCode::NOT_FOUND, "404 page not found"))
+    })
 }
 
 /// Allows only GET and, as in etcd, not even HEAD.

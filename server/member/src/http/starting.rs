@@ -11,9 +11,9 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use futures_util::stream;
-use http::StatusCode;
+use http::{StatusCode, Uri};
 
-use super::{get_only, health, text_error, text_headers};
+use super::{get_only, health, redirect, text_error, text_headers};
 
 /// What a starting member is doing.
 #[derive(Default)]
@@ -41,7 +41,7 @@ pub(crate) fn starting_pages(activity: Arc<Activity>) -> Router {
         .route("/health", get_only(health))
         .route("/readyz", get_only(not_ready))
         .route("/readyz/{check}", get_only(not_ready))
-        .fallback(hang_up)
+        .fallback(async |uri: Uri| redirect::to_clean_path(&uri).unwrap_or_else(hang_up))
         .with_state(activity)
 }
 
@@ -62,7 +62,7 @@ async fn not_ready(activity: Arc<Activity>, _query: Option<String>) -> Response 
 
 /// Closes the connection without a response, as if the member were down. Clients such as Patroni try
 /// another member only then, and not after an error.
-async fn hang_up() -> Response {
+fn hang_up() -> Response {
     let broken: io::Result<Bytes> = Err(io::ErrorKind::ConnectionAborted.into());
     let body = Body::from_stream(stream::iter([broken]));
     (StatusCode::SERVICE_UNAVAILABLE, body).into_response()

@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use axum::response::IntoResponse;
 use http::header;
-use quorate_config::version::ETCD_VERSION;
+use quorate_config::version::EtcdVersion;
 use quorate_node::Node;
-use serde_json::Value;
 
 /// Returns the compatible etcd version of this server, and the version that the cluster has agreed
 /// on.
@@ -15,15 +14,21 @@ pub(super) async fn version(node: Arc<Node>, _query: Option<String>) -> impl Int
 }
 
 pub(super) fn respond(node: &Node) -> impl IntoResponse + use<> {
-    let agreed = node.with_state(|state| state.cluster_version());
-    let agreed = agreed.map(|version| version.of_api().to_string());
-    let body = render(agreed);
+    let is_decided = node.with_state(|state| state.cluster_version().is_some());
+    let body = render(node.options().reported_version, is_decided);
     ([(header::CONTENT_TYPE, "application/json")], body)
 }
 
-fn render(agreed: Option<String>) -> String {
-    let agreed = Value::String(agreed.unwrap_or_else(|| "not_decided".to_owned()));
-    format!(r#"{{"etcdserver":"{ETCD_VERSION}","etcdcluster":{agreed}}}"#)
+fn render(version: EtcdVersion, is_decided: bool) -> String {
+    let server = version.server();
+    let cluster = if is_decided {
+        version.cluster()
+    } else {
+        "not_decided"
+    };
+    let storage = version.storage().map(|it| format!(r#","storage":"{it}""#));
+    let storage = storage.unwrap_or_default();
+    format!(r#"{{"etcdserver":"{server}","etcdcluster":"{cluster}"{storage}}}"#)
 }
 
 #[cfg(test)]
@@ -32,10 +37,12 @@ mod tests {
 
     #[test]
     fn the_body_is_that_of_etcd() {
-        let agreed = render(Some("3.5.0".to_owned()));
-        assert_eq!(agreed, r#"{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}"#);
         assert_eq!(
-            render(None),
+            render(EtcdVersion::V3_7, true),
+            r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#
+        );
+        assert_eq!(
+            render(EtcdVersion::V3_5, false),
             r#"{"etcdserver":"3.5.30","etcdcluster":"not_decided"}"#
         );
     }

@@ -16,18 +16,21 @@ mod unused;
 
 use std::sync::Arc;
 
+use quorate_config::{Config, cli::FeatureGates};
 use quorate_metrics::Page;
 use quorate_net::GrpcServices;
 use quorate_node::Node;
 use quorate_storage::{Checkpoints, Log, Storage};
 use quorate_tls::Tls;
 
-use crate::dns::NameServer;
+use crate::{dns::NameServer, request_times::RequestTimes};
 
 /// Everything that is measured.
 pub struct Metrics {
     pub(crate) node: Arc<Node>,
     pub(crate) calls: Arc<GrpcServices>,
+    times: Arc<RequestTimes>,
+    feature_gates: FeatureGates,
     log: Log,
     checkpoints: Checkpoints,
     /// The TLS configuration of each port that has one.
@@ -37,8 +40,10 @@ pub struct Metrics {
 
 impl Metrics {
     pub(crate) fn new(
+        config: &Config,
         node: Arc<Node>,
         calls: GrpcServices,
+        times: Arc<RequestTimes>,
         storage: &Storage,
         certificates: Vec<(&'static str, Arc<Tls>)>,
         dns: Option<Arc<NameServer>>,
@@ -46,6 +51,8 @@ impl Metrics {
         Arc::new(Self {
             node,
             calls: Arc::new(calls),
+            times,
+            feature_gates: config.feature_gates.clone(),
             log: storage.log.clone(),
             checkpoints: storage.checkpoints.clone(),
             certificates,
@@ -57,7 +64,9 @@ impl Metrics {
     pub fn render(&self) -> String {
         let mut page = Page::default();
         calls::add(&mut page, self.calls.metrics());
+        self.times.add_to(&mut page);
         raft::add(&mut page, &self.node);
+        raft::add_feature_gates(&mut page, &self.feature_gates);
         state::add(&mut page, &self.node);
         peers::add(&mut page, &self.node);
         maintenance::add(&mut page, &self.node);

@@ -38,7 +38,24 @@ const TRANSFERS: [(&str, &str, &str, Transfers); 2] = [
      "From", |peer| &peer.snapshots_received),
 ];
 
+fn add_connections(page: &mut Page, node: &Node) {
+    let (own_id, ids) = (node.member_id(), node.peers().ids());
+    let labels = |id| format!("Local=\"{own_id:x}\",Remote=\"{id:x}\"");
+    let help = "The members of the cluster, each with the value 1.";
+    let mut known = page.family("etcd_network_known_peers", Kind::Gauge, help);
+    for id in &ids {
+        known.sample(&labels(id), 1);
+    }
+    let help = "Whether this member has a connection to each other one: 1 or 0.";
+    let mut active = page.family("etcd_network_active_peers", Kind::Gauge, help);
+    for id in ids.iter().filter(|id| **id != own_id) {
+        let is_up = node.peers().get(*id).is_some_and(|peer| peer.is_up());
+        active.sample(&labels(id), u8::from(is_up));
+    }
+}
+
 pub(super) fn add(page: &mut Page, node: &Node) {
+    add_connections(page, node);
     let peers = node.peers().metrics().all();
     let member = |name, id| label(name, format_args!("{id:x}"));
     for (name, direction, help, value) in COUNTERS {

@@ -1,7 +1,9 @@
 //! Leadership, proposals and reads.
 
-use quorate_config::version::{ETCD_VERSION, QUORATE_VERSION};
-use quorate_core::Version;
+use quorate_config::{
+    cli::{FeatureGates, Stage},
+    version::QUORATE_VERSION,
+};
 use quorate_metrics::{Kind, Page, label};
 use quorate_node::Node;
 
@@ -84,14 +86,28 @@ fn add_failures(page: &mut Page, node: &Node) {
     );
 }
 
+pub(super) fn add_feature_gates(page: &mut Page, gates: &FeatureGates) {
+    let help = "Whether each feature gate of etcd is set: 1 or 0. Not all have an effect.";
+    let mut family = page.family("etcd_server_feature_enabled", Kind::Gauge, help);
+    for (gate, is_enabled) in gates.all() {
+        let stage = match gate.stage {
+            Stage::Alpha => "ALPHA",
+            Stage::Beta => "BETA",
+        };
+        let labels = format!("name=\"{}\",stage=\"{stage}\"", gate.name);
+        family.sample(&labels, u8::from(is_enabled));
+    }
+}
+
 fn add_versions(page: &mut Page, node: &Node) {
+    let reported = node.options().reported_version;
     let mut one = |name, help, labels: String| {
         page.family(name, Kind::Gauge, help).sample(&labels, 1);
     };
     one(
         "etcd_server_version",
         "The etcd version with which this member is compatible.",
-        label("server_version", ETCD_VERSION),
+        label("server_version", reported.server()),
     );
     one(
         "quorate_version",
@@ -111,12 +127,11 @@ fn add_versions(page: &mut Page, node: &Node) {
             format_args!("rust{}", env!("CARGO_PKG_RUST_VERSION")),
         ),
     );
-    if let Some(version) = node.with_state(|state| state.cluster_version()) {
-        let Version { major, minor, .. } = version;
+    if node.with_state(|state| state.cluster_version().is_some()) {
         one(
             "etcd_cluster_version",
             "The version that all members support.",
-            label("cluster_version", format_args!("{major}.{minor}")),
+            label("cluster_version", reported.cluster().trim_end_matches(".0")),
         );
     }
 }

@@ -228,9 +228,10 @@ async fn bind(
         accepts_plain,
         accepts_tls,
         refuses_plain_grpc,
+        shares_port,
     } in addresses
     {
-        let listener = Listener::bind(addr.clone()).await;
+        let listener = Listener::bind_with(addr.clone(), *shares_port).await;
         let listener = listener.map_err(|error| StartError::listen(flag, addr, error))?;
         let security = match tls.filter(|_| *accepts_tls) {
             Some(tls) => Security::tls(tls.clone(), *accepts_plain, endpoint),

@@ -130,6 +130,7 @@ pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> N
         state_memory_bytes_max: tuning.state_memory_bytes_max.unwrap_or(state_bytes_max),
         value_files_from_index: tuning.value_files_from_index,
         version: tuning.version,
+        reported_version: config.reported_version,
         cluster_id: owner.cluster_id,
         member_id: owner.member_id,
         limits: RequestLimits {

@@ -175,6 +175,7 @@ const MONITORING_CONNECTIONS_MAX: usize = 50;
 pub(super) fn client_calls(
     config: &Config,
     node: &Arc<Node>,
+    times: Arc<RequestTimes>,
     end_streams: &Signal,
 ) -> GrpcServices {
     let calls = quorate_api::services(
@@ -184,7 +185,7 @@ pub(super) fn client_calls(
         (!config.has_fixed_members).then_some(config.member_rules),
     );
     let metrics = node.metrics().clone();
-    let calls = calls.with_observer(Arc::new(RequestTimes(metrics.clone())));
+    let calls = calls.with_observer(times);
     let keep = move |request| metrics.requests.add_slow(request);
     let calls = calls.with_observer(Arc::new(SlowRequests::new(config.slow_requests, keep)));
     match &config.traces {

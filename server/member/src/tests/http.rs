@@ -79,7 +79,7 @@ pub(super) async fn pages_support_only_get(member: Member) {
     let (status, kind, _, version) = ask(&member, Method::GET, "/version").await;
     assert_eq!((status, &*kind), (StatusCode::OK, "application/json"));
     assert!(
-        version.starts_with(r#"{"etcdserver":"3.5.30","etcdcluster":""#),
+        version.starts_with(r#"{"etcdserver":"3.7.4","etcdcluster":""#),
         "{version}"
     );
 

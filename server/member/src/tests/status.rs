@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_config::version::ETCD_VERSION;
 use quorate_proto::etcdserverpb::{alarm_request::AlarmAction, *};
 use quorate_runtime::clock;
 use tonic::Code;
@@ -18,7 +17,8 @@ pub(super) async fn reports_status_and_members(member: Member) {
         .await
         .expect("a status");
     let status = status.into_inner();
-    assert_eq!((&*status.version, status.leader), (ETCD_VERSION, id));
+    assert_eq!((&*status.version, status.leader), ("3.7.4", id));
+    assert_eq!(status.storage_version, "3.7.0");
     assert_eq!(revision(status.header.as_ref()), 2);
     assert!(status.raft_term > 0 && status.raft_index >= status.raft_applied_index);
     assert_eq!((status.db_size, status.db_size_in_use), (20_480, 20_480));
@@ -169,6 +169,24 @@ pub(super) async fn unavailable_operations_return_errors(member: Member) {
     let downgrade = maintenance.downgrade(DowngradeRequest::default()).await;
     let text = "etcdserver: wrong downgrade target version format";
     assert_refused(downgrade, Code::InvalidArgument, text);
+    for (version, code, text) in [
+        (
+            "3.4",
+            Code::InvalidArgument,
+            "invalid downgrade target version",
+        ),
+        ("3.6", Code::FailedPrecondition, "restore a snapshot"),
+    ] {
+        let request = DowngradeRequest {
+            version: version.to_owned(),
+            ..DowngradeRequest::default()
+        };
+        let refused = maintenance.downgrade(request).await.unwrap_err();
+        assert!(
+            refused.code() == code && refused.message().contains(text),
+            "{refused}"
+        );
+    }
     let stranger = MoveLeaderRequest { target_id: 1 };
     let moved = maintenance.move_leader(stranger).await;
     assert_refused(

@@ -127,3 +127,28 @@ fn require_host_rejects_an_empty_host() {
     assert_eq!(error.to_string(), "unexpected empty host (http://:2379)");
     assert_eq!(Url::parse("http://a:2379").unwrap().require_host(), Ok(()));
 }
+
+#[test]
+fn an_ipv6_address_may_have_a_zone_except_for_listening() {
+    let url = Url::parse("http://[fe80::1%25eth0]:2380").unwrap();
+    assert_eq!(url.host(), Some("fe80::1"));
+    assert_eq!(url.authority(), "[fe80::1%25eth0]:2380");
+    assert!(matches!(url.listen_addr(), Err(UrlError::BindByName(_))));
+    assert!(!url.is_equivalent(&Url::parse("http://[fe80::1%25eth1]:2380").unwrap()));
+    for host in [
+        "[fe80::1%eth0]",
+        "[fe80::1%25]",
+        "[fe80::1%25a%25b]",
+        "a%25b",
+    ] {
+        assert!(Url::parse(&format!("http://{host}:1")).is_err(), "{host}");
+    }
+}
+
+#[test]
+fn an_absolute_path_of_a_socket_needs_no_empty_host() {
+    let url = Url::parse("unix:/run/etcd.sock").unwrap();
+    assert_eq!(url.as_str(), "unix:/run/etcd.sock");
+    assert!(url.is_equivalent(&Url::parse("unix:///run/etcd.sock").unwrap()));
+    assert!(Url::parse("unix:etcd.sock").is_err());
+}

@@ -67,6 +67,14 @@ const ABSENT: &[&str] = &[
     "etcd_snap_db_save_total_duration_seconds",
 ];
 
+/// Metrics that etcd 3.5 does not have. `monitoring.rs` tests them.
+const LATER: [&str; 4] = [
+    "etcd_network_known_peers",
+    "etcd_server_feature_enabled",
+    "etcd_server_range_duration_seconds",
+    "etcd_server_request_duration_seconds",
+];
+
 /// Shows that the server has noticed the end of the watch, and has removed the watch stream.
 const ENDED_WATCH: [&str; 2] = [
     r#"grpc_server_handled_total{grpc_code="Canceled",grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 1"#,
@@ -153,7 +161,7 @@ fn describe(page: &str, transcript: &mut Transcript) {
         .collect();
     for (name, kind) in kinds {
         let is_other = OTHERS.iter().any(|prefix| name.starts_with(prefix));
-        if is_other || ABSENT.contains(&name) {
+        if is_other || ABSENT.contains(&name) || LATER.contains(&name) {
             continue;
         }
         match kind {

@@ -24,7 +24,7 @@ pub(crate) use client::{Client, Watch, lease_id, put};
 pub(crate) use cluster::{Cluster, Member, MemberSpec};
 pub(crate) use etcdctl::{Etcdctl, assert_same};
 pub(crate) use in_process::InProcess;
-pub(crate) use peers::{Peers, peers, programs};
+pub(crate) use peers::{Peers, peers, programs, version_flags};
 pub(crate) use process::Process;
 pub(crate) use proxy::Proxy;
 pub(crate) use quorate_launch::{Port, Signal};

@@ -1,8 +1,11 @@
 //! Finds the binaries of etcd.
 
-use std::{iter, path::PathBuf, sync::OnceLock};
+use std::{env, iter, path::PathBuf, sync::OnceLock};
 
 use super::{QUORATE, provide};
+
+/// Environment variable with a directory that has `etcd` and its tools, of another version than the reference.
+const OTHER_ETCD: &str = "QUORATE_ETCD";
 
 /// Paths of the binaries of etcd.
 #[derive(Clone)]
@@ -11,8 +14,8 @@ pub(crate) struct Peers {
     pub(crate) etcdctl: PathBuf,
 }
 
-/// The binaries that `ci/lib/peers` finds or downloads. If there are none, prints that and returns
-/// `None`.
+/// The binaries in [`OTHER_ETCD`], or those that `ci/lib/peers` finds or downloads. If there are none, prints that
+/// and returns `None`.
 pub(crate) fn peers() -> Option<Peers> {
     static FOUND: OnceLock<Option<Peers>> = OnceLock::new();
     FOUND.get_or_init(find).clone()
@@ -24,8 +27,19 @@ pub(crate) fn programs() -> impl Iterator<Item = (&'static str, PathBuf)> {
     iter::once(("quorate", PathBuf::from(QUORATE))).chain(etcd)
 }
 
+/// Returns the flags with which the program of this name reports the version of the reference.
+pub(crate) fn version_flags(name: &str) -> &'static [&'static str] {
+    match name {
+        "quorate" => &["--report-version=3.5.30"],
+        _ => &[],
+    }
+}
+
 fn find() -> Option<Peers> {
-    let directory = PathBuf::from(provide("peers", &[])?);
+    let directory = match env::var_os(OTHER_ETCD) {
+        Some(other) => PathBuf::from(other),
+        None => PathBuf::from(provide("peers", &[])?),
+    };
     Some(Peers {
         etcd: directory.join("etcd"),
         etcdctl: directory.join("etcdctl"),

@@ -16,7 +16,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_runtime::clock;
 use tonic::Status;
 
-use crate::harness::{Cluster, Member, Port, eventually, programs, run};
+use crate::harness::{Cluster, Member, Port, eventually, programs, run, version_flags};
 
 /// Each line has a command and the expected answer. `eventually` repeats the command until it gets
 /// this answer, because etcd wants connections to be stable for five seconds.
@@ -72,7 +72,12 @@ impl Run {
     fn new(name: &'static str, program: PathBuf, directory: &Path) -> Self {
         Self {
             name,
-            cluster: Cluster::new(&program, directory, Port::pairs(MEMBERS), &[]),
+            cluster: Cluster::new(
+                &program,
+                directory,
+                Port::pairs(MEMBERS),
+                version_flags(name),
+            ),
             ids: [NOBODY; MEMBERS],
         }
     }

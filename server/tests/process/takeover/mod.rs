@@ -11,7 +11,6 @@ mod switching;
 mod upgrade;
 
 use std::{
-    env,
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -23,10 +22,6 @@ use crate::{
     harness::{Acknowledged, Cluster, FAST, Member, Port, QUORATE, assert_kept, eventually, peers},
     snapshots::{creating, execute, text},
 };
-
-/// Environment variable with a directory that has `etcd`, and `etcdutl` or `etcdctl`, of another version
-/// than the reference.
-const OTHER_VERSION: &str = "QUORATE_ETCD";
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -41,10 +36,7 @@ struct Etcd {
 
 impl Etcd {
     fn find() -> Option<Self> {
-        let reference = || Some(peers()?.etcd.parent()?.to_owned());
-        let directory = env::var_os(OTHER_VERSION)
-            .map(PathBuf::from)
-            .or_else(reference)?;
+        let directory = peers()?.etcd.parent()?.to_owned();
         let tools = ["etcdutl", "etcdctl"].map(|name| directory.join(name));
         Some(Self {
             server: directory.join("etcd"),

@@ -132,3 +132,62 @@ fn members_call_from_the_address_in_their_certificate() {
         cluster.leader().await;
     });
 }
+
+#[test]
+fn of_overlapping_listeners_the_more_specific_one_answers() {
+    if !is_in_namespace() {
+        return;
+    }
+    run(async |directory| {
+        let port = Port::free();
+        let flags = [
+            format!("--listen-client-http-urls=http://0.0.0.0:{}", port.number()),
+            format!("--listen-metrics-urls={}", port.url()),
+        ];
+        let flags = [FAST, &[&flags[0], &flags[1]]].concat();
+        let mut cluster = Cluster::stopped(&directory, 1, &flags);
+        let member = &mut cluster.members[0];
+        assert!(member.fails_to_start().await.contains("in use"));
+        member.add_flags(&["--socket-reuse-port"]);
+        member.start();
+        member.serves().await;
+        let (status, _) = Client::new(port.number()).http_get("/version").await;
+        assert_eq!(status, "HTTP/1.1 404 Not Found");
+    });
+}
+
+#[test]
+fn members_reach_each_other_at_an_address_with_a_zone() {
+    if !Path::new("/proc/net/if_inet6").exists() {
+        return skip("test of an IPv6 zone", "this machine has no IPv6");
+    }
+    if !is_in_namespace() {
+        return;
+    }
+    let add = "address add fe80::1/64 dev lo nodad".split(' ');
+    assert!(
+        Command::new("ip")
+            .args(add)
+            .status()
+            .expect("started")
+            .success()
+    );
+    run(async |directory| {
+        let mut cluster = Cluster::stopped(&directory, 2, FAST);
+        let url = |port: u16| format!("http://[fe80::1%25lo]:{port}");
+        let entries = cluster
+            .members
+            .iter()
+            .map(|it| format!("{}={}", it.name(), url(it.peer_port())));
+        let entries = entries.collect::<Vec<_>>().join(",");
+        for member in &mut cluster.members {
+            member.add_flags(&[
+                &format!("--listen-peer-urls=http://[::]:{}", member.peer_port()),
+                &format!("--initial-advertise-peer-urls={}", url(member.peer_port())),
+                &format!("--initial-cluster={entries}"),
+            ]);
+            member.start();
+        }
+        cluster.leader().await;
+    });
+}
