@@ -4,8 +4,8 @@ use std::{fmt, str::FromStr};
 
 /// What all members of a cluster support, or a single member.
 ///
-/// `major` and `minor` are the version of etcd whose API is provided. `patch` counts the additions to
-/// the log and to checkpoints since the first release with this API. Clients see 0 instead.
+/// `major` and `minor` are the version of etcd whose API the first release provided. `patch` counts the
+/// additions to the log and to checkpoints since then. What a member reports to clients is independent of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     /// Major version of the API.
@@ -61,7 +61,7 @@ impl Version {
         }
     }
 
-    /// The version that clients see.
+    /// The version without the additions.
     pub fn of_api(self) -> Self {
         Self { patch: 0, ..self }
     }
