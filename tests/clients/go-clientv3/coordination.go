@@ -124,16 +124,20 @@ func election(ctx context.Context, c *clientv3.Client) error {
 		return err
 	}
 	return errors.Join(
-		equal("the leader", valueOf(*leader), "first"),
+		equal("the leader", valueOf(leader), "first"),
 		equal("observed leaders", []string{seen, again, valueOf(<-observed)}, []string{"first", "first again", "second"}),
 		equal("both candidates are leaders", isEarly, false),
 		candidates[1].Resign(ctx),
 	)
 }
 
-// valueOf returns the value of the leader's key.
-func valueOf(leader clientv3.GetResponse) string {
-	if len(leader.Kvs) == 0 {
+// valueOf returns the value of the leader's key. The client 3.7 observes pointers, and earlier ones responses.
+func valueOf(response any) string {
+	leader, _ := response.(*clientv3.GetResponse)
+	if copied, ok := response.(clientv3.GetResponse); ok {
+		leader = &copied
+	}
+	if leader == nil || len(leader.Kvs) == 0 {
 		return "nobody"
 	}
 	return string(leader.Kvs[0].Value)
