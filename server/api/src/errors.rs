@@ -19,7 +19,7 @@ pub enum ApiError {
     InvalidSortOption,
     /// The target of a downgrade is not a version.
     BadDowngradeVersion,
-    /// A downgrade to the previous release of etcd, which cannot read the files of Quorate.
+    /// A request to downgrade to etcd 3.6. It is refused, because etcd cannot read the files of Quorate.
     NoDowngrade,
     /// An action that Downgrade does not know.
     UnknownMethod,

@@ -110,7 +110,7 @@ pub struct Options {
     /// URLs to listen on for other members [default: http://localhost:2380]
     #[arg(long, value_name = "URLS", help_heading = MEMBER, value_parser = UrlList::parse)]
     pub listen_peer_urls: Option<UrlList>,
-    /// Allow a listen URL with the port of another one that has the address 0.0.0.0
+    /// Allow listening on 0.0.0.0 and on a specific address with the same port
     #[arg(long, value_name = "BOOL", help_heading = MEMBER, default_value_t = false,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]

@@ -53,7 +53,7 @@ pub struct Listen {
     pub accepts_tls: bool,
     /// Whether gRPC calls without TLS are refused, because they would get around client certificates.
     pub refuses_plain_grpc: bool,
-    /// Whether another listener has the same port, and one of both has all addresses.
+    /// Whether another listener has the same port, and one of the two listens on all addresses.
     pub shares_port: bool,
 }
 

@@ -1,7 +1,7 @@
 //! Version numbers of the server.
 
-/// The release of etcd that a member calls itself. Clients choose features by it. It changes no other answer, and
-/// neither the [cluster version](quorate_core::Version) by which members agree on formats.
+/// The version of etcd that a member reports. Clients use it to choose features. It also decides how `Downgrade` is
+/// answered. It is independent of the [cluster version](quorate_core::Version), by which members agree on formats.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum EtcdVersion {
     #[default]

@@ -52,7 +52,8 @@ impl Listener {
         Self::bind_with(addr.into(), false).await
     }
 
-    /// Like [`Self::bind`]. Listeners may overlap if each `shares_port`; the more specific one gets a connection.
+    /// Like [`Self::bind`]. If both set `shares_port`, a listener on `0.0.0.0` and one on a specific address can have the
+    /// same port. The second one then gets the connections to its address.
     ///
     /// # Errors
     /// As for [`Self::bind`].
