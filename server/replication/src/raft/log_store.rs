@@ -168,22 +168,29 @@ impl LogStore {
         Ok(())
     }
 
+    /// Like [`indexes`], but ends with the log.
     fn bounds(&self, range: &impl RangeBounds<u64>) -> (u64, u64) {
-        let start = match range.start_bound() {
-            Bound::Included(&start) => start,
-            Bound::Excluded(&before) => before + 1,
-            Bound::Unbounded => 0,
-        };
-        let end = match range.end_bound() {
-            Bound::Included(&last) => last + 1,
-            Bound::Excluded(&end) => end,
-            Bound::Unbounded => u64::MAX,
-        };
+        let (start, end) = indexes(range);
         let next = self
             .with_state(|state| state.last)
             .map_or(0, |last| last.index + 1);
         (start, end.min(next))
     }
+}
+
+/// Returns the first index of `range`, and the one after its last.
+fn indexes(range: &impl RangeBounds<u64>) -> (u64, u64) {
+    let start = match range.start_bound() {
+        Bound::Included(&start) => start,
+        Bound::Excluded(&before) => before + 1,
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(&last) => last + 1,
+        Bound::Excluded(&end) => end,
+        Bound::Unbounded => u64::MAX,
+    };
+    (start, end)
 }
 
 fn decode_vote(bytes: Option<&Bytes>) -> io::Result<Option<Vote>> {
@@ -217,6 +224,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     }
 
     /// Used to apply entries. Reads the log in parts, because a large log may not fit into memory.
+    /// Fails at a missing entry: openraft would count it as applied.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -224,7 +232,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (start, end) = self.bounds(&range);
+        let (start, end) = indexes(&range);
         let piece = (self.clone(), start, Vec::new().into_iter());
         Box::pin(stream::try_unfold(
             piece,
@@ -236,6 +244,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
                     return Ok(None);
                 }
                 let entries = store.read(next, end, READ_BYTES_MAX).await?;
+                if entries.is_empty() {
+                    let missing = format!("the log lacks the committed entry {}", next + 1);
+                    return Err(io::Error::other(missing));
+                }
                 let next = next + entries.len() as u64;
                 let mut ready = entries.into_iter();
                 Ok(ready.next().map(|entry| (entry, (store, next, ready))))

@@ -1,11 +1,15 @@
 //! Handles Raft calls from other members.
 
-use std::sync::Arc;
+use std::{
+    future,
+    sync::{Arc, OnceLock},
+};
 
 use futures_util::{
     Stream, StreamExt as _,
     stream::{self, BoxStream},
 };
+use openraft::raft::StreamAppendError;
 use quorate_ids::Term;
 use quorate_proto::peer::{self, snapshot_request::Part};
 use quorate_storage::Progress;
@@ -69,12 +73,17 @@ impl RaftService {
 
     /// Appends the entries of each request, and answers in order. A broken or malformed request
     /// stream ends the answers, and so does one that contradicts committed entries.
+    ///
+    /// A request of an earlier term is refused here, because openraft would use its commit index. If
+    /// the cluster has lost that entry, a new leader would apply its own entries as the committed ones.
     pub(super) fn append(
         &self,
         requests: impl Stream<Item = Result<peer::AppendRequest, Status>> + Unpin + Send + 'static,
     ) -> BoxStream<'static, Result<peer::AppendResponse, Status>> {
-        let parts = (requests, self.clone(), None);
-        let requests = stream::unfold(parts, |(mut requests, service, open)| async move {
+        let higher_vote = Arc::new(OnceLock::new());
+        let parts = (requests, self.clone(), higher_vote.clone(), None);
+        let requests = stream::unfold(parts, |parts| async move {
+            let (mut requests, service, higher_vote, open) = parts;
             let request = requests.next().await?.ok()?;
             let durable = request.leader_durable.map(convert::log_id_from_wire);
             service.disks.set_majority_us(request.majority_sync_us);
@@ -96,9 +105,18 @@ impl RaftService {
                 last: durable.as_ref().map(convert::log_position),
             };
             service.acknowledged.note(leader.voted_for, progress);
-            Some((request, (requests, service, Some(open))))
+            if let Some(own) = log.saved_vote()
+                && convert::term_of_vote(&own) > term
+            {
+                higher_vote.get_or_init(|| own);
+                return None;
+            }
+            Some((request, (requests, service, higher_vote, Some(open))))
         });
-        let answers = self.raft.stream_append(Box::pin(requests));
+        let refusal = stream::once(async move { higher_vote.get().copied() })
+            .filter_map(future::ready)
+            .map(|own| Ok(Err(StreamAppendError::HigherVote(own))));
+        let answers = self.raft.stream_append(Box::pin(requests)).chain(refusal);
         let (disks, reach) = (self.disks.clone(), self.reach.clone());
         let to_wire = move |answer: Result<_, _>| {
             Ok(peer::AppendResponse {

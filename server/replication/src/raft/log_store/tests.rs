@@ -1,5 +1,6 @@
-//! Tests how a snapshot from the leader changes the log.
+//! Tests the ends of the log: after a snapshot from the leader, and when entries are applied.
 
+use futures_util::TryStreamExt as _;
 use openraft::storage::{IOFlushed, RaftLogStorage as _};
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_runtime::disk::memory::MemoryDisk;
@@ -58,4 +59,18 @@ async fn a_snapshot_replaces_a_shorter_log_of_a_newer_term() {
     assert_eq!(ends, (Some(covered), Some(covered)));
     let next = store.append([blank(Term(8), 11)], IOFlushed::noop()).await;
     next.expect("the log continues after the snapshot");
+}
+
+#[tokio::test]
+async fn entries_to_apply_must_be_in_the_log() {
+    let storage = open().await;
+    let mut store = LogStore::new(&storage).expect("a new log");
+    let entries = (0..3).map(|index| blank(Term(1), index));
+    let appended = store.append(entries, IOFlushed::noop()).await;
+    appended.expect("the entries are consecutive");
+    let present: io::Result<Vec<_>> = store.entries_stream(1..3).await.try_collect().await;
+    assert_eq!(present.expect("both are in the log").len(), 2);
+    let beyond: io::Result<Vec<_>> = store.entries_stream(1..4).await.try_collect().await;
+    let error = beyond.err().expect("the last one is missing");
+    assert_eq!(error.to_string(), "the log lacks the committed entry 4");
 }
