@@ -308,6 +308,10 @@ points! {
     CommittedContradicted = "committed-contradicted",
     /// The running hash of this member differs from that of a majority.
     HashOutvoted = "hash-outvoted",
+    /// A member gets a call that is meant for another one.
+    CallMisdirected = "call-misdirected",
+    /// A member with `--auto-join` joins a running cluster.
+    AutoJoined = "auto-joined",
 
     // Changes of the voters.
     /// A leader confirms a read just after the voters have changed, before Raft's metrics show the change.

@@ -114,6 +114,7 @@ fn log_start(config: &Config, warnings: &[String]) {
     }
     tracing::info!(
         version = version::QUORATE_VERSION,
+        commit = version::COMMIT,
         etcd_version = config.reported_version.server(),
         name = config.name,
         data_dir = %config.data_dir.display(),

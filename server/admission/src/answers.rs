@@ -30,6 +30,9 @@ impl Admission {
     ) -> Result<peer::IntroduceResponse, Status> {
         let (member_id, directory_id) =
             (MemberId(request.member_id), DirectoryId(request.instance));
+        if caller == Relation::Same {
+            self.note_address(member_id, &request.address).await;
+        }
         let in_identity = self
             .directory
             .lock()
@@ -76,6 +79,7 @@ impl Admission {
         }
         Ok(peer::IntroduceResponse {
             origin: origin_state.to_string(),
+            address: self.introduction.address.clone(),
             is_founding,
             known_instance: DirectoryId::or_zero(known),
             term: acknowledged.term.get(),

@@ -13,6 +13,7 @@
 
 use std::{
     io,
+    net::IpAddr,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -88,12 +89,16 @@ pub struct Admission {
 
 impl Admission {
     /// Creates the admission of the member with these `attributes`, which include the ID of
-    /// its data directory.
+    /// its data directory. It announces `address` to its peers.
     pub fn new(
         directory: Directory,
         attributes: &MemberAttributes,
+        address: Option<IpAddr>,
         peers: Arc<Peers>,
     ) -> Arc<Self> {
+        for (id, address) in directory.addresses() {
+            peers.note_address(*id, Some(*address));
+        }
         Arc::new(Self {
             cluster_id: directory.identity().owner.cluster_id,
             member_id: directory.identity().owner.member_id,
@@ -107,6 +112,7 @@ impl Admission {
                 client_urls: attributes.client_urls.clone(),
                 note: false,
                 has_etcd_data: false,
+                address: address.map(|it| it.to_string()).unwrap_or_default(),
             },
             peers,
             contacts: Contacts::new(MemberId(attributes.member_id)),
@@ -141,6 +147,11 @@ impl Admission {
         task::spawn(self.clone().ask_while_leaderless(node.clone()));
         task::spawn(self.clone().explain_missing_state(node.clone()));
         task::spawn(self.clone().save_regularly(node));
+    }
+
+    /// The ID of this member.
+    pub fn member_id(&self) -> MemberId {
+        self.member_id
     }
 
     /// What this member knows about the origin of its lineage.
@@ -234,6 +245,7 @@ impl Admission {
             Ok(response) => {
                 self.contacts.established(peer_id);
                 let response = response.into_inner();
+                self.note_address(peer_id, &response.address).await;
                 let answer = Answer {
                     peer_id,
                     origin_state: response.origin.parse().ok()?,
@@ -247,6 +259,18 @@ impl Admission {
                 self.contacts.failed(peer_id, status.message());
                 tracing::debug!(peer_id = peer_id.get(), %status, "cannot introduce this member to a peer");
                 Some(Err(status))
+            }
+        }
+    }
+
+    /// Uses and stores the address that a peer has announced. When this member has a new one, too, the two
+    /// could otherwise find each other only with DNS.
+    async fn note_address(&self, peer_id: MemberId, address: &str) {
+        if self.peers.note_address(peer_id, address.parse().ok()) {
+            let mut directory = self.directory.lock().await;
+            if let Err(error) = directory.save_addresses(self.peers.addresses()).await {
+                // The log of the storage reports the problem with the disk.
+                tracing::debug!(%error, "cannot save the addresses of other members");
             }
         }
     }

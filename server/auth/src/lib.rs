@@ -11,7 +11,7 @@ use std::io;
 pub use self::config::{AuthConfig, AuthConfigError, JwtConfig, SigningMethod, TokenConfig};
 pub use self::{
     jwt::{JwtError, JwtTokens},
-    passwords::{PasswordError, Passwords},
+    passwords::{PASSWORD_BYTES_MAX, PasswordError, Passwords},
     simple::{SimpleToken, SimpleTokens, TokenEffect},
 };
 

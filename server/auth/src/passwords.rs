@@ -18,7 +18,7 @@ const CONCURRENT_MAX: usize = 2;
 const WAITING_MAX: usize = 256;
 
 /// bcrypt ignores all further bytes of a password.
-const PASSWORD_BYTES_MAX: usize = 72;
+pub const PASSWORD_BYTES_MAX: usize = 72;
 
 /// Error of hashing or comparing a password.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Command line: the flags of etcd, which can also be set with `ETCD_…` environment variables.
 //! Only single values are parsed here; `config` validates them as a whole.
 
-use std::path::PathBuf;
+use std::{net::IpAddr, path::PathBuf};
 
 use clap::{ArgAction, Parser, builder::BoolishValueParser};
 
@@ -141,12 +141,21 @@ pub struct Options {
     /// URLs announced to other members [default: http://localhost:2380, or the default route's address if --listen-peer-urls has 0.0.0.0]
     #[arg(long, value_name = "URLS", help_heading = CLUSTERING, value_parser = UrlList::parse)]
     pub initial_advertise_peer_urls: Option<UrlList>,
+    /// IP address of this member, which the others try first; for hosts in peer URLs whose address changes at a restart
+    #[arg(long, value_name = "IP", help_heading = CLUSTERING)]
+    pub advertise_peer_address: Option<IpAddr>,
     /// All members at the first start, as NAME=URL,NAME=URL [default: only this member]
     #[arg(long, value_name = "MEMBERS", help_heading = CLUSTERING)]
     pub initial_cluster: Option<String>,
     /// Peer URLs of running members; at its first start, this member is added to their cluster
     #[arg(long, value_name = "URLS", help_heading = CLUSTERING, value_parser = UrlList::parse)]
     pub join: Option<UrlList>,
+    /// Without data, join the cluster of the members in --initial-cluster, in place of a member that had this name
+    /// or URL; found one only if all of them are empty, and --initial-cluster-state is new
+    #[arg(long, value_name = "BOOL", help_heading = CLUSTERING, default_value_t = false,
+          action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    pub auto_join: bool,
     /// Name or ID of a failed member that is removed first; see `quorate member replace`
     #[arg(long, value_name = "MEMBER", help_heading = CLUSTERING, requires = "join", hide = true)]
     pub replace: Option<String>,
@@ -261,6 +270,9 @@ pub struct Options {
     #[arg(long, value_name = "SECONDS", help_heading = AUTH, default_value_t = 300,
           value_parser = go::integer::<u64>)]
     pub auth_token_ttl: u64,
+    /// File with the password of root; at each start, the member sets it, and enables authentication
+    #[arg(long, value_name = "FILE", help_heading = AUTH)]
+    pub root_password_file: Option<String>,
     /// Cost of password hashes, from 4 to 31; other values mean 10
     #[arg(long, value_name = "COST", help_heading = AUTH, default_value_t = 10,
           value_parser = go::integer::<u32>)]

@@ -70,6 +70,8 @@ pub struct Config {
     pub peers: PortConfig,
     /// The address from which other members are called, unless the system chooses it.
     pub peer_local_addr: Option<IpAddr>,
+    /// The address that other members try before the hosts in the peer URLs.
+    pub peer_address: Option<IpAddr>,
     /// Additional listeners for metrics and health checks, with the TLS settings of `clients`.
     pub metrics: Vec<Listen>,
     /// URLs that are announced to clients.
@@ -78,6 +80,8 @@ pub struct Config {
     pub initial: Initial,
     /// The cluster to which this member is added at its first start.
     pub join: Option<JoinConfig>,
+    /// Whether a member without data chooses between founding, joining and replacing.
+    pub auto_joins: bool,
     /// Interval between heartbeats of the leader.
     pub heartbeat_interval: Duration,
     /// Time without contact to a leader after which a member starts an election.
@@ -108,6 +112,8 @@ pub struct Config {
     pub progress: ProgressInterval,
     /// Authentication settings.
     pub auth: AuthConfig,
+    /// The file with the password that root gets at each start.
+    pub root_password_file: Option<PathBuf>,
     /// Which web pages and host names may use the HTTP pages.
     pub access: AccessConfig,
     /// Which metrics are measured.
@@ -220,6 +226,16 @@ pub enum ConfigError {
         "--join is set together with --initial-cluster or --discovery flags; it needs none of them"
     )]
     JoinAndInitialCluster,
+    /// The members to ask are not known.
+    #[error(
+        "--auto-join needs --initial-cluster with all members, in place of --join and --discovery flags"
+    )]
+    AutoJoinWithoutList,
+    /// No other member can dial this address.
+    #[error(
+        "--advertise-peer-address {0} is not the address of a host; give the one at which other members reach this one"
+    )]
+    PeerAddress(IpAddr),
     /// Invalid authentication settings.
     #[error(transparent)]
     Auth(#[from] AuthConfigError),
@@ -246,6 +262,9 @@ pub enum ConfigError {
 fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
     if options.join.is_some() && (initial.list.is_some() || initial.discovery.is_some()) {
         return Err(ConfigError::JoinAndInitialCluster);
+    }
+    if options.auto_join && initial.list.is_none() {
+        return Err(ConfigError::AutoJoinWithoutList);
     }
     Ok(())
 }
@@ -280,10 +299,12 @@ impl Config {
             clients: ports.clients,
             peers: ports.peers,
             peer_local_addr: urls.peer_local_addr,
+            peer_address: peer_address(options.advertise_peer_address)?,
             metrics: ports.metrics,
             advertise_client_urls: urls.advertise_client,
             initial,
             join,
+            auto_joins: options.auto_join,
             heartbeat_interval,
             election_timeout,
             snapshot_count: options.snapshot_count.filter(|entries| *entries > 0),
@@ -301,6 +322,7 @@ impl Config {
                 options.auth_token_ttl,
                 options.bcrypt_cost,
             )?,
+            root_password_file: path(options.root_password_file),
             access: AccessConfig::new(&options.cors, &options.host_whitelist)
                 .map_err(ConfigError::Cors)?,
             metrics_level: options.metrics,
@@ -330,6 +352,17 @@ impl Config {
             }
             Invocation::Print(text) => Err(format!("these flags only print information:\n{text}")),
         }
+    }
+}
+
+fn path(flag: Option<String>) -> Option<PathBuf> {
+    flag.filter(|it| !it.is_empty()).map(PathBuf::from)
+}
+
+fn peer_address(flag: Option<IpAddr>) -> Result<Option<IpAddr>, ConfigError> {
+    match flag {
+        Some(ip) if ip.is_unspecified() || ip.is_multicast() => Err(ConfigError::PeerAddress(ip)),
+        address => Ok(address),
     }
 }
 

@@ -39,6 +39,9 @@ impl EtcdVersion {
 /// The version of Quorate.
 pub const QUORATE_VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// The commit that the program was built from. `ci/package` sets it.
+pub const COMMIT: Option<&str> = option_env!("QUORATE_GIT_SHA");
+
 /// The output of `--version`, in the format of etcd, because tools parse the first line.
 pub fn text(reported: EtcdVersion) -> String {
     format!(
@@ -48,7 +51,7 @@ pub fn text(reported: EtcdVersion) -> String {
          OS/Arch: {os}/{arch}\n\
          Quorate Version: {QUORATE_VERSION}\n",
         etcd = reported.server(),
-        sha = option_env!("QUORATE_GIT_SHA").unwrap_or("Not provided"),
+        sha = COMMIT.unwrap_or("Not provided"),
         rust = env!("CARGO_PKG_RUST_VERSION"),
         os = std::env::consts::OS,
         arch = go_arch(std::env::consts::ARCH),

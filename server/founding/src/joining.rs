@@ -13,7 +13,7 @@ pub enum Step<'a> {
     /// It asks the leader to put it in the place of this member, unless that one answers.
     Replace(&'a Member),
     /// It stops, because the cluster has no member to replace with this name or ID.
-    NoSuchMember(&'a str),
+    NoSuchMember,
 }
 
 /// Decides for a member with these sorted `peer_urls`. `replaced` is the name or ID of a failed member.
@@ -21,7 +21,7 @@ pub fn decide<'a>(
     members: &'a Members,
     peer_urls: &[String],
     directory_id: DirectoryId,
-    replaced: Option<&'a str>,
+    replaced: Option<&str>,
 ) -> Step<'a> {
     // After an interrupted start, the member was added already. But one with another data directory may
     // have failed, and is to be replaced on the same machine.
@@ -38,7 +38,7 @@ pub fn decide<'a>(
     };
     let is_meant = |member: &&Member| member.name == name || format!("{:x}", member.id) == name;
     let meant = members.iter().find(is_meant);
-    meant.map_or(Step::NoSuchMember(name), Step::Replace)
+    meant.map_or(Step::NoSuchMember, Step::Replace)
 }
 
 /// How the members of a cluster differ from `--initial-cluster`.
@@ -108,7 +108,7 @@ mod tests {
             ("http://z", 3, Some("b"), failed),
             ("http://y", 3, Some("y"), failed),
             ("http://y", 2, Some("y"), Step::Listed(MemberId(0xb))),
-            ("http://z", 3, Some("w"), Step::NoSuchMember("w")),
+            ("http://z", 3, Some("w"), Step::NoSuchMember),
         ] {
             let step = decide(
                 &members,

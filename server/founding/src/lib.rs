@@ -12,9 +12,11 @@
 //! * [`agreement`]: the founders agree on one origin.
 //! * [`lineage`]: members with different origins stay apart.
 //! * [`joining`]: a new member finds its place among those of a running cluster.
+//! * [`auto_join`]: a member without data chooses between founding, joining and replacing.
 
 pub mod agreement;
 pub mod application;
+pub mod auto_join;
 pub mod introduction;
 pub mod joining;
 pub mod lineage;

@@ -1,5 +1,5 @@
-//! The service of the peer port. Checks that the caller belongs to the same cluster and has the
-//! same lineage, and passes each call to raft or to the node.
+//! The service of the peer port. Checks that the caller belongs to the same cluster, has the
+//! same lineage and means this member, and passes each call to raft or to the node.
 
 use std::{
     pin::Pin,
@@ -9,10 +9,11 @@ use std::{
 
 use futures_util::Stream;
 use quorate_admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN};
-use quorate_core::{Version, kv::LeaseId};
+use quorate_core::{Version, kv::LeaseId, probe};
 use quorate_founding::{InitialData, OriginState, lineage::Relation};
-use quorate_ids::ClusterId;
-use quorate_node::{Node, PeerCalls};
+use quorate_ids::{ClusterId, MemberId};
+use quorate_net::MISDIRECTED_KEY;
+use quorate_node::PeerCalls;
 use quorate_proto::{
     insight::{ReportRequest, ReportResponse},
     peer::{self, peer_server},
@@ -23,7 +24,7 @@ use quorate_replication::{
     values,
 };
 use quorate_runtime::clock::{self, Instant};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming, metadata::MetadataValue};
 
 use crate::stage::Stage;
 
@@ -40,6 +41,8 @@ const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another l
 const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earlier release, which cannot \
                                take part in this cluster; upgrade it, or stop it if it belongs to a \
                                cluster that is no longer wanted";
+const CALLEE_MISMATCH: &str = "a call for another member has arrived here; if this lasts, the peer URL of \
+                               that member leads to this one; correct DNS, or use `etcdctl member update`";
 
 /// Implements the protocol between members.
 pub(crate) struct PeerService {
@@ -73,8 +76,7 @@ pub(crate) fn service(
 impl PeerService {
     /// Checks that the caller of a request has the same lineage, or none. A removed member learns from
     /// the error that it must stop.
-    fn relation<T>(&self, request: &Request<T>) -> Result<Relation, Status> {
-        let claim = Claim::of(request.metadata());
+    fn relation(&self, claim: Claim) -> Result<Relation, Status> {
         if claim.cluster_id != Some(self.cluster_id) {
             self.warn_of_mismatch(claim, CLUSTER_ID_MISMATCH);
             return Err(Status::failed_precondition(OTHER_CLUSTER));
@@ -84,14 +86,7 @@ impl PeerService {
             relation,
             Relation::Same | Relation::Predecessor | Relation::Newcomer(InitialData::Empty)
         );
-        let is_removed = |node: &Arc<Node>| {
-            node.with_state(|state| {
-                claim
-                    .member_id
-                    .is_some_and(|id| state.members().is_removed(id.get()))
-            })
-        };
-        if may_be_removed && self.stage.any_node().is_some_and(is_removed) {
+        if may_be_removed && self.is_removed(claim.member_id) {
             return Err(Status::permission_denied(MEMBER_REMOVED));
         }
         match relation {
@@ -107,12 +102,47 @@ impl PeerService {
         }
     }
 
-    /// Checks that the caller of a request has the same lineage.
+    /// Checks that the caller of a request has the same lineage, and means this member.
     fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        match self.relation(request)? {
-            Relation::Same => Ok(()),
+        let claim = Claim::of(request.metadata());
+        match self.relation(claim)? {
+            Relation::Same => self.check_callee(claim),
             _ => Err(Status::failed_precondition("the caller has no origin yet")),
         }
+    }
+
+    /// Like [`Self::check`], for a caller that may have no origin yet. It may also know only the member that
+    /// this one has replaced.
+    fn check_starting<T>(&self, request: &Request<T>) -> Result<Relation, Status> {
+        let claim = Claim::of(request.metadata());
+        let relation = self.relation(claim)?;
+        if !self.is_removed(claim.callee_id) {
+            self.check_callee(claim)?;
+        }
+        Ok(relation)
+    }
+
+    /// Refuses a call that is meant for another member: its caller would count this one twice. That happens
+    /// when addresses move between members faster than DNS follows.
+    fn check_callee(&self, claim: Claim) -> Result<(), Status> {
+        if claim
+            .callee_id
+            .is_none_or(|id| id == self.admission.member_id())
+        {
+            return Ok(());
+        }
+        probe!(CallMisdirected);
+        self.warn_of_mismatch(claim, CALLEE_MISMATCH);
+        let mut status = Status::unavailable("another member answers at this address");
+        let mark = MetadataValue::from_static("1");
+        status.metadata_mut().insert(MISDIRECTED_KEY, mark);
+        Err(status)
+    }
+
+    fn is_removed(&self, id: Option<MemberId>) -> bool {
+        let known = self.stage.any_node().zip(id);
+        known
+            .is_some_and(|(node, id)| node.with_state(|state| state.members().is_removed(id.get())))
     }
 
     fn warn_of_mismatch(&self, claim: Claim, message: &str) {
@@ -326,7 +356,7 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<peer::IntroduceRequest>,
     ) -> Result<Response<peer::IntroduceResponse>, Status> {
-        let caller = self.relation(&request)?;
+        let caller = self.check_starting(&request)?;
         let node = self.stage.any_node();
         let answer = self
             .admission
@@ -339,7 +369,7 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<peer::AgreeRequest>,
     ) -> Result<Response<peer::AgreeResponse>, Status> {
-        let Relation::Newcomer(data) = self.relation(&request)? else {
+        let Relation::Newcomer(data) = self.check_starting(&request)? else {
             return Err(Status::failed_precondition("the caller has an origin"));
         };
         let answer = self.admission.answer_founder(data, request.into_inner());

@@ -13,6 +13,7 @@ use quorate_runtime::{Signal, clock, disk::Disk, task};
 use quorate_storage::{Log, Storage};
 use tokio::sync::Notify;
 
+mod auto_join;
 mod backups;
 mod certificates;
 mod discovery;
@@ -25,6 +26,7 @@ mod opening;
 mod options;
 mod recovery;
 mod restore;
+mod root_password;
 mod salvage;
 mod serving;
 mod takeover;
@@ -35,6 +37,7 @@ pub use inspection::{Survivor, is_same_lineage, stored_state};
 pub use options::{Hooks, Tuning};
 pub use quorate_admission::{AdmissionError, runs_etcd_with_data};
 pub use restore::{RestoreError, RestoredMember};
+pub use root_password::RootPasswordError;
 pub use salvage::{AnyValues, Losses, SalvageError, Salvaged, salvage};
 pub use takeover::{Preview, TakeoverError, load_credentials, preview};
 
@@ -43,6 +46,7 @@ use certificates::Certificates;
 use members::attributes;
 use options::node_options;
 use recovery::Recovered;
+use root_password::RootPassword;
 use serving::{
     CALLS_TIMEOUT, Gates, Port, client_calls, client_services, monitoring_services, start_workers,
     warn_of_open_peer_port,
@@ -115,6 +119,7 @@ async fn start_member(
     tuning.values = tuning.values.within(config.memory_limit_bytes);
     // Open the ports first. If this fails, the data must remain unchanged.
     let certificates = Certificates::load(config)?;
+    let root = RootPassword::read(config.root_password_file.as_deref())?;
     let listeners = certificates.bind(config).await?;
     let dns_ports = serving::bind_dns(config).await?;
     let client_addrs = listeners.client_addrs();
@@ -140,9 +145,8 @@ async fn start_member(
     let node = recovery::start_node(config, recovered, &tuning, &storage, &hooks).await;
     let (node, on_fatal) = (node.map_err(StartError::Restore)?, hooks.on_fatal);
     admission.record_forced(config.force_new_cluster).await?;
-    admission
-        .take_part(node.clone(), unheard, on_fatal.clone())
-        .await;
+    let taking_part = admission.take_part(node.clone(), unheard, on_fatal.clone());
+    taking_part.await;
     let services = opened.peer_services.at(Stage::TakingPart(node.clone()));
     let peer_port = gates.peers.serve(services);
     if let Some(election) = opened.election {
@@ -162,7 +166,7 @@ async fn start_member(
     let clients = gates.clients.serve(client_services(config, &metrics));
     let monitoring = gates.monitoring.serve(monitoring_services(metrics.clone()));
     task::spawn(watch_for_failure(node.clone(), on_fatal.clone()));
-    serve_when_ready(config, node.clone(), attributes, &clients, on_fatal);
+    serve_when_ready(config, &node, attributes, root, &clients, on_fatal);
     Ok(Server {
         admission,
         node,
@@ -189,19 +193,25 @@ async fn check_return(
     Ok(admission.check_return(patience, progress).await?)
 }
 
-/// Starts the task that publishes this member's name and URLs, and serves clients by raising `ready`.
+/// Starts the task that sets root's password, publishes this member's name and URLs, and serves clients by raising `ready`.
 fn serve_when_ready(
     config: &Config,
-    node: Arc<Node>,
+    node: &Arc<Node>,
     attributes: MemberAttributes,
+    root_password: Option<RootPassword>,
     clients: &Port,
     on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 ) {
-    let ready = clients.phases.ready.clone();
+    let (node, ready) = (node.clone(), clients.phases.ready.clone());
     let is_compared = config.corruption_check.is_initial;
     let is_exposed = config.peers.is_open_to_other_hosts();
     task::spawn(async move {
         node.ready().await;
+        if let Some(password) = root_password
+            && let Err(error) = password.establish(&node).await
+        {
+            return on_fatal(error.to_string());
+        }
         if is_exposed {
             warn_of_open_peer_port(&node);
         }

@@ -49,6 +49,11 @@ const RESENDS_MAX: usize = 1;
 /// The error of a dial that timed out.
 const NO_ANSWER: &str = "no answer in time";
 
+/// A response with this header says that another server than the intended one has the address. The
+/// channel then gives up its connection, and dials again after a pause.
+pub const MISDIRECTED_KEY: &str = "x-quorate-misdirected";
+const MISDIRECTED_PAUSE: Duration = Duration::from_millis(200);
+
 /// Time limits and flow control of a [`Channel`].
 #[derive(Clone, Copy, Debug)]
 pub struct ChannelOptions {
@@ -263,6 +268,9 @@ impl Channel {
             match sent {
                 Ok(response) => {
                     let shared = self.0;
+                    if response.headers().contains_key(MISDIRECTED_KEY) {
+                        shared.give_up(at);
+                    }
                     return Ok(response.map(|body| {
                         Body::new(body.map_err(move |error| lost(&shared.endpoints[at], &error)))
                     }));
@@ -351,6 +359,20 @@ impl Shared {
         };
         task::spawn(dialing.run());
         Look::Dialing(dial)
+    }
+
+    /// Drops the connection to the endpoint at this position, and prefers the next one.
+    fn give_up(&self, at: usize) {
+        let mut link = self.link();
+        if matches!(&*link, Link::Up(connection) if connection.endpoint == at) {
+            self.preferred.store(at + 1, Relaxed);
+            let reason = "another member answers at this address";
+            *link = Link::Down {
+                error: no_connection(&self.endpoints[at], &reason).into(),
+                failures: 0,
+                retry_at: clock::now() + MISDIRECTED_PAUSE,
+            };
+        }
     }
 
     fn link(&self) -> std::sync::MutexGuard<'_, Link> {

@@ -29,6 +29,8 @@ const LOCALHOST: &str = "localhost";
 pub struct Endpoint {
     pub(super) address: Address,
     pub(super) tls: Option<Arc<Tls>>,
+    /// What is dialed in place of `address`.
+    detour: Option<Address>,
     local_addr: Option<IpAddr>,
     refusals: Arc<Refusals>,
 }
@@ -74,6 +76,7 @@ impl Endpoint {
         Ok(Self {
             address,
             tls,
+            detour: None,
             local_addr: None,
             refusals: Arc::default(),
         })
@@ -83,6 +86,23 @@ impl Endpoint {
     #[must_use]
     pub fn with_local_addr(self, local_addr: Option<IpAddr>) -> Self {
         Self { local_addr, ..self }
+    }
+
+    /// Returns the endpoint that dials `ip` instead of resolving the host. The port stays, and so does the
+    /// name that the certificate must have. Returns `None` for a Unix socket.
+    pub fn at(&self, ip: IpAddr) -> Option<Self> {
+        let Address::Host(authority) = &self.address else {
+            return None;
+        };
+        let addr = SocketAddr::new(ip, authority.port_u16()?);
+        Some(Self {
+            detour: Some(Self::from(addr).address),
+            ..self.clone()
+        })
+    }
+
+    fn dialed(&self) -> &Address {
+        self.detour.as_ref().unwrap_or(&self.address)
     }
 
     /// The `:authority` of requests.
@@ -99,7 +119,7 @@ impl Endpoint {
     /// [`io::ErrorKind::TimedOut`], the system's error, or the reason why either side rejects the
     /// other's certificate.
     pub(super) async fn connect(&self, timeout: Duration) -> io::Result<Transport<net::Stream>> {
-        let stream = net::connect(&self.address, self.local_addr, timeout).await?;
+        let stream = net::connect(self.dialed(), self.local_addr, timeout).await?;
         let Some(tls) = &self.tls else {
             return Ok(Transport::Plain(stream));
         };
@@ -126,7 +146,7 @@ impl Endpoint {
     pub(super) async fn is_closed(&self, timeout: Duration) -> bool {
         use io::ErrorKind::{ConnectionRefused, NotFound};
         match (
-            net::connect(&self.address, self.local_addr, timeout).await,
+            net::connect(self.dialed(), self.local_addr, timeout).await,
             &self.address,
         ) {
             (Ok(_), _) => false,
@@ -156,6 +176,7 @@ impl From<Authority> for Endpoint {
         Self {
             address: Address::Host(authority),
             tls: None,
+            detour: None,
             local_addr: None,
             refusals: Arc::default(),
         }
@@ -165,8 +186,12 @@ impl From<Authority> for Endpoint {
 impl fmt::Display for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.address {
-            Address::Host(authority) => authority.fmt(f),
-            Address::Unix(path) => path.display().fmt(f),
+            Address::Host(authority) => authority.fmt(f)?,
+            Address::Unix(path) => path.display().fmt(f)?,
+        }
+        match &self.detour {
+            Some(Address::Host(detour)) => write!(f, " at {}", detour.host()),
+            _ => Ok(()),
         }
     }
 }

@@ -55,7 +55,7 @@ pub mod url;
 
 pub use bodies::{RequestBody, ResponseBody};
 pub use calls::{CallMetrics, MethodKind, MethodMetrics};
-pub use channel::{Channel, ChannelOptions, NotSent};
+pub use channel::{Channel, ChannelOptions, MISDIRECTED_KEY, NotSent};
 pub use connections::ConnectionLimit;
 pub use endpoint::{Endpoint, EndpointError};
 pub use grpc_status::to_grpc_go_status;
@@ -76,6 +76,6 @@ pub use upgrade::{Upgrade, UpgradedStream};
 #[cfg(madsim)]
 pub use links::{
     OpenConnections, Side, reset_connections, set_link_delay, set_link_held, set_link_refused,
-    swallow_link,
+    set_misdirected, swallow_link,
 };
 pub use net::Listener;

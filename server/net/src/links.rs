@@ -5,7 +5,7 @@ use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     io,
-    net::IpAddr,
+    net::{IpAddr, SocketAddr},
     sync::{
         Arc, Mutex, Weak,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -23,6 +23,8 @@ struct Links {
     held: BTreeSet<Link>,
     refused: BTreeSet<Link>,
     swallowed: BTreeSet<Link>,
+    /// Addresses, and those that their connections reach instead.
+    misdirected: BTreeMap<SocketAddr, SocketAddr>,
     /// The ends of connections, in the order of their creation.
     ends: Vec<Weak<End>>,
 }
@@ -67,6 +69,19 @@ pub fn set_link_refused(from: IpAddr, to: IpAddr, refused: bool) {
         true => links.refused.insert((from, to)),
         false => links.refused.remove(&(from, to)),
     });
+}
+
+/// Lets new connections to `meant` reach another address, as after an outdated answer of DNS. `None` ends that.
+pub fn set_misdirected(meant: SocketAddr, reached: Option<SocketAddr>) {
+    LINKS.with_borrow_mut(|links| match reached {
+        Some(reached) => links.misdirected.insert(meant, reached),
+        None => links.misdirected.remove(&meant),
+    });
+}
+
+/// Returns the address that a connection to `meant` reaches, if that is another one.
+pub(super) fn misdirected(meant: SocketAddr) -> Option<SocketAddr> {
+    LINKS.with_borrow(|links| links.misdirected.get(&meant).copied())
 }
 
 /// Resets every connection between the two addresses, at both ends. New connections can be made at

@@ -131,7 +131,9 @@ pub(super) async fn connect(
     let Address::Host(authority) = address else {
         return Err(io::ErrorKind::Unsupported.into());
     };
-    let connected = clock::timeout(timeout, dial(authority.as_str())).await;
+    let other = authority.as_str().parse().ok().and_then(links::misdirected);
+    let reached = other.map_or_else(|| authority.to_string(), |it| it.to_string());
+    let connected = clock::timeout(timeout, dial(&reached)).await;
     connected.map_err(|clock::Elapsed| io::ErrorKind::TimedOut)?
 }
 

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_config::version::QUORATE_VERSION;
+use quorate_config::version::{COMMIT, QUORATE_VERSION};
 use quorate_core::{View, alarm::AlarmKind};
 use quorate_doctor::{Answer, NoReport};
 use quorate_ids::MemberId;
@@ -69,6 +69,7 @@ impl Node {
         let election_ages = self.consensus.election_ages();
         let mut details = Details {
             version: QUORATE_VERSION.to_owned(),
+            commit: COMMIT.unwrap_or_default().to_owned(),
             cluster_version: self.options.version.to_string(),
             now_s: i64::try_from(clock::wall().as_secs()).unwrap_or(i64::MAX),
             keys: view.live_keys() as u64,

@@ -23,6 +23,7 @@ use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::peer::{peer_client, takeover_client::TakeoverClient};
 use quorate_runtime::Signal;
+use quorate_storage::Addresses;
 use quorate_tls::Tls;
 use tonic::{Status, service::interceptor::InterceptedService};
 
@@ -41,6 +42,9 @@ pub const PEER_MESSAGE_BYTES_MAX: usize = 512 << 20;
 /// Message of the error for calls from a removed member, as in etcd.
 pub const MEMBER_REMOVED: &str = "the member has been permanently removed from the cluster";
 
+/// Maximum number of members whose announced addresses are kept.
+const ADDRESSES_MAX: usize = 32;
+
 /// Addresses to connect to in place of peer URLs.
 pub type Routes = BTreeMap<String, SocketAddr>;
 
@@ -49,6 +53,8 @@ pub struct Peers {
     member_id: MemberId,
     dialer: Dialer,
     clients: Mutex<BTreeMap<MemberId, PeerClient>>,
+    /// Locked after `clients`. It can have members that are not known yet.
+    addresses: Mutex<Addresses>,
     metrics: PeersMetrics,
     removed: Signal,
     is_unreachable: AtomicBool,
@@ -106,13 +112,19 @@ impl Dialer {
 
     /// Returns a client for a peer with these URLs.
     pub fn dial(&self, name: &str, peer_urls: &[String]) -> PeerClient {
-        self.dial_with(name, peer_urls, channel_options())
+        self.dial_with(name, peer_urls, None, channel_options())
     }
 
-    fn dial_with(&self, name: &str, peer_urls: &[String], options: ChannelOptions) -> PeerClient {
+    fn dial_with(
+        &self,
+        name: &str,
+        peer_urls: &[String],
+        address: Option<IpAddr>,
+        options: ChannelOptions,
+    ) -> PeerClient {
         let channel = match peer_urls.iter().find_map(|url| self.routes.get(url)) {
             Some(addr) => Channel::new(*addr, options),
-            None => self.outgoing.channel(peer_urls, options),
+            None => self.outgoing.channel(peer_urls, address, options),
         };
         PeerClient {
             name: name.into(),
@@ -138,6 +150,7 @@ impl Peers {
                 outgoing,
             ),
             clients: Mutex::default(),
+            addresses: Mutex::default(),
             metrics: PeersMetrics::default(),
             removed: Signal::new(),
             is_unreachable: AtomicBool::new(false),
@@ -171,13 +184,53 @@ impl Peers {
     pub fn follow(&self, members: &Members) {
         let mut clients = self.clients();
         clients.retain(|id, _| members.get(id.get()).is_some());
+        self.announced()
+            .retain(|id, _| !members.is_removed(id.get()));
         for member in members.iter() {
             let id = MemberId(member.id);
             let known = clients.get(&id);
             if known.is_none_or(|known| *known.peer_urls != member.peer_urls) {
-                clients.insert(id, self.dial(&member.name, &member.peer_urls));
+                clients.insert(id, self.dial_member(id, &member.name, &member.peer_urls));
             }
         }
+    }
+
+    /// Notes the address that a member has announced, or that it has none. The address is dialed before
+    /// the hosts in the member's URLs, for which DNS may still have an old one. Returns whether it is new.
+    pub fn note_address(&self, id: MemberId, address: Option<IpAddr>) -> bool {
+        let (mut clients, mut all) = (self.clients(), self.announced());
+        let has_room = all.len() < ADDRESSES_MAX || all.contains_key(&id);
+        let before = match address {
+            Some(_) if !has_room => return false,
+            Some(address) => all.insert(id, address),
+            None => all.remove(&id),
+        };
+        drop(all);
+        if let Some(client) = clients.get_mut(&id).filter(|_| before != address) {
+            *client = self.dial_member(id, &client.name, &client.peer_urls);
+        }
+        before != address
+    }
+
+    /// The addresses that members have announced.
+    pub fn addresses(&self) -> Addresses {
+        self.announced().clone()
+    }
+
+    fn announced(&self) -> MutexGuard<'_, Addresses> {
+        self.addresses
+            .lock()
+            .expect("no panic while this lock is held")
+    }
+
+    /// Returns a client whose calls only this member accepts.
+    fn dial_member(&self, id: MemberId, name: &str, peer_urls: &[String]) -> PeerClient {
+        let address = self.announced().get(&id).copied();
+        let client = self
+            .dialer
+            .dial_with(name, peer_urls, address, channel_options());
+        let caller = client.caller.calling(id);
+        PeerClient { caller, ..client }
     }
 
     /// Returns a client for a peer with these URLs.
@@ -191,7 +244,9 @@ impl Peers {
             backoff_max: interval,
             ..channel_options()
         };
-        self.dialer.dial_with("", peer_urls, options).takeover_rpc()
+        self.dialer
+            .dial_with("", peer_urls, None, options)
+            .takeover_rpc()
     }
 
     /// Notices whether this member was removed. The `members` must be committed.
@@ -267,14 +322,22 @@ impl Peers {
 
 impl Outgoing {
     /// Returns a channel to any of the URLs of a member. All were checked when the member was added.
-    fn channel(&self, peer_urls: &[String], options: ChannelOptions) -> Channel {
+    /// With an `address`, each is tried there first.
+    fn channel(
+        &self,
+        peer_urls: &[String],
+        address: Option<IpAddr>,
+        options: ChannelOptions,
+    ) -> Channel {
         let endpoint = |url: &String| {
             let endpoint = Endpoint::of(&Url::parse(url).ok()?, self.tls.as_ref());
             let reported =
                 endpoint.inspect_err(|error| tracing::error!(%error, "cannot connect to a member"));
             Some(reported.ok()?.with_local_addr(self.local_addr))
         };
-        let mut endpoints = peer_urls.iter().filter_map(endpoint);
+        let named: Vec<Endpoint> = peer_urls.iter().filter_map(endpoint).collect();
+        let announced = named.iter().filter_map(|it| it.at(address?));
+        let mut endpoints = announced.chain(named.iter().cloned());
         let invalid = || Authority::from_static("invalid.peer.url:0").into();
         Channel::to_any(endpoints.next().unwrap_or_else(invalid), endpoints, options)
     }

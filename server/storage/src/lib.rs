@@ -18,6 +18,7 @@ use quorate_runtime::{
 
 use error::{Context as _, THE_LOG};
 
+mod addresses;
 mod agreement;
 mod background;
 mod ballast;
@@ -42,6 +43,7 @@ mod tests;
 mod values;
 mod verify;
 
+pub use addresses::Addresses;
 pub use checkpoint::{
     Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues,
     newest_checkpoint,
@@ -70,6 +72,7 @@ pub struct Directory {
     identity: Identity,
     acknowledged: Acknowledgements,
     chosen: Option<Mark>,
+    addresses: Addresses,
 }
 
 impl Directory {
@@ -125,6 +128,7 @@ impl Directory {
     ) -> Result<Self, StorageError> {
         Ok(Self {
             acknowledged: progress::load(offloaded).await?,
+            addresses: addresses::load(offloaded).await?,
             chosen: chosen::load(offloaded, &identity).await?,
             disk,
             identity,
@@ -253,6 +257,25 @@ impl Directory {
             if self.chosen != Some(chosen) {
                 chosen::save(&offloaded(&self.disk)?, chosen).await?;
                 self.chosen = Some(chosen);
+            }
+            Ok(())
+        })
+    }
+
+    /// The addresses that other members had announced at the last save.
+    pub fn addresses(&self) -> &Addresses {
+        &self.addresses
+    }
+
+    /// Saves them, if they have changed.
+    pub fn save_addresses(
+        &mut self,
+        addresses: Addresses,
+    ) -> BoxFuture<'_, Result<(), StorageError>> {
+        Box::pin(async move {
+            if addresses != self.addresses {
+                addresses::save(&offloaded(&self.disk)?, &addresses).await?;
+                self.addresses = addresses;
             }
             Ok(())
         })
@@ -429,6 +452,7 @@ fn is_own_file(name: &str) -> bool {
         IDENTITY_FILE,
         progress::ACKNOWLEDGED_FILE,
         chosen::CHOSEN_FILE,
+        addresses::ADDRESSES_FILE,
         ballast::BALLAST_FILE,
         log::vote_copy::VOTE_FILE,
         log::synced::SYNCED_FILE,

@@ -4,6 +4,7 @@
 #![cfg(not(madsim))]
 
 mod api;
+mod auto_join;
 mod beside_etcd;
 mod catch_up;
 mod config_files;
@@ -36,12 +37,14 @@ mod membership;
 mod monitoring;
 mod no_quorum;
 mod old_copy;
+mod peer_addresses;
 mod peer_port;
 mod quota;
 mod recipes;
 mod repair;
 mod request_times;
 mod resets;
+mod root_password;
 mod scenarios;
 mod second_founding;
 mod services;

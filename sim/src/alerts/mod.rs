@@ -111,6 +111,7 @@ impl Case {
                 fsync_us: self.fsync_us,
                 clock_ppm: vec![0; MEMBERS as usize],
                 release: None,
+                auto_join: false,
             },
             knobs: Limits {
                 // So that checkpoints are written while the metrics are read.

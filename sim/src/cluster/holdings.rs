@@ -18,7 +18,15 @@ use crate::{
 const POLL: Duration = Duration::from_millis(100);
 
 /// Records the Raft state of member `number` whenever it changes, as long as this process runs.
-pub(super) async fn tell(number: u64, process: u64, node: Arc<Node>, recorder: Recorder) {
+/// The oracles take a member for the one that it has replaced on the same machine, so such a successor is
+/// recorded only when it has the log and a vote.
+pub(super) async fn tell(
+    number: u64,
+    process: u64,
+    is_successor: bool,
+    node: Arc<Node>,
+    recorder: Recorder,
+) {
     // Member IDs are hashes. The history uses numbers instead, also for removed members.
     let mut numbers = BTreeMap::new();
     let mut last = None;
@@ -28,7 +36,8 @@ pub(super) async fn tell(number: u64, process: u64, node: Arc<Node>, recorder: R
         numbers
             .extend(known.filter_map(|other| Some((other.id, options::number(&other.peer_urls)?))));
         let view = view(process, &state, |id| numbers.get(&id).copied());
-        if last.as_ref() != Some(&view) {
+        let votes = members.voters().any(|id| id == node.member_id().get());
+        if last.as_ref() != Some(&view) && (votes || !is_successor) {
             recorder.push(What::Told {
                 member: number,
                 told: Told::Raft(view.clone()),

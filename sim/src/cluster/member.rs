@@ -88,6 +88,8 @@ struct State {
     remedy: Option<Remedy>,
     /// Whether its machine is switched off until the operator starts it again.
     has_failed: bool,
+    /// Whether it has lost a directory for good, and has replaced itself or is about to.
+    has_lost_volume: bool,
     /// Whether it waits for [`Member::restart`].
     is_off: bool,
     /// Number of active faults that allow the member to halt.
@@ -196,6 +198,12 @@ impl Member {
         let mut state = self.life.state();
         state.halted = Some("its machine has failed".to_owned());
         (state.has_failed, state.was_not_joined) = (true, false);
+    }
+
+    /// Empties the directory of a member that is down.
+    pub fn lose_volume(&self) {
+        self.life.disk.take_files();
+        self.life.state().has_lost_volume = true;
     }
 
     /// Whether [`Self::fail`] was called since its last start.
@@ -402,7 +410,14 @@ impl Life {
             state.stop = stop.clone();
             (state.has_stopped, state.remedy) = (false, None);
         }
-        let told = holdings::tell(self.number, start + 1, node.clone(), recorder.clone());
+        let is_successor = self.state().has_lost_volume;
+        let told = holdings::tell(
+            self.number,
+            start + 1,
+            is_successor,
+            node.clone(),
+            recorder.clone(),
+        );
         madsim::task::spawn(told);
         let scraping = scrapes::read(self.number, server.metrics(), recorder.clone());
         madsim::task::spawn(scraping);

@@ -52,9 +52,14 @@ pub fn dns_addr(number: u64) -> SocketAddr {
     SocketAddr::new(ip(number), DNS_PORT)
 }
 
-/// The URL of a member for other members.
+/// The address of a member for other members.
+pub fn peer_addr(number: u64) -> SocketAddr {
+    SocketAddr::new(ip(number), PEER_PORT)
+}
+
+/// Its URL.
 pub fn peer_url(number: u64) -> String {
-    format!("http://{}:{PEER_PORT}", ip(number))
+    format!("http://{}", peer_addr(number))
 }
 
 /// Returns the number of the member with these peer URLs.
@@ -110,6 +115,7 @@ impl Flags {
         let port = PEER_PORT + u16::from(self.is_closed);
         flags.push(format!("--listen-peer-urls=http://{}:{port}", ip(number)));
         flags.push(format!("--force-new-cluster={}", self.is_forced));
+        flags.push(format!("--auto-join={}", plan.cluster.auto_join));
         let initial = |members: &[u64]| {
             let named = members.iter().map(|it| format!("n{it}={}", peer_url(*it)));
             format!("--initial-cluster={}", named.collect::<Vec<_>>().join(","))

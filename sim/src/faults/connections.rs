@@ -7,7 +7,7 @@ use quorate_net::{self as net, OpenConnections};
 
 use super::Injector;
 use crate::{
-    cluster::member_ip,
+    cluster::{member_ip, peer_addr},
     history::{ConnectionFault, Incident},
     plan::{Side, Target},
 };
@@ -70,6 +70,17 @@ impl Injector {
         refuse(true);
         self.last(ConnectionFault::Refuses(victim), time).await;
         refuse(false);
+    }
+
+    pub(super) async fn misdirect(&self, target: Target, to: Target, time: Duration) {
+        let (meant, reached) = (self.resolve(target), self.resolve(to));
+        net::set_misdirected(peer_addr(meant), Some(peer_addr(reached)));
+        for other in (1..=self.cluster.len()).filter(|other| *other != meant) {
+            OpenConnections::between(member_ip(other), member_ip(meant)).reset();
+        }
+        self.last(ConnectionFault::Misdirected { meant, reached }, time)
+            .await;
+        net::set_misdirected(peer_addr(meant), None);
     }
 
     /// Records a fault that has just begun, and waits for its end.

@@ -109,7 +109,7 @@ impl Injector {
         }
     }
 
-    fn restore_files(&self, number: u64, files: Files) {
+    pub(super) fn restore_files(&self, number: u64, files: Files) {
         let member: &Member = self.cluster.member(number);
         member.end();
         member.disk().restore_files(files);

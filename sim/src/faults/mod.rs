@@ -17,6 +17,7 @@ mod points;
 mod repairs;
 mod upgrades;
 mod values;
+mod volumes;
 
 use std::{
     sync::{Arc, atomic::AtomicU64},
@@ -233,6 +234,8 @@ impl Injector {
             Fault::LoseValueFile { target, .. } => self.lose_value_file(target, time).await,
             Fault::HarmValueFiles { target, how, .. } => self.harm_files(target, how, time).await,
 
+            Fault::LoseVolume { target, .. } => self.lose_volume(target, time).await,
+            Fault::HideVolumes { spared, .. } => self.hide_volumes(spared, time).await,
             Fault::FlipHash { target } => self.flip_hash(target),
             Fault::Node { node, fault, .. } => self.disturb_node(&node, fault, time).await,
 
@@ -288,6 +291,7 @@ impl Injector {
                     .await
             }
             Fault::RefusePeers { target, .. } => self.refuse_peers(target, time).await,
+            Fault::Misdirect { target, to, .. } => self.misdirect(target, to, time).await,
             other => unreachable!("no code injects {}", other.kind()),
         }
     }

@@ -255,6 +255,13 @@ pub enum ConnectionFault {
     },
     /// The peer port of this member refuses new ones.
     Refuses(u64),
+    /// They reach another member.
+    Misdirected {
+        /// The member that is called.
+        meant: u64,
+        /// The member that gets the calls.
+        reached: u64,
+    },
 }
 
 /// Links that are slow.

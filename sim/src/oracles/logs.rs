@@ -21,7 +21,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 47] = [
+const EXPECTED: [Expected; 49] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_member::peer_service",
@@ -121,6 +121,17 @@ const EXPECTED: [Expected; 47] = [
     warning(
         "quorate_admission::application",
         "this member has not joined the cluster yet",
+        Reason::Trouble,
+    ),
+    warning(
+        "quorate_member::server::auto_join",
+        "this member has no data, and waits",
+        Reason::Trouble,
+    ),
+    // An address is outdated, or a member has replaced another one at its URL.
+    warning(
+        "quorate_member::peer_service",
+        "a call for another member has arrived here",
         Reason::Trouble,
     ),
     // The members that a new one asks are down, or don't know it yet.

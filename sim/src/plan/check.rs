@@ -119,6 +119,10 @@ impl Plan {
             && (self.cluster.spares > 0 || self.has_procedures())
         {
             Some("cluster.release cannot be combined with spares or `operate`")
+        } else if self.cluster.auto_join
+            && (members < 3 || self.cluster.spares > 0 || !lost.is_empty() || self.has_procedures())
+        {
+            Some("cluster.auto_join needs three members, and no spares, schedule.lost or `operate`")
         } else if !lost.is_sorted_by(|one, next| one < next)
             || !lost.iter().all(|member| (1..=members).contains(member))
         {
@@ -167,6 +171,12 @@ impl Plan {
             Some("needs three members, none of which is replaced, lost or damaged otherwise")
         } else if matches!(fault, Fault::Install { .. }) && self.cluster.release.is_none() {
             Some("needs cluster.release")
+        } else if matches!(fault, Fault::LoseVolume { .. } | Fault::HideVolumes { .. })
+            && !self.cluster.auto_join
+        {
+            Some("needs cluster.auto_join")
+        } else if self.cluster.auto_join && !fault.suits_procedures() {
+            Some("cannot be combined with cluster.auto_join")
         } else if !self.steps().all(|step| fault.suits_step(step)) {
             Some("cannot be combined with `operate`")
         } else if let Fault::Node { node, fault, .. } = fault {

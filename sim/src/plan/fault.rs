@@ -456,6 +456,31 @@ pub enum Fault {
         /// Duration, in milliseconds.
         for_ms: u64,
     },
+    /// Connections to the peer port of a member reach another one, as after an outdated answer of DNS.
+    Misdirect {
+        /// The member that is called.
+        target: Target,
+        /// The member that gets the calls.
+        to: Target,
+        /// Duration, in milliseconds.
+        for_ms: u64,
+    },
+    /// A member with `--auto-join` loses its power, and its directory for good. Skipped unless all members
+    /// run and vote.
+    LoseVolume {
+        /// The member.
+        target: Target,
+        /// Time until it starts again, in milliseconds.
+        down_ms: u64,
+    },
+    /// One member with `--auto-join` is down, and all others run with empty directories. Then they get
+    /// their own ones back. Skipped in the same cases.
+    HideVolumes {
+        /// The member that keeps its directory.
+        spared: Target,
+        /// Duration, in milliseconds.
+        for_ms: u64,
+    },
     /// A member is stopped, and starts again with a newer or an older release. If it is too old for the
     /// cluster, it must halt; the operator then installs the newest one.
     Install {

@@ -39,7 +39,7 @@ pub enum Focus {
     Everything,
     /// Slow disks and short crashes, so that unsynced data is lost often.
     Crashes,
-    /// Members that join their cluster late or without their directory.
+    /// Members that join their cluster late or without their directory, also with `--auto-join`.
     Founding,
     /// Members that are added, promoted, replaced and removed during other faults.
     Members,
@@ -83,7 +83,7 @@ impl Plan {
             seed,
             reaches: None,
             finds: None,
-            cluster: cluster(&mut stream(seed, "cluster"), focus),
+            cluster: cluster(&mut stream(seed, "cluster"), focus, has_volumes(seed)),
             knobs: Limits::generate(&mut stream(seed, "knobs")),
             workload: Workload::generate(&mut stream(seed, "workload")),
             auth: None,
@@ -94,6 +94,7 @@ impl Plan {
         match focus {
             Focus::Everything => plan.add_everything(),
             Focus::Crashes => plan.add_mix(focus),
+            Focus::Founding if has_volumes(seed) => plan.add_lost_volumes(),
             Focus::Founding => plan.add_founding(),
             Focus::Members => plan.add_member_changes(),
             Focus::Backups => {
@@ -136,6 +137,7 @@ impl Plan {
             self.add_successions();
             self.add_minorities();
             self.add_connection_faults();
+            self.add_misdirections(10);
         }
         if !is_deposed {
             restarts.add_to(self);
@@ -228,7 +230,12 @@ fn stream(seed: u64, part: &str) -> Stream {
     Stream::new(seed, &format!("plan/{part}"))
 }
 
-fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
+/// Whether the plan of [`Focus::Founding`] is one with `--auto-join`.
+fn has_volumes(seed: u64) -> bool {
+    stream(seed, "auto-join").chance(60)
+}
+
+fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
     let mut members = stream.pick(&[1, 3, 3, 3, 3, 3, 3, 5, 5, 5]);
     let mut heartbeat_ms = stream.pick(&[20, 50, 100, 100, 200, 200, 500]);
     let link_min = stream.magnitude(50, 2_000);
@@ -245,6 +252,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
         | Focus::Production
         | Focus::Anything => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
+        Focus::Founding if has_volumes => members = members.max(3),
         Focus::Founding => members = 5,
         Focus::Failover | Focus::Repair | Focus::Discovery => members = stream.pick(&[3, 3, 5]),
         Focus::Lifecycle => {
@@ -272,6 +280,7 @@ fn cluster(stream: &mut Stream, focus: Focus) -> Cluster {
         election_ms: drawn_ms.max(ELECTION_STEPS * step_ms),
         clock_ppm,
         release: None,
+        auto_join: false,
         link_us,
         fsync_us: Span(fsync_min, fsync_max),
     }

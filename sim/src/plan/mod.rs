@@ -27,6 +27,7 @@ mod takeover;
 mod target;
 mod upgrades;
 mod values;
+mod volumes;
 mod workload;
 
 pub mod text;
@@ -110,6 +111,9 @@ pub struct Cluster {
     /// The release with which all members begin, if it is not the newest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub release: Option<Release>,
+    /// Whether the members run with `--auto-join`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub auto_join: bool,
 }
 
 /// The duration of a run, and its faults.

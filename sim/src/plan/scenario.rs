@@ -81,6 +81,7 @@ impl Scenario {
             fsync_us: Span(500, 5_000),
             clock_ppm: (0..self.members).map(|_| 0).collect(),
             release: None,
+            auto_join: false,
         }
     }
 }

@@ -41,6 +41,12 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
         what: "std::fs",
         reason: "keys are the operator's files, outside the data directory, read once at start",
     },
+    Exception {
+        rule: "simulated code is deterministic",
+        path: "server/member/src/server/root_password.rs",
+        what: "std::fs",
+        reason: "the password is the operator's file, outside the data directory, read once at start",
+    },
 ];
 
 impl Exception {

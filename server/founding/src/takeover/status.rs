@@ -58,7 +58,7 @@ impl Status {
     }
 
     /// Whether it has recorded another directory for a member that has this one.
-    pub(super) fn objects_to(&self, id: MemberId, directory_id: Option<DirectoryId>) -> bool {
+    pub(crate) fn objects_to(&self, id: MemberId, directory_id: Option<DirectoryId>) -> bool {
         let known = self.directories.get(&id);
         known.is_some_and(|known| Some(*known) != directory_id)
     }

@@ -2,7 +2,7 @@
 
 use quorate_config::{
     cli::{FeatureGates, Stage},
-    version::QUORATE_VERSION,
+    version::{COMMIT, QUORATE_VERSION},
 };
 use quorate_metrics::{Kind, Page, label};
 use quorate_node::Node;
@@ -111,8 +111,12 @@ fn add_versions(page: &mut Page, node: &Node) {
     );
     one(
         "quorate_version",
-        "The version of Quorate.",
-        label("version", QUORATE_VERSION),
+        "The version of Quorate, and the commit of a packaged build.",
+        [
+            label("commit", COMMIT.unwrap_or_default()),
+            label("version", QUORATE_VERSION),
+        ]
+        .join(","),
     );
     one(
         "etcd_server_id",

@@ -9,7 +9,7 @@ use quorate_runtime::disk::DirectoryError;
 use quorate_storage::{REPLACE_REMEDY, StorageError};
 use quorate_tls::TlsError;
 
-use super::{TakeoverError, discovery::DiscoveryError, joining::JoinError};
+use super::{RootPasswordError, TakeoverError, discovery::DiscoveryError, joining::JoinError};
 
 /// Why a member cannot start. The message is a single line and contains a remedy.
 #[derive(Debug, thiserror::Error)]
@@ -80,6 +80,9 @@ pub enum StartError {
     /// The keys for signing tokens cannot be used.
     #[error(transparent)]
     Auth(#[from] quorate_auth::StartError),
+    /// The password of root cannot be read.
+    #[error(transparent)]
+    RootPassword(#[from] RootPasswordError),
     /// A directory that should have data has none.
     #[error("{} has no data of a member of Quorate", .0.display())]
     NoData(PathBuf),

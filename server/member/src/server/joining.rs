@@ -4,10 +4,7 @@ use std::time::Duration;
 
 use quorate_admission::NOT_JOINED;
 use quorate_config::{InitialCluster, InitialMember, JoinConfig, ids};
-use quorate_core::{
-    Error,
-    members::{Member, MemberChange, MemberError, Members, Rules},
-};
+use quorate_core::members::{Member, MemberChange, Members, Rules};
 use quorate_founding::{
     OriginState,
     joining::{self, Mismatch, Step},
@@ -20,6 +17,11 @@ use quorate_proto::peer::MembersRequest;
 use quorate_replication::peers::{Dialer, Outgoing};
 use quorate_runtime::clock;
 use tonic::{Code, Status};
+
+mod error;
+
+use error::IS_RUNNING;
+pub(super) use error::JoinError;
 
 /// Time limit for the answer of each member.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,8 +41,6 @@ const RULES: Rules = Rules {
     learners_max: 1,
 };
 
-const IS_RUNNING: Error = Error::Member(MemberError::IsRunning);
-
 /// The cluster that a member joins.
 #[derive(Debug)]
 pub(super) struct Joined {
@@ -59,6 +59,16 @@ struct Asked {
 }
 
 impl Asked {
+    fn check_cluster(self, cluster_id: ClusterId) -> Result<(), JoinError> {
+        match self.cluster_id {
+            found_id if found_id == cluster_id => Ok(()),
+            found_id => Err(JoinError::OtherCluster {
+                found_id,
+                cluster_id,
+            }),
+        }
+    }
+
     fn joined(self, member_id: MemberId, members: Members) -> Joined {
         Joined {
             cluster_id: self.cluster_id,
@@ -66,99 +76,6 @@ impl Asked {
             member_id,
             members,
         }
-    }
-}
-
-/// Why a member cannot join. The messages begin with those of etcd.
-#[derive(Debug, thiserror::Error)]
-pub enum JoinError {
-    /// No other member has answered.
-    #[error(
-        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the \
-         given URLs ({reason}); {remedy}"
-    )]
-    NoAnswer {
-        /// The last error.
-        reason: String,
-        /// What to do.
-        remedy: &'static str,
-    },
-    /// The data directory belongs to another cluster.
-    #[error(
-        "the members in --initial-cluster or --join belong to cluster {found_id:x}, but this data \
-         directory to cluster {cluster_id:x}; correct the flag"
-    )]
-    OtherCluster {
-        /// The cluster of the other members.
-        found_id: ClusterId,
-        /// The cluster of this member.
-        cluster_id: ClusterId,
-    },
-    /// The data directory belongs to another lineage.
-    #[error(
-        "the members in --initial-cluster or --join have another lineage than this data directory, which \
-         has no data yet; correct the flag, or empty the directory and add the member again"
-    )]
-    OtherLineage,
-    /// The flag and the cluster have different numbers of members.
-    #[error(
-        "error validating peerURLs {{{members}}}: member count is unequal; add this member with \
-         `etcdctl member add` before it starts, and list all members in --initial-cluster"
-    )]
-    Count {
-        /// The members of the cluster.
-        members: String,
-    },
-    /// A member of the cluster is missing in the flag.
-    #[error(
-        "error validating peerURLs {{{members}}}: PeerURLs: no match found for existing member \
-         ({urls}); list the peer URLs of all members in --initial-cluster"
-    )]
-    Unknown {
-        /// The members of the cluster.
-        members: String,
-        /// The URLs of the missing member.
-        urls: String,
-    },
-    /// The member to be replaced does not exist.
-    #[error(
-        "the cluster has no member {name:?}, only {known}; to add a further member, use --join without \
-         `member replace`"
-    )]
-    NotReplaced {
-        /// Name or ID of the member.
-        name: String,
-        /// The names of all members.
-        known: String,
-    },
-    /// The member to be replaced has not failed.
-    #[error("member {name:?} is running; stop it before it is replaced")]
-    IsRunning {
-        /// Name or ID of the member.
-        name: String,
-    },
-    /// The leader has refused a change.
-    #[error("cannot add this member: {error}; {remedy}")]
-    Refused {
-        /// The reason.
-        error: NodeError,
-        /// What to do.
-        remedy: &'static str,
-    },
-}
-
-impl From<NodeError> for JoinError {
-    fn from(error: NodeError) -> Self {
-        let remedy = match error {
-            NodeError::Refused(IS_RUNNING) => "stop it before it is replaced",
-            NodeError::NotSupported => "upgrade them first",
-            NodeError::Refused(_) => {
-                "the cluster needs a majority of members that have been connected for 5 s; check \
-                 `etcdctl endpoint status --cluster`"
-            }
-            _ => "try again, and check the members with `etcdctl member list` first",
-        };
-        Self::Refused { error, remedy }
     }
 }
 
@@ -170,30 +87,64 @@ pub(super) async fn join(
     directory_id: DirectoryId,
     outgoing: Outgoing,
 ) -> Result<Joined, JoinError> {
-    let (asked, found) = ask(&join.urls, outgoing.clone()).await?;
-    let mut peer_urls: Vec<_> = own_urls.iter().map(ToString::to_string).collect();
-    peer_urls.sort();
-    let replaced = join.replaced.as_deref();
+    let (peer_urls, replaced) = (sorted_texts(own_urls), join.replaced.as_deref());
+    let answer = ask(&join.urls, outgoing.clone()).await?;
+    enter(
+        answer,
+        &join.urls,
+        own_urls,
+        replaced,
+        outgoing,
+        |members| joining::decide(members, &peer_urls, directory_id, replaced),
+    )
+    .await
+}
+
+/// Like [`join`], for a cluster whose ID is known, and at the `place` that the caller chooses.
+pub(super) async fn join_as(
+    urls: &[String],
+    cluster_id: ClusterId,
+    own_urls: &[Url],
+    outgoing: &Outgoing,
+    place: impl Fn(&Members) -> Step<'_>,
+) -> Result<Joined, JoinError> {
+    let urls: Vec<Url> = urls.iter().flat_map(|url| Url::parse(url)).collect();
+    let answer = ask(&urls, outgoing.clone()).await?;
+    answer.0.check_cluster(cluster_id)?;
+    enter(answer, &urls, own_urls, None, outgoing.clone(), place).await
+}
+
+/// Takes a place in the cluster that has answered at `urls`. `replaced` is what the operator calls the
+/// failed member.
+async fn enter(
+    (asked, found): (Asked, Changed),
+    urls: &[Url],
+    own_urls: &[Url],
+    replaced: Option<&str>,
+    outgoing: Outgoing,
+    place: impl Fn(&Members) -> Step<'_>,
+) -> Result<Joined, JoinError> {
     let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.origin_state, outgoing.clone());
     let id = ids::member_id(own_urls, &found.index.to_string()).get();
-    let add = match joining::decide(&found.members, &peer_urls, directory_id, replaced) {
+    let peer_urls = sorted_texts(own_urls);
+    let add = match place(&found.members) {
         Step::Listed(member_id) => return Ok(asked.joined(member_id, found.members)),
         Step::Add => MemberChange::Add {
             id,
-            peer_urls: peer_urls.clone(),
+            peer_urls,
             is_learner: false,
         },
         Step::Replace(failed) => {
-            check_has_failed(&dialer, failed, replaced.unwrap_or_default()).await?;
+            check_has_failed(&dialer, failed, replaced.unwrap_or(&failed.name)).await?;
             MemberChange::Replace {
                 removed: failed.id,
                 id,
-                peer_urls: peer_urls.clone(),
+                peer_urls,
             }
         }
-        Step::NoSuchMember(name) => {
+        Step::NoSuchMember => {
             let known: Vec<&str> = found.members.iter().map(|it| it.name.as_str()).collect();
-            let (name, known) = (name.to_owned(), known.join(", "));
+            let (name, known) = (replaced.unwrap_or_default().to_owned(), known.join(", "));
             return Err(JoinError::NotReplaced { name, known });
         }
     };
@@ -202,14 +153,20 @@ pub(super) async fn join(
         Err(refused) => refused,
     };
     // An earlier attempt, whose answer was lost, may have succeeded.
-    if let Ok((again, found)) = ask(&join.urls, outgoing).await
+    if let Ok((again, found)) = ask(urls, outgoing).await
         && again == asked
-        && let Step::Listed(member_id) =
-            joining::decide(&found.members, &peer_urls, directory_id, replaced)
+        && let Step::Listed(member_id) = place(&found.members)
     {
         return Ok(asked.joined(member_id, found.members));
     }
     Err(refused)
+}
+
+/// Returns peer URLs as the replicated state has them.
+pub(super) fn sorted_texts(urls: &[Url]) -> Vec<String> {
+    let mut texts: Vec<_> = urls.iter().map(ToString::to_string).collect();
+    texts.sort();
+    texts
 }
 
 /// Checks that the member which the operator calls `name` does not answer.
@@ -278,12 +235,7 @@ pub(super) async fn members(
     outgoing: Outgoing,
 ) -> Result<Members, JoinError> {
     let (asked, found) = ask(urls, outgoing).await?;
-    if asked.cluster_id != cluster_id {
-        return Err(JoinError::OtherCluster {
-            found_id: asked.cluster_id,
-            cluster_id,
-        });
-    }
+    asked.check_cluster(cluster_id)?;
     match lineage::judge(origin_state, asked.origin_state) {
         Relation::Same => Ok(found.members),
         _ => Err(JoinError::OtherLineage),

@@ -23,9 +23,10 @@ use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, Identity, Owner, Storage};
 
 use super::{
-    StartError, discovery,
+    StartError, auto_join, discovery,
     joining::{self, Joined},
     random_id,
+    serving::Gates,
 };
 
 /// The members of the cluster at start-up.
@@ -117,6 +118,7 @@ impl KnownCluster {
 pub(super) async fn claim(
     config: &Config,
     disk: Arc<dyn Disk>,
+    gates: &mut Gates,
     outgoing: Outgoing,
 ) -> Result<(Directory, Option<KnownCluster>), StartError> {
     if let Some(directory) = Directory::open_joined(disk.clone()).await? {
@@ -138,7 +140,7 @@ pub(super) async fn claim(
     let directory_id = Directory::directory_id(disk.clone())
         .await?
         .unwrap_or(directory_id);
-    let (owner, initial) = first_start(config, directory_id, outgoing).await?;
+    let (owner, initial) = first_start(config, directory_id, gates, outgoing).await?;
     let directory = Directory::claim(disk, &owner, directory_id).await?;
     Ok((directory, Some(initial)))
 }
@@ -147,6 +149,7 @@ pub(super) async fn claim(
 async fn first_start(
     config: &Config,
     directory_id: DirectoryId,
+    gates: &mut Gates,
     outgoing: Outgoing,
 ) -> Result<(Owner, KnownCluster), StartError> {
     if let Some(join) = &config.join {
@@ -155,7 +158,12 @@ async fn first_start(
         return Ok(known(config, joined));
     }
     let cluster = discovery::cluster(&config.initial).await?;
-    if cluster.state == ClusterState::Existing {
+    if config.auto_joins {
+        let found = auto_join::find_cluster(&cluster, directory_id, gates, &outgoing);
+        if let Some(joined) = found.await {
+            return Ok(known(config, joined));
+        }
+    } else if cluster.state == ClusterState::Existing {
         return Ok(known(config, joining::find(&cluster, outgoing).await?));
     }
     let owner = Owner {

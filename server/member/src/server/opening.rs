@@ -48,14 +48,15 @@ pub(super) async fn open(
     let takeover = takeover::prepare(config, tuning, &layout, gates, &outgoing).await?;
     let (directory, mut initial) = match &takeover {
         Some(takeover) => (takeover.claim(layout.clone()).await?, None),
-        None => members::claim(config, layout.clone(), outgoing.clone()).await?,
+        None => members::claim(config, layout.clone(), gates, outgoing.clone()).await?,
     };
     let identity = directory.identity().clone();
     let (owner, origin_state) = (&identity.owner, identity.origin_state());
     let (cluster_id, member_id) = (owner.cluster_id, owner.member_id);
     let peers = Peers::new(cluster_id, member_id, origin_state, outgoing.clone());
     let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
-    let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
+    let (attributes, address) = (attributes(config, &identity), config.peer_address);
+    let admission = Admission::new(directory, &attributes, address, peers.clone());
     let peer_services = PeerServices {
         cluster_id,
         etcd_log: takeover.as_ref().and_then(Takeover::log),

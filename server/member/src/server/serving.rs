@@ -18,8 +18,13 @@ use quorate_runtime::{
 
 use super::{StartError, certificates::Bound, options::Tuning, takeover::TakeoverStatus};
 use crate::{
-    dns::NameServer, http, metrics::Metrics, peer_service, request_times::RequestTimes,
-    stage::Stage, traces::Traces,
+    dns::NameServer,
+    http::{self, Activity},
+    metrics::Metrics,
+    peer_service,
+    request_times::RequestTimes,
+    stage::Stage,
+    traces::Traces,
 };
 
 /// How long client calls may continue after their port is closed.
@@ -97,6 +102,22 @@ impl Gates {
             peers: gate(bound.peers, Workers::current(), for_peers, true),
             monitoring: gate(bound.metrics, workers.clone(), for_monitoring, true),
         }
+    }
+
+    /// Serves the pages of a member that has no state yet, and its `status` for other members.
+    pub(super) fn serve_starting(&mut self, status: TakeoverStatus, activity: &Arc<Activity>) {
+        let pages = || http::starting_pages(activity.clone());
+        for gate in [&mut self.clients, &mut self.monitoring] {
+            gate.serve_meanwhile(Services::new(Arc::default(), pages()));
+        }
+        self.serve_status(status, activity);
+    }
+
+    /// Replaces that status.
+    pub(super) fn serve_status(&mut self, status: TakeoverStatus, activity: &Arc<Activity>) {
+        let pages = http::starting_pages(activity.clone());
+        let services = Services::new(Arc::new(status.services()), pages);
+        self.peers.serve_meanwhile(services);
     }
 }
 

@@ -20,6 +20,9 @@ const HAS_ORIGIN: &str = "+";
 /// Metadata key with the caller's member ID, in hexadecimal.
 const MEMBER_ID_KEY: &str = "x-quorate-member-id";
 
+/// Metadata key with the ID of the member that the call is meant for, in hexadecimal.
+const CALLEE_ID_KEY: &str = "x-quorate-to";
+
 /// Metadata key with the caller's [`OriginState`].
 const ORIGIN_KEY: &str = "x-quorate-origin";
 
@@ -29,6 +32,7 @@ pub struct Caller {
     cluster_id: Option<ClusterId>,
     member_id: Option<MemberId>,
     current: Arc<RwLock<Current>>,
+    callee_id: Option<MetadataValue<Ascii>>,
 }
 
 struct Current {
@@ -47,6 +51,8 @@ pub struct Claim {
     pub is_applicant: bool,
     /// The origin of its lineage. Releases without origins send none.
     pub origin_state: Option<OriginState>,
+    /// The member that it means to call. Release 0.1 names none.
+    pub callee_id: Option<MemberId>,
 }
 
 impl Claim {
@@ -62,6 +68,7 @@ impl Claim {
             member_id: member_id.and_then(MemberId::unless_zero),
             is_applicant: member_id == Some(0),
             origin_state: text(ORIGIN_KEY).and_then(|it| it.parse().ok()),
+            callee_id: text(CALLEE_ID_KEY).and_then(id).map(MemberId),
         }
     }
 }
@@ -102,7 +109,14 @@ impl Caller {
             cluster_id,
             member_id,
             current: Arc::new(RwLock::new(current)),
+            callee_id: None,
         }
+    }
+
+    /// Also names the member that the calls are meant for.
+    pub(super) fn calling(self, id: MemberId) -> Self {
+        let callee_id = format!("{id:x}").parse().ok();
+        Self { callee_id, ..self }
     }
 
     pub(super) fn origin_state(&self) -> OriginState {
@@ -123,6 +137,9 @@ impl Interceptor for Caller {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         for (key, value) in &self.current().metadata {
             request.metadata_mut().insert(*key, value.clone());
+        }
+        if let Some(id) = &self.callee_id {
+            request.metadata_mut().insert(CALLEE_ID_KEY, id.clone());
         }
         Ok(request)
     }

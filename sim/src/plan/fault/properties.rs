@@ -71,12 +71,14 @@ impl Fault {
         }
     }
 
-    /// The same for faults without a budget.
+    /// The same for faults without a budget, and for those of `--auto-join`.
     fn further_properties(&self) -> (&'static str, u64, Vec<Target>) {
         match *self {
             Self::Damage {
                 target, down_ms, ..
             } => ("damage", down_ms, vec![target]),
+            Self::LoseVolume { target, down_ms } => ("lose-volume", down_ms, vec![target]),
+            Self::HideVolumes { spared, for_ms } => ("hide-volumes", for_ms, vec![spared]),
             Self::FlipHash { target } => ("flip-hash", 0, vec![target]),
             Self::SetBack {
                 target,
@@ -115,6 +117,7 @@ impl Fault {
                 ..
             } => ("end-connection", for_ms, vec![caller, callee]),
             Self::RefusePeers { target, for_ms } => ("refuse-peers", for_ms, vec![target]),
+            Self::Misdirect { target, to, for_ms } => ("misdirect", for_ms, vec![target, to]),
             _ => unreachable!("{self:?} has no properties"),
         }
     }

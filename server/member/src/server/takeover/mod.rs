@@ -11,7 +11,6 @@ use quorate_founding::{
     takeover::EtcdLog,
 };
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
-use quorate_net::Services;
 use quorate_replication::{
     peers::{Outgoing, Peers},
     raft::{self, FOUNDING_TERM},
@@ -21,7 +20,7 @@ use quorate_storage::{Directory, EtcdFiles, Identity, Layout, Owner, ValueOption
 
 use super::{StartError, Tuning, files, members::KnownCluster, random_id, serving::Gates};
 use crate::{
-    http::{self, Activity},
+    http::Activity,
     import::{EtcdPaths, ImportedValues},
 };
 
@@ -88,7 +87,7 @@ pub(super) async fn prepare(
         return Err(TakeoverError::turned_off(config).into());
     }
     let (activity, callers) = (Arc::new(Activity::default()), Callers::default());
-    serve_meanwhile(gates, &callers, &activity);
+    gates.serve_starting(TakeoverStatus::Reading(callers.clone()), &activity);
     announce(&activity, "reading the data of etcd");
     let Some(source) = source::read(config, tuning, layout.root().clone(), found, paths).await?
     else {
@@ -114,7 +113,7 @@ pub(super) async fn prepare(
         }
         beginning @ (Beginning::Takeover | Beginning::Resumed) => {
             let status = TakeoverStatus::Read(callers.clone(), owner.clone(), log.clone());
-            serve_peers(gates, status, &activity);
+            gates.serve_status(status, &activity);
             let mut choice = Choice::new(config, owner.clone(), log, survey, activity.clone());
             if beginning == Beginning::Takeover {
                 choice.wait_for_others(&callers).await?;
@@ -132,20 +131,6 @@ pub(super) async fn prepare(
         activity,
         _files: source.files,
     }))
-}
-
-fn serve_meanwhile(gates: &mut Gates, callers: &Callers, activity: &Arc<Activity>) {
-    let pages = || http::starting_pages(activity.clone());
-    for gate in [&mut gates.clients, &mut gates.monitoring] {
-        gate.serve_meanwhile(Services::new(Arc::default(), pages()));
-    }
-    serve_peers(gates, TakeoverStatus::Reading(callers.clone()), activity);
-}
-
-fn serve_peers(gates: &mut Gates, status: TakeoverStatus, activity: &Arc<Activity>) {
-    let pages = http::starting_pages(activity.clone());
-    let services = Services::new(Arc::new(status.services()), pages);
-    gates.peers.serve_meanwhile(services);
 }
 
 /// Shows a step in the log and on `/readyz`.

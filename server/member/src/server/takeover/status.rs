@@ -10,7 +10,7 @@ use std::{
 
 use quorate_admission::{Admission, NOT_JOINED, READING, status_to_wire};
 use quorate_founding::{
-    RaftState,
+    InitialData, OriginState, RaftState,
     takeover::{self, EtcdLog, UNDECIDED},
 };
 use quorate_ids::{ClusterId, MemberId};
@@ -36,6 +36,8 @@ const CALLERS_MAX: usize = 1024;
 
 /// How far this member is.
 pub(in crate::server) enum TakeoverStatus {
+    /// It has no data and no identity. As a founder, it would have these IDs.
+    Empty(ClusterId, MemberId),
     /// It reads the data of etcd.
     Reading(Callers),
     /// It has read the log, which etcd may still change.
@@ -107,9 +109,25 @@ impl TakeoverStatus {
             Self::Reading(callers) | Self::Read(callers, ..) => {
                 GrpcServices::default().with(callers.clone())
             }
+            Self::Empty(..) => GrpcServices::default().with(Callers::default()),
             Self::Identified { .. } => GrpcServices::default(),
         };
         services.with(TakeoverServer::new(self))
+    }
+}
+
+/// The status of a member without data.
+fn unidentified(cluster_id: ClusterId, member_id: MemberId) -> takeover::Status {
+    takeover::Status {
+        cluster_id,
+        member_id,
+        origin_state: OriginState::Undecided(InitialData::Empty),
+        directory_id: None,
+        directories: Default::default(),
+        log: None,
+        members: None,
+        chosen: None,
+        raft: RaftState::NotStarted,
     }
 }
 
@@ -121,6 +139,7 @@ impl takeover_server::Takeover for TakeoverStatus {
     ) -> Result<Response<StandingResponse>, Status> {
         let claim = Claim::of(request.metadata());
         let status = match self {
+            Self::Empty(cluster_id, member_id) => unidentified(*cluster_id, *member_id),
             Self::Reading(callers) => {
                 callers.add(claim);
                 return Err(Status::unavailable(READING));
@@ -128,15 +147,9 @@ impl takeover_server::Takeover for TakeoverStatus {
             Self::Read(callers, owner, log) => {
                 callers.add(claim);
                 takeover::Status {
-                    cluster_id: owner.cluster_id,
-                    member_id: owner.member_id,
                     origin_state: UNDECIDED,
-                    directory_id: None,
-                    directories: Default::default(),
                     log: Some(log.clone()),
-                    members: None,
-                    chosen: None,
-                    raft: RaftState::NotStarted,
+                    ..unidentified(owner.cluster_id, owner.member_id)
                 }
             }
             Self::Identified {

@@ -71,6 +71,6 @@ async fn entries_to_apply_must_be_in_the_log() {
     let present: io::Result<Vec<_>> = store.entries_stream(1..3).await.try_collect().await;
     assert_eq!(present.expect("both are in the log").len(), 2);
     let beyond: io::Result<Vec<_>> = store.entries_stream(1..4).await.try_collect().await;
-    let error = beyond.err().expect("the last one is missing");
+    let error = beyond.expect_err("the last one is missing");
     assert_eq!(error.to_string(), "the log lacks the committed entry 4");
 }

@@ -1,0 +1,180 @@
+//! `--auto-join`: a member without data finds out whether to found, join or replace.
+//!
+//! It asks all other members in its flags for their [`Status`], in rounds. If one of them has a cluster, it
+//! joins that. It founds one only if *all* of them answer that they are empty, because a silent one may have
+//! the only copy of the data. So it creates a second cluster only if all directories were lost.
+//!
+//! Either way, it then goes on with its [application](crate::application), which is what keeps it from
+//! voting twice.
+
+use quorate_core::members::{Member, Members};
+use quorate_ids::{ClusterId, DirectoryId, MemberId};
+
+use crate::{InitialData, OriginState, RaftState, joining, takeover::Status};
+
+/// A member as `--initial-cluster` lists it.
+#[derive(Clone, Debug)]
+pub struct Listed {
+    /// Its name.
+    pub name: String,
+    /// The ID that it has if the cluster is founded with this list.
+    pub id: MemberId,
+    /// Its peer URLs, sorted.
+    pub peer_urls: Vec<String>,
+}
+
+/// The member without data.
+#[derive(Clone, Debug)]
+pub struct Newcomer {
+    /// Its entry in the list.
+    pub own: Listed,
+    /// The ID of a cluster that is founded with this list.
+    pub cluster_id: ClusterId,
+    /// The ID of its directory.
+    pub directory_id: DirectoryId,
+    /// Whether the operator allows a new cluster.
+    pub may_found: bool,
+}
+
+/// The status of a listed member, or why it has told none.
+pub type Reply<'a> = (&'a Listed, Result<&'a Status, &'a str>);
+
+/// What the member does after a round.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// It becomes a founder, with the IDs of the list.
+    Found,
+    /// It asks these URLs for the members of this cluster, and [takes its place](Newcomer::place).
+    Join(ClusterId, Vec<String>),
+    /// It begins the next round after a pause.
+    Wait(Waiting),
+}
+
+/// Why a member neither founds nor joins. The texts begin with the name of a peer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Waiting {
+    /// A peer has told no status, for this reason.
+    #[error(
+        "{0} does not answer ({1}), and may have data; a cluster is founded when all members in \
+         --initial-cluster run, and are empty"
+    )]
+    Silent(String, String),
+    /// Another member than the listed one has answered.
+    #[error(
+        "{0} answers as another member; give all members the same --initial-cluster and \
+         --initial-cluster-token, or wait until DNS has its new address"
+    )]
+    Other(String),
+    /// A peer is restored or takes over etcd, and has no cluster yet.
+    #[error("{0} has restored data or that of etcd; start a majority of the members that have it")]
+    HasData(String),
+    /// A founder has recorded another directory of this member.
+    #[error(
+        "{0} has begun to found a cluster with another data directory of this member; start the other \
+         members, or empty the data directories of all"
+    )]
+    KnowsAnother(String),
+    /// Two peers have different clusters.
+    #[error("{0} and {1} belong to different clusters; stop the one that is no longer wanted")]
+    SeveralClusters(String, String),
+    /// All are empty, but the operator has forbidden a new cluster.
+    #[error(
+        "all members are empty, and --initial-cluster-state is existing; give them their data directories \
+         back, restore a backup, or start them with --initial-cluster-state=new for an empty cluster"
+    )]
+    MustNotFound,
+}
+
+/// What a peer has.
+enum Has<'a> {
+    /// No data, or only the founding entry of the listed cluster.
+    Nothing(&'a Status),
+    Cluster(&'a Status),
+    /// Not what a founding or a join needs.
+    Obstacle(Waiting),
+}
+
+impl Newcomer {
+    /// Decides after a round in which all other listed members were asked.
+    pub fn step(&self, replies: &[Reply<'_>]) -> Step {
+        let found: Vec<_> = replies.iter().map(|it| (it.0, self.has(*it))).collect();
+        let running = found.iter().filter_map(|(peer, has)| match has {
+            Has::Cluster(status) => Some((*peer, (status.cluster_id, status.origin_state))),
+            _ => None,
+        });
+        if let Some((first, cluster)) = running.clone().next() {
+            return match running.clone().find(|it| it.1 != cluster) {
+                Some((other, _)) => Step::Wait(Waiting::SeveralClusters(
+                    first.name.clone(),
+                    other.name.clone(),
+                )),
+                None => {
+                    let urls = running.flat_map(|(peer, _)| peer.peer_urls.clone());
+                    Step::Join(cluster.0, urls.collect())
+                }
+            };
+        }
+        let obstacle = found.into_iter().find_map(|(peer, has)| match has {
+            Has::Obstacle(waiting) => Some(waiting),
+            Has::Nothing(status) if status.objects_to(self.own.id, Some(self.directory_id)) => {
+                Some(Waiting::KnowsAnother(peer.name.clone()))
+            }
+            _ => None,
+        });
+        let forbidden = (!self.may_found).then_some(Waiting::MustNotFound);
+        obstacle.or(forbidden).map_or(Step::Found, Step::Wait)
+    }
+
+    fn has<'a>(&self, (peer, reply): Reply<'a>) -> Has<'a> {
+        let name = || peer.name.clone();
+        let status = match reply {
+            Ok(status) => status,
+            Err(reason) => return Has::Obstacle(Waiting::Silent(name(), reason.to_owned())),
+        };
+        let is_founder = (status.cluster_id, status.member_id) == (self.cluster_id, peer.id);
+        let began_empty = status.origin_state.data() == Some(InitialData::Empty);
+        // A name can still lead to an address that a member of another cluster has got since.
+        let entry = status
+            .members()
+            .and_then(|it| it.get(status.member_id.get()));
+        let is_meant = entry.is_none_or(|it| shares_url(it, &peer.peer_urls));
+        match status.origin_state {
+            OriginState::Undecided(InitialData::Empty) if is_founder => Has::Nothing(status),
+            OriginState::Undecided(InitialData::Empty) => Has::Obstacle(Waiting::Other(name())),
+            OriginState::Undecided(_) => Has::Obstacle(Waiting::HasData(name())),
+            // It may need the vote of this member for its first leader.
+            _ if is_founder && began_empty && status.raft == RaftState::Founding => {
+                Has::Nothing(status)
+            }
+            _ if is_meant => Has::Cluster(status),
+            _ => Has::Obstacle(Waiting::Other(name())),
+        }
+    }
+
+    /// Finds the place of this member among the `members` of a running cluster. One with its name or
+    /// one of its URLs is replaced, unless that has had no other directory.
+    pub fn place<'a>(&self, members: &'a Members, replies: &[Reply<'_>]) -> joining::Step<'a> {
+        let own = &self.own;
+        let with_url = members.iter().find(|it| shares_url(it, &own.peer_urls));
+        let Some(earlier) = with_url.or_else(|| members.iter().find(|it| it.name == own.name))
+        else {
+            return joining::Step::Add;
+        };
+        let id = MemberId(earlier.id);
+        let known = DirectoryId::unless_zero(earlier.instance);
+        let mut statuses = replies.iter().filter_map(|it| it.1.ok());
+        let had_another = known.is_some_and(|it| it != self.directory_id)
+            || statuses.any(|it| it.objects_to(id, Some(self.directory_id)));
+        match had_another || earlier.peer_urls != own.peer_urls {
+            true => joining::Step::Replace(earlier),
+            false => joining::Step::Listed(id),
+        }
+    }
+}
+
+fn shares_url(member: &Member, urls: &[String]) -> bool {
+    member.peer_urls.iter().any(|url| urls.contains(url))
+}
+
+#[cfg(test)]
+mod tests;

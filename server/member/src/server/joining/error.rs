@@ -1,0 +1,101 @@
+//! The errors of a member that joins.
+
+use quorate_core::{Error, members::MemberError};
+use quorate_ids::ClusterId;
+use quorate_node::NodeError;
+
+/// The refusal to replace a member that still answers.
+pub(super) const IS_RUNNING: Error = Error::Member(MemberError::IsRunning);
+
+/// Why a member cannot join. The messages begin with those of etcd.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    /// No other member has answered.
+    #[error(
+        "cannot fetch cluster info from peer urls: could not retrieve cluster information from the \
+         given URLs ({reason}); {remedy}"
+    )]
+    NoAnswer {
+        /// The last error.
+        reason: String,
+        /// What to do.
+        remedy: &'static str,
+    },
+    /// The data directory belongs to another cluster.
+    #[error(
+        "the members in --initial-cluster or --join belong to cluster {found_id:x}, but this data \
+         directory to cluster {cluster_id:x}; correct the flag"
+    )]
+    OtherCluster {
+        /// The cluster of the other members.
+        found_id: ClusterId,
+        /// The cluster of this member.
+        cluster_id: ClusterId,
+    },
+    /// The data directory belongs to another lineage.
+    #[error(
+        "the members in --initial-cluster or --join have another lineage than this data directory, which \
+         has no data yet; correct the flag, or empty the directory and add the member again"
+    )]
+    OtherLineage,
+    /// The flag and the cluster have different numbers of members.
+    #[error(
+        "error validating peerURLs {{{members}}}: member count is unequal; add this member with \
+         `etcdctl member add` before it starts, and list all members in --initial-cluster"
+    )]
+    Count {
+        /// The members of the cluster.
+        members: String,
+    },
+    /// A member of the cluster is missing in the flag.
+    #[error(
+        "error validating peerURLs {{{members}}}: PeerURLs: no match found for existing member \
+         ({urls}); list the peer URLs of all members in --initial-cluster"
+    )]
+    Unknown {
+        /// The members of the cluster.
+        members: String,
+        /// The URLs of the missing member.
+        urls: String,
+    },
+    /// The member to be replaced does not exist.
+    #[error(
+        "the cluster has no member {name:?}, only {known}; to add a further member, use --join without \
+         `member replace`"
+    )]
+    NotReplaced {
+        /// Name or ID of the member.
+        name: String,
+        /// The names of all members.
+        known: String,
+    },
+    /// The member to be replaced has not failed.
+    #[error("member {name:?} is running; stop it before it is replaced")]
+    IsRunning {
+        /// Name or ID of the member.
+        name: String,
+    },
+    /// The leader has refused a change.
+    #[error("cannot add this member: {error}; {remedy}")]
+    Refused {
+        /// The reason.
+        error: NodeError,
+        /// What to do.
+        remedy: &'static str,
+    },
+}
+
+impl From<NodeError> for JoinError {
+    fn from(error: NodeError) -> Self {
+        let remedy = match error {
+            NodeError::Refused(IS_RUNNING) => "stop it before it is replaced",
+            NodeError::NotSupported => "upgrade them first",
+            NodeError::Refused(_) => {
+                "the cluster needs a majority of members that have been connected for 5 s; check \
+                 `etcdctl endpoint status --cluster`"
+            }
+            _ => "try again, and check the members with `etcdctl member list` first",
+        };
+        Self::Refused { error, remedy }
+    }
+}

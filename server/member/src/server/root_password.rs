@@ -1,0 +1,154 @@
+//! `--root-password-file`: makes sure that authentication is enabled, and that root has this password.
+
+use std::{
+    fs::File,
+    io::{self, Read as _},
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use quorate_auth::PASSWORD_BYTES_MAX;
+use quorate_core::{
+    Command, Valid,
+    auth::{AuthRequest, Author, Credential, UserContent},
+};
+use quorate_node::Node;
+use quorate_runtime::clock;
+
+/// The name of the user, and of its role.
+const ROOT: &str = "root";
+
+/// Pause after a step has failed, for example without a leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// After this many failures, the reason is logged. Members that start together make each other's first
+/// steps fail.
+const USUAL_FAILURES_MAX: u64 = 10;
+
+/// The content of the file.
+pub(super) struct RootPassword(String);
+
+/// Why the file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum RootPasswordError {
+    /// It cannot be read as text.
+    #[error("--root-password-file: cannot read {0}: {1}; give a readable file with the password")]
+    Read(PathBuf, io::Error),
+    /// It has no valid password.
+    #[error(
+        "--root-password-file: {0} has no valid password; write one line with 1 to {PASSWORD_BYTES_MAX} \
+         bytes to it"
+    )]
+    Invalid(PathBuf),
+    /// The API cannot give such a user a password.
+    #[error(
+        "--root-password-file: the user root was added with --no-password; remove the flag, or start \
+         without it, disable authentication and delete that user"
+    )]
+    NoPasswordUser,
+}
+
+/// What came of one step.
+enum Progress {
+    Done,
+    Changed,
+    Impossible,
+}
+
+impl RootPassword {
+    /// Reads the password, if there is a file. A line break at its end is not part of it.
+    pub(super) fn read(path: Option<&Path>) -> Result<Option<Self>, RootPasswordError> {
+        let Some(path) = path else { return Ok(None) };
+        let mut text = String::new();
+        let limit = (PASSWORD_BYTES_MAX + "\r\n".len() + 1) as u64;
+        let read = File::open(path).and_then(|file| file.take(limit).read_to_string(&mut text));
+        read.map_err(|error| RootPasswordError::Read(path.to_owned(), error))?;
+        let mut lines = text.lines();
+        match (lines.next(), lines.next()) {
+            (Some(line), None) if (1..=PASSWORD_BYTES_MAX).contains(&line.len()) => {
+                Ok(Some(Self(line.to_owned())))
+            }
+            _ => Err(RootPasswordError::Invalid(path.to_owned())),
+        }
+    }
+
+    /// Makes the changes that are missing. Needs a leader only if there are any.
+    pub(super) async fn establish(&self, node: &Node) -> Result<(), RootPasswordError> {
+        let (mut is_current, mut failures) = (false, 0);
+        while !node.is_stopping() {
+            match self.step(node, is_current).await {
+                Ok(Progress::Done) => break,
+                Ok(Progress::Changed) => is_current = true,
+                Ok(Progress::Impossible) => return Err(RootPasswordError::NoPasswordUser),
+                Err(reason) => {
+                    failures += 1;
+                    if failures == USUAL_FAILURES_MAX {
+                        tracing::warn!(reason, "clients wait until the password of root is set");
+                    }
+                    clock::sleep(RETRY_INTERVAL).await;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes the next change. Unless the state `is_current`, it only brings that up to date.
+    async fn step(&self, node: &Node, is_current: bool) -> Result<Progress, String> {
+        let (is_enabled, root) = node.with_state(|state| {
+            let root = state.user_contents().find(|(name, _)| *name == ROOT);
+            (state.auth_enabled(), root.map(|(_, user)| user))
+        });
+        let is_right = self.is_that_of(root.as_ref(), node).await?;
+        if is_enabled && is_right {
+            return Ok(Progress::Done);
+        }
+        if !is_current {
+            node.read_barrier().await.map_err(|it| it.to_string())?;
+            return Ok(Progress::Changed);
+        }
+        let name = ROOT.to_owned();
+        let (request, done) = match root {
+            None => {
+                let credential = Credential::PasswordHash(self.hash(node).await?);
+                (AuthRequest::UserAdd { name, credential }, "user root added")
+            }
+            Some(root) if root.credential == Credential::NoPassword => {
+                return Ok(Progress::Impossible);
+            }
+            Some(_) if !is_right => {
+                let password_hash = self.hash(node).await?;
+                let change = AuthRequest::UserChangePassword {
+                    name,
+                    password_hash,
+                };
+                (change, "password of root changed")
+            }
+            Some(root) if !root.roles.contains(&name) => {
+                let (user, role) = (name.clone(), name);
+                (
+                    AuthRequest::UserGrantRole { user, role },
+                    "role root granted",
+                )
+            }
+            Some(_) => (AuthRequest::Enable, "authentication enabled"),
+        };
+        let request = Valid::<AuthRequest>::check(request).map_err(|it| it.to_string())?;
+        let proposed = node.propose(&Author::Member, &Command::Auth(request)).await;
+        proposed.map_err(|it| it.to_string())?;
+        tracing::info!("--root-password-file: {done}");
+        Ok(Progress::Changed)
+    }
+
+    async fn is_that_of(&self, user: Option<&UserContent>, node: &Node) -> Result<bool, String> {
+        let Some(Credential::PasswordHash(hash)) = user.map(|it| &it.credential) else {
+            return Ok(false);
+        };
+        let compared = node.auth().passwords.is_right(self.0.clone(), hash.clone());
+        compared.await.map_err(|error| format!("{error:?}"))
+    }
+
+    async fn hash(&self, node: &Node) -> Result<String, String> {
+        let hashed = node.auth().passwords.hash(self.0.clone());
+        hashed.await.map_err(|error| format!("{error:?}"))
+    }
+}

@@ -1,0 +1,64 @@
+//! Members that move to other addresses, while their peer URLs still lead to the old ones.
+
+use std::time::Duration;
+
+use crate::harness::{Cluster, FAST, Member, eventually, run};
+
+const LIMIT: Duration = Duration::from_secs(30);
+
+/// Restarts a member on another address of the loopback interface, with the same port.
+fn move_to(member: &mut Member, ip: &str) {
+    member.kill();
+    let listen = format!("--listen-peer-urls=http://{ip}:{}", member.peer_port());
+    member.add_flags(&[&listen, &format!("--advertise-peer-address={ip}")]);
+    member.start();
+}
+
+async fn writes(member: &Member) {
+    let client = member.client().with_timeout(Duration::from_secs(1));
+    eventually("a put", LIMIT, async || client.put("a", "1").await.ok()).await;
+}
+
+#[test]
+fn members_find_each_other_at_their_announced_addresses() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        // The last one can reach the others only at the addresses that it has stored.
+        for (member, ip) in cluster
+            .members
+            .iter_mut()
+            .zip(["127.0.0.2", "127.0.0.3", "127.0.0.4"])
+        {
+            move_to(member, ip);
+            writes(member).await;
+        }
+        cluster.members.iter_mut().for_each(Member::kill);
+        cluster.members.iter_mut().for_each(Member::start);
+        for member in &cluster.members {
+            writes(member).await;
+        }
+    });
+}
+
+#[test]
+fn a_member_does_not_answer_in_place_of_others() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        cluster.members.iter_mut().for_each(Member::kill);
+        let urls: Vec<_> = cluster.members.iter().map(Member::peer_url).collect();
+        let member = &mut cluster.members[0];
+        member.add_flags(&[&format!("--listen-peer-urls={}", urls.join(","))]);
+        member.start();
+        member
+            .wait_for_log("a call for another member has arrived here")
+            .await;
+        // Without a leader, it serves clients after some seconds.
+        let status = eventually("a status", LIMIT, async || member.status().await).await;
+        assert_eq!(status.leader, 0);
+        let client = member.client().with_timeout(Duration::from_secs(1));
+        client
+            .put("a", "1")
+            .await
+            .expect_err("one member is no majority");
+    });
+}
