@@ -76,7 +76,7 @@ impl Admission {
             Step::Call(request) => return self.admit_call(request),
             Step::Watch(stream, request) => return self.admit_watch(stream, request),
             Step::Receive(stream) => self.receive(stream),
-            Step::Restart | Step::After(_) | Step::Differs => return false,
+            Step::Restart | Step::After(_) | Step::Differs | Step::DiffersFrom37 => return false,
         }
         true
     }

@@ -37,6 +37,11 @@ pub trait Executor {
     fn is_reference(&self) -> bool {
         false
     }
+
+    /// Whether it also has the version 3.7.
+    fn is_etcd_3_7(&self) -> bool {
+        false
+    }
 }
 
 /// Server flags.

@@ -44,6 +44,8 @@ pub enum Step {
     After(Duration),
     /// The next answer differs from etcd's.
     Differs,
+    /// It differs from that of etcd 3.7 only.
+    DiffersFrom37,
     /// A call.
     Call(Request),
     /// A request on a watch stream.
@@ -118,7 +120,7 @@ fn steps(first: Line<'_>, under: &[Line<'_>], scenario: &mut Scenario) -> Result
 
 fn step(mut words: Words<'_>) -> Parsed<Step> {
     let step = match words.peek() {
-        "as" | "restart" | "after" | "differs" => directive(&mut words)?,
+        "as" | "restart" | "after" | "differs" | "differs-3.7" => directive(&mut words)?,
         "watch" => command::watch(&mut words)?,
         _ => Step::Call(command::call(&mut words)?),
     };
@@ -133,10 +135,13 @@ fn directive(words: &mut Words<'_>) -> Parsed<Step> {
             name => Step::As(Some(name.to_owned())),
         },
         "after" => Step::After(duration(words.word("after TIME")?)?),
-        "differs" => {
+        word @ ("differs" | "differs-3.7") => {
             words.word("differs WHY")?;
             words.rest();
-            Step::Differs
+            match word {
+                "differs" => Step::Differs,
+                _ => Step::DiffersFrom37,
+            }
         }
         _ => Step::Restart,
     })

@@ -65,6 +65,7 @@ impl<E: Executor> Run<E> {
                 }
                 Step::After(time) => self.executor.wait(*time),
                 Step::Differs => self.differs = true,
+                Step::DiffersFrom37 => self.differs = self.executor.is_etcd_3_7(),
                 Step::Call(request) => {
                     match self.executor.call(self.user.as_deref(), request.clone()) {
                         Ok(ok) => answer = Some(ok.to_string()),

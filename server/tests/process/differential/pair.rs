@@ -58,7 +58,7 @@ pub(super) async fn compare(
                 let user = user.as_deref();
                 let (quorate, etcd) =
                     tokio::join!(run(&mut quorate, user, &step), run(&mut etcd, user, &step));
-                if quorate != etcd {
+                if quorate != etcd && !(peers.is_3_7 && is_known_of_3_7(command, &quorate, &etcd)) {
                     return Err(Difference {
                         at,
                         command: command.clone(),
@@ -69,6 +69,26 @@ pub(super) async fn compare(
         }
     }
     Ok(())
+}
+
+/// Whether two answers differ only as "From etcd 3.7" in `docs/differences.md` says.
+fn is_known_of_3_7(command: &Block, quorate: &str, etcd: &str) -> bool {
+    const NO_VALUE: &str = "value: b\"\", lease: ";
+    let without_leases = |answer: &str| {
+        let mut parts = answer.split(NO_VALUE);
+        let first = parts.next().unwrap_or_default().to_owned();
+        let is_number = |it: char| it.is_ascii_digit() || it == '-';
+        parts.fold(first, |all, part| {
+            all + NO_VALUE + part.trim_start_matches(is_number)
+        })
+    };
+    let of_puts = ["key not found", "requested lease not found"];
+    let of_reads = ["is a future revision", "has been compacted"];
+    let has_several_faults = command.text.starts_with("txn")
+        && of_puts.iter().any(|it| quorate.ends_with(it))
+        && of_puts.iter().chain(&of_reads).any(|it| etcd.ends_with(it));
+    has_several_faults
+        || command.text.contains("keys_only") && without_leases(quorate) == without_leases(etcd)
 }
 
 /// Returns the streams that must be read before this step, because etcd's result would depend on

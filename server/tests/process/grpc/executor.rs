@@ -19,6 +19,7 @@ use crate::harness::{Client, runtime};
 pub(crate) struct Session {
     server: Server,
     is_etcd: bool,
+    is_etcd_3_7: bool,
     tokens: BTreeMap<String, String>,
     streams: BTreeMap<String, Stream>,
     /// The highest revision in any response so far.
@@ -36,6 +37,7 @@ impl Session {
         Self {
             server: Server::start(program, directory, settings, flags).await,
             is_etcd: matches!(program, Program::Etcd(_)),
+            is_etcd_3_7: matches!(program, Program::Etcd(peers) if peers.is_3_7),
             tokens: BTreeMap::new(),
             streams: BTreeMap::new(),
             revision: 1,
@@ -133,5 +135,9 @@ impl Executor for GrpcExecutor {
 
     fn is_reference(&self) -> bool {
         self.session.is_etcd
+    }
+
+    fn is_etcd_3_7(&self) -> bool {
+        self.session.is_etcd_3_7
     }
 }

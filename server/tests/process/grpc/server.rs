@@ -62,8 +62,8 @@ impl Program {
         if settings.progress_notify_interval != default.progress_notify_interval {
             let interval = settings.progress_notify_interval.as_millis();
             let prefix = match self {
-                Self::Quorate => "",
-                Self::Etcd(_) => "experimental-",
+                Self::Etcd(peers) if !peers.is_3_7 => "experimental-",
+                _ => "",
             };
             flags.push(format!(
                 "--{prefix}watch-progress-notify-interval={interval}ms"

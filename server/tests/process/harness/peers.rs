@@ -1,6 +1,6 @@
 //! Finds the binaries of etcd.
 
-use std::{env, iter, path::PathBuf, sync::OnceLock};
+use std::{env, iter, path::PathBuf, process::Command, sync::OnceLock};
 
 use super::{QUORATE, provide};
 
@@ -12,6 +12,8 @@ const OTHER_ETCD: &str = "QUORATE_ETCD";
 pub(crate) struct Peers {
     pub(crate) etcd: PathBuf,
     pub(crate) etcdctl: PathBuf,
+    /// Whether their version is 3.7, and not that of the reference.
+    pub(crate) is_3_7: bool,
 }
 
 /// The binaries in [`OTHER_ETCD`], or those that `ci/lib/peers` finds or downloads. If there are none, prints that
@@ -40,7 +42,14 @@ fn find() -> Option<Peers> {
         Some(other) => PathBuf::from(other),
         None => PathBuf::from(provide("peers", &[])?),
     };
+    let version = Command::new(directory.join("etcd"))
+        .arg("--version")
+        .output();
     Some(Peers {
+        is_3_7: version
+            .expect("etcd starts")
+            .stdout
+            .starts_with(b"etcd Version: 3.7."),
         etcd: directory.join("etcd"),
         etcdctl: directory.join("etcdctl"),
     })
