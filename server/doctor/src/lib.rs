@@ -6,7 +6,7 @@ mod tests;
 pub mod units;
 
 use futures_util::future::join_all;
-use quorate_proto::insight::{Member, OverviewResponse, ReportResponse};
+use quorate_proto::insight::{Details, Member, OverviewResponse, ReportResponse};
 
 /// The report of a member, or why there is none.
 pub type Answer = Result<ReportResponse, NoReport>;
@@ -55,6 +55,14 @@ pub async fn examine<F: Future<Output = Answer>>(
     members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
     let findings = checks::findings(&members, compares_hashes);
     OverviewResponse { members, findings }
+}
+
+/// Returns the version of Quorate that a member runs, and the commit if it knows that.
+pub fn release(details: &Details) -> String {
+    match details.commit.as_str() {
+        "" => details.version.clone(),
+        commit => format!("{} ({commit})", details.version),
+    }
 }
 
 fn revision(report: &ReportResponse) -> i64 {

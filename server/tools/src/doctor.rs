@@ -8,7 +8,7 @@ use quorate_config::{
 };
 use quorate_doctor::units::{bytes, counted};
 use quorate_net::GRPC_REFUSED;
-use quorate_proto::insight::{Finding, Member, OverviewResponse, finding::Severity};
+use quorate_proto::insight::{Details, Finding, Member, OverviewResponse, finding::Severity};
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 
@@ -100,7 +100,7 @@ fn not_examined(status: &Status) -> Finding {
 fn print(overview: &OverviewResponse) {
     if !overview.members.is_empty() {
         table(
-            ["MEMBER", "ID", "ROLE", "REVISION", "LAG", "SIZE"],
+            ["MEMBER", "ID", "ROLE", "REVISION", "LAG", "SIZE", "VERSION"],
             overview.members.iter().map(row),
         );
         say("");
@@ -145,7 +145,11 @@ fn revision(member: &Member) -> Option<i64> {
     Some(member.report.as_ref()?.header?.revision)
 }
 
-fn row(member: &Member) -> [String; 6] {
+fn details(member: &Member) -> Option<&Details> {
+    member.report.as_ref()?.details.as_ref()
+}
+
+fn row(member: &Member) -> [String; 7] {
     let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let report = member.report.as_ref();
     [
@@ -155,6 +159,7 @@ fn row(member: &Member) -> [String; 6] {
         known(revision(member).map(|it| it.to_string())),
         known(report.map(|_| member.lag.to_string())),
         known(report.map(|it| bytes(it.size_bytes))),
+        known(details(member).map(|it| escape(quorate_doctor::release(it).as_bytes()))),
     ]
 }
 
@@ -168,6 +173,8 @@ fn to_json(overview: &OverviewResponse, is_ok: bool) -> Value {
             "revision": revision(member),
             "lag": report.map(|_| member.lag),
             "size_bytes": report.map(|it| it.size_bytes),
+            "version": details(member).map(|it| &it.version),
+            "commit": details(member).map(|it| &it.commit).filter(|it| !it.is_empty()),
         })
     });
     let findings = overview.findings.iter().map(|finding| {

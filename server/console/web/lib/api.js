@@ -187,6 +187,7 @@ export const activity = (prefix, limit) =>
 
 const details = message({
   version: text,
+  commit: text,
   now_s: number,
   uptime_s: number,
   keys: number,

@@ -147,7 +147,9 @@ function memberTable(members) {
       [h("strong", {}, nameText(member.name || "not started")), h("div", { class: "quiet key" }, hexId(member.ID))],
       role(member),
       quiet(nameText(member.client_urls.join(", "))),
-      details ? `Quorate ${details.version}` : (report?.version ?? "–"),
+      details
+        ? [`Quorate ${details.version}`, h("div", { class: "quiet key" }, details.commit)]
+        : (report?.version ?? "–"),
       report ? number(report.header.revision) : "–",
       report ? number(member.lag) : "–",
       report ? size(report.size_bytes) : "–",

@@ -133,7 +133,8 @@ fn versions(cluster: &Cluster<'_>) -> Option<Finding> {
                 name,
                 format!(
                     "Quorate {} with cluster version {}",
-                    it.version, it.cluster_version
+                    crate::release(it),
+                    it.cluster_version
                 ),
             ),
             None => (name, format!("a release with the API {}", report.version)),
