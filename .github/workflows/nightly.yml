@@ -14,15 +14,20 @@ env:
 jobs:
   all-tests:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # for the earlier releases
       - uses: mamba-org/setup-micromamba@v2
+      - uses: helm/kind-action@v1
+        with:
+          cluster_name: kind
       - run: ci/setup --all
       # Only root can mount the file systems that the tests fill.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/test --all --strict
+        env:
+          QUORATE_KUBE_CONTEXT: kind-kind
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -1,0 +1,1 @@
+"""Tests of the packages in containers, and of the Helm chart on Kubernetes."""

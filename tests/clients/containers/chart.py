@@ -1,0 +1,116 @@
+"""The procedures of docs/helm.md."""
+
+import json
+import re
+
+from .cluster import Kubernetes, Members, namespace
+from .tools import expect, refused, run, until
+
+NAME = "store-quorate"
+CA = "--cacert=/etc/quorate/tls/ca.crt"
+
+# How long DNS may give the old address of a pod. A rolling restart of etcd waits for that once.
+DNS_SECONDS = 30
+
+
+def values(kubernetes: Kubernetes) -> None:
+    """Needs no cluster."""
+
+    def render(*values: str) -> str:
+        return run(kubernetes.helm, "template", kubernetes.chart, *(f"--set={value}" for value in values))
+
+    def kinds(*values: str) -> set[str]:
+        return set(re.findall(r"^kind: (\w+)$", render(*values), flags=re.MULTILINE))
+
+    run(kubernetes.helm, "lint", "--strict", kubernetes.chart)
+    usual = {"ConfigMap", "PodDisruptionBudget", "Service", "StatefulSet"}
+    expect(kinds() == usual | {"Secret"}, "the peers have no certificates")
+    expect(kinds("peerTls.enabled=false") == usual | {"NetworkPolicy"}, "nothing protects the peer port")
+    expect("ServiceMonitor" in kinds("serviceMonitor.enabled=true"), "there is no ServiceMonitor")
+    refused(lambda: render("replicaCount=5"), "replicaCount")
+    refused(lambda: render("tls.clientCertAuth=true"), "needs tls.enabled")
+    refused(lambda: render("backup.to=/var/backups"), "no location of backups")
+    refused(lambda: render("recovery.member=3"), "below replicas")
+    refused(lambda: render("dns.enabled=true", "auth.secret=s"), "set dns.user")
+
+
+def life(kubernetes: Kubernetes) -> None:
+    """A cluster with the default values is restarted, repaired, grown and shrunk."""
+    with namespace(kubernetes, "life") as space:
+        members = Members(space, NAME)
+        members.upgrade()
+        members.wait(3)
+        first = members.ids()
+        with members.writing("helm upgrade"):
+            members.upgrade("founding=false", "extraArgs={--auto-compaction-retention=1h}")
+            members.wait(3)
+        with members.writing("rolling restart"):
+            took = members.restart()
+        expect(took < DNS_SECONDS, "the restart has waited for DNS")
+        expect(members.ids() == first, "a restart has changed the members")
+
+        with members.writing("lost volume"):
+            members.delete_claims(1)
+            members.delete_pods(1)
+            members.wait(3)
+        changed = {name for name, _ in members.ids().items() ^ first.items()}
+        expect(changed == {members.pod(1)}, f"these members have new IDs: {changed}")
+
+        with members.writing("five members"):
+            members.upgrade("replicas=5")
+            members.wait(5)
+        members.has_all_writes(3, 4)
+        refused(lambda: members.upgrade("peerTls.enabled=false"), "set peerTls.enabled=true")
+        refused(lambda: members.upgrade("replicas=3"), "etcdctl member remove")
+        with members.writing("three members"):
+            for member_id in [members.ids()[members.pod(number)] for number in (4, 3)]:
+                until(lambda it=member_id: members.inside(0, "member", "remove", f"{it:x}"), "no member is removed")
+            members.upgrade("replicas=3", "shrinkTo=3")
+            members.wait(3)
+            members.delete_claims(3, 4)
+        expect(len(members.ids()) == 3, "the cluster has not shrunk")
+
+
+def losses(kubernetes: Kubernetes) -> None:
+    """A cluster with TLS, users, backups and DNS loses two volumes, and then all."""
+    with namespace(kubernetes, "losses") as space:
+        space.create("Secret", "root", stringData={"root-password": "secret"})
+        claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        space.create("PersistentVolumeClaim", "backups", spec=claim)
+        members = Members(space, NAME, (CA, "--user=root:secret"))
+        backups = ["backup.claim=backups", "backup.to=/backups/first", "backup.interval=1s"]
+        members.upgrade("tls.enabled=true", "auth.secret=root", "dns.enabled=true", "dns.user=root", *backups)
+        members.wait(3)
+        members.upgrade("founding=false")
+        anonymous = Members(space, NAME, (CA,))
+        refused(lambda: anonymous.inside(0, "put", "a", "1"), "user name is empty")
+        members.waits_for(0, "8053")
+        other = f"--endpoints=https://{members.pod(1)}.{NAME}-headless.{space.name}.svc.cluster.local:2379"
+        until(lambda: members.inside(0, other, "get", "a", "--write-out=json"), "the certificate lacks the name of a pod")
+
+        with members.writing("two lost volumes"):
+            members.delete_claims(0, 1)
+            members.delete_pods(0, 1)
+            members.waits_for(0, "has no leader")
+            members.upgrade("recovery.member=2")
+            members.delete_pods(2)
+            members.wait(1)
+            refused(lambda: members.upgrade("recovery.member=null"), "kubectl delete pvc")
+            members.delete_claims(0, 1)
+            members.upgrade("recovery.member=null")
+            members.wait(3)
+
+        revision = json.loads(members.inside(0, "get", "a", "--write-out=json"))["header"]["revision"]
+        listing = ["exec", members.pod(0), "--", "quorate", "backup", "list", "/backups/first"]
+        until(lambda: re.search(rf"\b{revision}\b", space.kubectl(*listing)), "no backup has the last write")
+        members.delete_claims(0, 1, 2)
+        members.delete_pods(0, 1, 2)
+        members.waits_for(0, "all members are empty")
+        members.upgrade("recovery.member=0", "recovery.restoreFrom=/backups/first", "backup.to=/backups/second")
+        members.delete_pods(0)
+        members.wait(1)
+        members.delete_claims(1, 2)
+        members.upgrade("recovery.member=null", "recovery.restoreFrom=")
+        members.wait(3)
+        members.has_all_writes(0, 1, 2)
+        print("  all volumes lost: no founding, and the backup has every write", flush=True)

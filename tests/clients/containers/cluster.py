@@ -1,0 +1,192 @@
+"""A namespace of a Kubernetes cluster, the members in it, and a client that writes to them."""
+
+import json
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from itertools import cycle, pairwise
+from pathlib import Path
+
+from .tools import Failure, expect, run, until
+
+# The namespaces that the tests create and delete have this prefix.
+PREFIX = "quorate-test-"
+
+# How many volumes a case may use on the private node, which has no provisioner.
+VOLUMES = 16
+
+
+@dataclass
+class Kubernetes:
+    """What the cases need."""
+
+    kubectl: Path
+    helm: Path
+    context: str
+    chart: Path
+    # The images with Quorate and with etcd.
+    quorate: str
+    etcd: str
+    # The directory of the private node; `None` in another cluster.
+    node: Path | None
+
+
+class Namespace:
+    """Runs kubectl and helm in a namespace."""
+
+    def __init__(self, kubernetes: Kubernetes, name: str):
+        self.kubernetes, self.name = kubernetes, PREFIX + name
+
+    def kubectl(self, *arguments: object, text: str = "") -> str:
+        own = self.kubernetes
+        return run(own.kubectl, f"--context={own.context}", f"--namespace={self.name}", *arguments, text=text)
+
+    def helm(self, *arguments: object) -> str:
+        own = self.kubernetes
+        return run(own.helm, f"--kube-context={own.context}", f"--namespace={self.name}", *arguments)
+
+    def create(self, kind: str, name: str, **fields: object) -> None:
+        created = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
+        self.kubectl("create", "--filename=-", text=json.dumps(created))
+
+    def get(self, what: str) -> dict:
+        return json.loads(self.kubectl("get", what, "--output=json"))
+
+    def add_volumes(self, directory: Path) -> None:
+        on_node = {"key": "kubernetes.io/hostname", "operator": "Exists"}
+        for name in (f"{self.name}-{number}" for number in range(VOLUMES)):
+            (directory / name).mkdir()
+            volume = {
+                "capacity": {"storage": "8Gi"},
+                "accessModes": ["ReadWriteOnce"],
+                "local": {"path": str(directory / name)},
+                "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [on_node]}]}},
+            }
+            self.create("PersistentVolume", name, spec=volume)
+
+
+@contextmanager
+def namespace(kubernetes: Kubernetes, name: str) -> Iterator[Namespace]:
+    """Prints the pods and their logs after a failure."""
+    space = Namespace(kubernetes, name)
+    space.create("Namespace", space.name)
+    try:
+        if kubernetes.node:
+            space.add_volumes(kubernetes.node)
+        yield space
+    except Failure:
+        print(space.kubectl("get", "pods,pvc", "--output=wide"))
+        print(space.kubectl("logs", "-l=app.kubernetes.io/component=etcd", "--prefix", "--tail=15", "--ignore-errors"))
+        raise
+    finally:
+        space.kubectl("delete", "namespace", space.name, "--wait=false")
+
+
+class Members:
+    """The StatefulSet of a release."""
+
+    def __init__(self, space: Namespace, name: str, flags: tuple[str, ...] = ()):
+        self.space, self.name, self.flags = space, name, flags
+        self.acknowledged: dict[str, float] = {}
+
+    def upgrade(self, *values: str) -> None:
+        """Installs Quorate's chart, or changes values."""
+        own = self.space.kubernetes
+        image = f"image.repository={own.quorate.split(':')[0]}"
+        sets = (f"--set={value}" for value in (image, "resources.requests.cpu=10m", *values))
+        others = "--reset-then-reuse-values" if self.is_ours() else "--reset-values"
+        self.space.helm("upgrade", "--install", others, "store", own.chart, *sets)
+
+    def is_ours(self) -> bool:
+        return any(it["chart"].startswith("quorate-") for it in json.loads(self.space.helm("list", "--output=json")))
+
+    def pod(self, number: int) -> str:
+        return f"{self.name}-{number}"
+
+    def inside(self, number: int, *arguments: object) -> str:
+        """Runs etcdctl in the pod of a member."""
+        return self.space.kubectl("exec", self.pod(number), "--container=etcd", "--", "etcdctl", *self.flags, *arguments)
+
+    def ids(self, number: int = 0) -> dict[str, int]:
+        members = json.loads(self.inside(number, "member", "list", "--write-out=json"))["members"]
+        return {member.get("name", ""): member["ID"] for member in members}
+
+    def wait(self, count: int) -> None:
+        """Waits until this many pods are up to date and ready."""
+
+        def is_ready() -> bool:
+            found = self.space.kubectl("get", "statefulsets,pods", "-l=app.kubernetes.io/component=etcd", "--output=json")
+            members, *pods = json.loads(found)["items"]
+            status = members["status"]
+            is_current = status.get("observedGeneration") == members["metadata"]["generation"]
+            return is_current and len(pods) == count and all(serves(pod, status["updateRevision"]) for pod in pods)
+
+        until(is_ready, f"{self.name} does not have {count} ready pods")
+
+    def waits_for(self, number: int, reason: str) -> None:
+        """Waits until a member says why it is not ready."""
+        until(lambda: reason in self.space.kubectl("logs", self.pod(number)), f"{self.pod(number)} does not say {reason!r}")
+
+    def delete_pods(self, *numbers: int) -> None:
+        self.space.kubectl("delete", "pod", *map(self.pod, numbers))
+
+    def delete_claims(self, *numbers: int) -> None:
+        """A claim goes when no pod uses it."""
+        self.space.kubectl("delete", "pvc", "--wait=false", *(f"data-{self.pod(number)}" for number in numbers))
+
+    def restart(self) -> float:
+        """Returns the duration of a rolling restart."""
+        begin = time.monotonic()
+        self.space.kubectl("rollout", "restart", f"statefulset/{self.name}")
+        self.wait(3)
+        return time.monotonic() - begin
+
+    def has_all_writes(self, *numbers: int) -> None:
+        for number in numbers:
+            keys = self.inside(number, "get", "--prefix", "--keys-only", "load/").split()
+            lost = self.acknowledged.keys() - set(keys)
+            expect(not lost, f"{self.pod(number)} lacks {len(lost)} acknowledged writes")
+
+    @contextmanager
+    def writing(self, what: str) -> Iterator[None]:
+        """Writes before, during and after a procedure, and checks that the first three members have every key."""
+        is_over, first = threading.Event(), len(self.acknowledged)
+
+        def write() -> None:
+            # It uses the pods in turn, as a Service would, and does not depend on DNS.
+            numbers = cycle(range(3))
+            while not is_over.wait(0.3):
+                key = f"load/{time.monotonic_ns()}"
+                try:
+                    self.inside(next(numbers), "put", key, "x", "--dial-timeout=1s", "--command-timeout=1s")
+                except Failure:
+                    continue
+                self.acknowledged[key] = time.monotonic()
+
+        def goes_on() -> None:
+            count = len(self.acknowledged)
+            until(lambda: len(self.acknowledged) > count, "no write is acknowledged")
+
+        writer = threading.Thread(target=write)
+        writer.start()
+        try:
+            goes_on()
+            begin = time.monotonic()
+            yield
+            took = time.monotonic() - begin
+            goes_on()
+        finally:
+            is_over.set()
+            writer.join()
+        self.has_all_writes(0, 1, 2)
+        times = list(self.acknowledged.values())[first:]
+        pause = max(after - before for before, after in pairwise(times))
+        print(f"  {what}: {took:.0f} s, {len(times)} writes kept, longest pause {pause:.0f} s", flush=True)
+
+
+def serves(pod: dict, revision: str) -> bool:
+    is_ready = any(it["type"] == "Ready" and it["status"] == "True" for it in pod["status"].get("conditions", []))
+    metadata = pod["metadata"]
+    return is_ready and metadata["labels"]["controller-revision-hash"] == revision and "deletionTimestamp" not in metadata

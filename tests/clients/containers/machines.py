@@ -1,0 +1,75 @@
+"""Follows docs/install.md: the image in a container, and the other packages under systemd."""
+
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from .tools import Podman, expect, run, until
+
+MANUAL = Path(__file__).resolve().parents[3] / "docs/install.md"
+
+
+def image(podman: Podman, name: str) -> None:
+    command = ["etcd", "--listen-client-urls=http://0.0.0.0:2379", "--advertise-client-urls=http://localhost:2379"]
+    with podman.container("--volume=quorate:/var/lib/etcd", name, *command) as first:
+        until(lambda: podman("exec", first, "etcdctl", "put", "greeting", "hello"), "no put succeeds")
+    with podman.container("--volume=quorate:/var/lib/etcd", name, *command) as second:
+        until(lambda: "hello" in podman("exec", second, "etcdctl", "get", "greeting"), "the key is missing")
+        podman("exec", second, "etcdctl", "snapshot", "save", "/tmp/snapshot.db")
+        podman("exec", second, "etcdutl", "snapshot", "status", "/tmp/snapshot.db")
+        version = podman("exec", second, "etcd", "--version").split()[2]
+        expect(name.split(":")[1].startswith(f"{version}-"), f"the tag of {name} does not begin with {version}")
+
+
+def steps(heading: str) -> list[str]:
+    """Returns the blocks of commands in a section of the manual."""
+    section = MANUAL.read_text().split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    return re.findall(r"```sh\n(.*?)```", section, flags=re.DOTALL)
+
+
+@contextmanager
+def machine(podman: Podman, root: Path, packages: Path, directory: Path) -> Iterator[Callable[[str], str]]:
+    """Boots a copy of a Debian system. Returns a shell in a directory with the packages."""
+    run("cp", "--archive", root, directory)
+    run("cp", *packages.glob("*.deb"), *packages.glob("*.tar.gz"), directory / "srv")
+    (directory / "etc/apt/apt.conf.d/90tests").write_text("APT::Get::Assume-Yes true;\nAPT::Install-Recommends false;\n")
+    # Without this capability, systemd would silently run the unit without its sandbox.
+    boot = ["--systemd=always", "--cap-add=SYS_ADMIN", "--rootfs", directory, "/usr/lib/systemd/systemd"]
+    with podman.container(*boot) as name:
+
+        def shell(script: str) -> str:
+            return podman("exec", "--workdir=/srv", "--env=SYSTEMD_PAGER=", name, "bash", "-e", "-c", script)
+
+        until(lambda: shell("systemctl is-active multi-user.target"), "systemd does not start")
+        yield shell
+
+
+def has_greeting(shell: Callable[[str], str], program: str) -> None:
+    until(lambda: "hello" in shell("etcdctl get greeting"), f"{program} does not serve the key")
+    running = shell("cat /proc/$(systemctl show --property=MainPID --value etcd quorate | grep '[1-9]' | head -1)/cmdline")
+    expect(running.split("\0")[0] == program, f"{running!r} runs in place of {program}")
+
+
+def debian_package(podman: Podman, root: Path, packages: Path, directory: Path) -> None:
+    with machine(podman, root, packages, directory) as shell:
+        shell(steps("Debian package")[0])
+        shell("systemctl reload quorate; echo ETCD_LOG_LEVEL=warn >>/etc/default/quorate; systemctl restart quorate")
+        has_greeting(shell, "/usr/bin/quorate")
+        shell("apt remove quorate; test -d /var/lib/quorate/default; apt purge quorate; test ! -e /var/lib/quorate")
+
+        shell("apt install etcd-server; etcdctl put greeting hello")
+        there, back = steps("Replacing etcd's Debian package")
+        shell(there)
+        has_greeting(shell, "/usr/bin/quorate")
+        shell("etcdctl put later 1")
+        shell(back)
+        has_greeting(shell, "/usr/bin/etcd")
+        expect("1" in shell("etcdctl get later"), "etcd lacks what was written to Quorate")
+
+
+def archive(podman: Podman, root: Path, packages: Path, directory: Path) -> None:
+    with machine(podman, root, packages, directory) as shell:
+        shell(steps("Archive")[0])
+        shell("etcdctl put greeting hello; systemctl restart quorate")
+        has_greeting(shell, "/usr/local/bin/quorate")
