@@ -2,7 +2,8 @@
 //!
 //! It asks all other members in its flags for their [`Status`], in rounds. If one of them has a cluster, it
 //! joins that. It founds one only if *all* of them answer that they are empty, because a silent one may have
-//! the only copy of the data. So it creates a second cluster only if all directories were lost.
+//! the only copy of the data. So it creates a second cluster only if all listed members have lost
+//! their directories.
 //!
 //! Either way, it then goes on with its [application](crate::application), which is what keeps it from
 //! voting twice.
@@ -68,6 +69,9 @@ pub enum Waiting {
     /// A peer is restored or takes over etcd, and has no cluster yet.
     #[error("{0} has restored data or that of etcd; start a majority of the members that have it")]
     HasData(String),
+    /// A peer belongs to a cluster, but does not know its members yet.
+    #[error("{0} has data, or is about to get it, and is still starting")]
+    Starting(String),
     /// A founder has recorded another directory of this member.
     #[error(
         "{0} has begun to found a cluster with another data directory of this member; start the other \
@@ -137,7 +141,7 @@ impl Newcomer {
         let entry = status
             .members()
             .and_then(|it| it.get(status.member_id.get()));
-        let is_meant = entry.is_none_or(|it| shares_url(it, &peer.peer_urls));
+        let is_meant = entry.is_some_and(|it| shares_url(it, &peer.peer_urls));
         match status.origin_state {
             OriginState::Undecided(InitialData::Empty) if is_founder => Has::Nothing(status),
             OriginState::Undecided(InitialData::Empty) => Has::Obstacle(Waiting::Other(name())),
@@ -147,12 +151,13 @@ impl Newcomer {
                 Has::Nothing(status)
             }
             _ if is_meant => Has::Cluster(status),
+            _ if entry.is_none() => Has::Obstacle(Waiting::Starting(name())),
             _ => Has::Obstacle(Waiting::Other(name())),
         }
     }
 
     /// Finds the place of this member among the `members` of a running cluster. One with its name or
-    /// one of its URLs is replaced, unless that has had no other directory.
+    /// one of its URLs is replaced if it had another directory or other URLs.
     pub fn place<'a>(&self, members: &'a Members, replies: &[Reply<'_>]) -> joining::Step<'a> {
         let own = &self.own;
         let with_url = members.iter().find(|it| shares_url(it, &own.peer_urls));

@@ -12,7 +12,6 @@ use quorate_admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN};
 use quorate_core::{Version, kv::LeaseId, probe};
 use quorate_founding::{InitialData, OriginState, lineage::Relation};
 use quorate_ids::{ClusterId, MemberId};
-use quorate_net::MISDIRECTED_KEY;
 use quorate_node::PeerCalls;
 use quorate_proto::{
     insight::{ReportRequest, ReportResponse},
@@ -24,7 +23,7 @@ use quorate_replication::{
     values,
 };
 use quorate_runtime::clock::{self, Instant};
-use tonic::{Request, Response, Status, Streaming, metadata::MetadataValue};
+use tonic::{Request, Response, Status, Streaming};
 
 use crate::stage::Stage;
 
@@ -105,14 +104,16 @@ impl PeerService {
     /// Checks that the caller of a request has the same lineage, and means this member.
     fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let claim = Claim::of(request.metadata());
-        match self.relation(claim)? {
-            Relation::Same => self.check_callee(claim),
-            _ => Err(Status::failed_precondition("the caller has no origin yet")),
-        }
+        let refusal = match self.relation(claim) {
+            Ok(Relation::Same) => return self.check_callee(claim),
+            Ok(_) => Status::failed_precondition("the caller has no origin yet"),
+            Err(refusal) => refusal,
+        };
+        Err(claim.refuse(self.admission.member_id(), refusal))
     }
 
-    /// Like [`Self::check`], for a caller that may have no origin yet. It may also know only the member that
-    /// this one has replaced.
+    /// Like [`Self::check`], for a caller that may have no origin yet. It may also mean a removed member,
+    /// whose URL this one has got.
     fn check_starting<T>(&self, request: &Request<T>) -> Result<Relation, Status> {
         let claim = Claim::of(request.metadata());
         let relation = self.relation(claim)?;
@@ -125,18 +126,14 @@ impl PeerService {
     /// Refuses a call that is meant for another member: its caller would count this one twice. That happens
     /// when addresses move between members faster than DNS follows.
     fn check_callee(&self, claim: Claim) -> Result<(), Status> {
-        if claim
-            .callee_id
-            .is_none_or(|id| id == self.admission.member_id())
-        {
+        let own_id = self.admission.member_id();
+        if !claim.means_another_than(own_id) {
             return Ok(());
         }
         probe!(CallMisdirected);
         self.warn_of_mismatch(claim, CALLEE_MISMATCH);
-        let mut status = Status::unavailable("another member answers at this address");
-        let mark = MetadataValue::from_static("1");
-        status.metadata_mut().insert(MISDIRECTED_KEY, mark);
-        Err(status)
+        let refusal = Status::unavailable("another member answers at this address");
+        Err(claim.refuse(own_id, refusal))
     }
 
     fn is_removed(&self, id: Option<MemberId>) -> bool {

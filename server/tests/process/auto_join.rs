@@ -2,7 +2,7 @@
 
 use std::{fs, time::Duration};
 
-use crate::harness::{Cluster, FAST, Member, eventually, run};
+use crate::harness::{Cluster, FAST, Member, QUORATE, eventually, peers, run};
 
 /// Connections have to be stable for 5 s before members can be changed.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -86,6 +86,9 @@ fn a_lost_directory_is_replaced_only_by_a_majority() {
             .map(|it| it.id)
             .collect();
         assert!(ids.len() == 3 && ids.contains(&id) && !ids.contains(&lost_id));
+        cluster.members[0]
+            .wait_for_log("has replaced the one")
+            .await;
         cluster.members[0].crash().await;
         assert_eq!(cluster.members[0].id().await, id);
     });
@@ -112,5 +115,19 @@ fn empty_members_found_no_cluster_beside_a_silent_one_or_if_it_is_forbidden() {
         for member in &cluster.members {
             waits(member, "all members are empty").await;
         }
+    });
+}
+
+#[test]
+fn a_wrong_directory_beside_etcd_is_named() {
+    let Some(peers) = peers() else { return };
+    run(async |directory| {
+        let mut cluster = Cluster::start_program(&peers.etcd, &directory, 3, FAST).await;
+        let member = &mut cluster.members[2];
+        lose_directory(member);
+        member.set_program(QUORATE.as_ref());
+        member.add_flags(&["--auto-join"]);
+        member.start();
+        waits(member, "it runs etcd; check --data-dir").await;
     });
 }

@@ -144,6 +144,10 @@ async fn describe(store: &dyn Store, backups: &[Backup], file: File) -> Result<S
 }
 
 async fn restore(command: &RestoreBackup) -> Result {
+    if command.once && data_dir::is_restored(&command.member).await? {
+        say("The directory comes from this restore already, and is not changed.");
+        return Ok(());
+    }
     let config = data_dir::configuration(&command.member)?;
     let (store, catalog) = open(&command.location).await?;
     let backups = catalog.select(&Selection {

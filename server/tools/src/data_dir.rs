@@ -9,13 +9,15 @@ use std::{
 };
 
 use quorate_config::{Config, cli::NewMemberFlags};
+use quorate_founding::InitialData;
 use quorate_member::{
     import::{EtcdPaths, fingerprint},
     server::RestoredMember,
 };
 use quorate_runtime::disk::{Disk as _, RealDisk};
 use quorate_storage::{
-    ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY, REPLACES_FILE,
+    Directory, ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY,
+    REPLACES_FILE,
 };
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
@@ -74,6 +76,21 @@ pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
         )
         .into()),
     }
+}
+
+/// Whether the data directory was created by a restore for this member, which may have run since.
+pub(super) async fn is_restored(member: &NewMemberFlags) -> Result<bool> {
+    let config = Config::from_flags(member.to_flags().iter().map(String::as_str))?;
+    let files = config.data_dir.join(MEMBER_DIRECTORY);
+    if !files.join(IDENTITY_FILE).is_file() {
+        return Ok(false);
+    }
+    let member_id = config.initial.cluster()?.member_id;
+    let identity = Directory::identity_of(Arc::new(RealDisk::open(&files)?)).await?;
+    Ok(identity.is_some_and(|it| {
+        it.owner.member_id == member_id
+            && matches!(it.origin_state().data(), Some(InitialData::Restored(_)))
+    }))
 }
 
 /// Writes the data of a member. After an error, no member can start with a part of it.

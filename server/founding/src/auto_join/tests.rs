@@ -68,7 +68,7 @@ fn status(id: u64, facts: &str) -> Status {
             .into_iter()
             .collect(),
         log: None,
-        members: raft.map(|_| members(0)),
+        members: raft.filter(|_| !has("stateless")).map(|_| members(0)),
         chosen: None,
         raft: raft.unwrap_or(RaftState::NotStarted),
     }
@@ -97,6 +97,7 @@ fn a_cluster_is_founded_only_if_all_answer_and_are_empty() {
     for (facts, expected) in [
         ("silent", Waiting::Silent(m3(), "refused".into())),
         ("restored", Waiting::HasData(m3())),
+        ("leaderless+stateless", Waiting::Starting(m3())),
         ("other-list", Waiting::Other(m3())),
         ("misdirected", Waiting::Other(m3())),
         ("misdirected+leads", Waiting::Other(m3())),

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use quorate_admission::{status_from_wire, with_jitter};
+use quorate_admission::{runs_etcd_with_data, status_from_wire, with_jitter};
 use quorate_config::{InitialCluster, InitialMember, cli::ClusterState};
 use quorate_core::probe;
 use quorate_founding::{
@@ -92,6 +92,9 @@ async fn ask(peer: &PeerClient, own_id: MemberId) -> Result<Status, String> {
     match clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {})).await {
         Ok(Ok(answer)) => status_from_wire(answer.into_inner(), own_id)
             .ok_or_else(|| "its status is malformed".to_owned()),
+        Ok(Err(_)) if !peer.is_down() && runs_etcd_with_data(peer).await.unwrap_or(false) => {
+            Err("it runs etcd; check --data-dir".to_owned())
+        }
         Ok(Err(status)) => Err(status.message().to_owned()),
         Err(clock::Elapsed) => Err("no answer in time".to_owned()),
     }

@@ -149,7 +149,16 @@ async fn enter(
         }
     };
     let refused = match change(&dialer, &found.members, &add).await {
-        Ok(changed) => return Ok(asked.joined(MemberId(id), changed.members)),
+        Ok(changed) => {
+            if let (MemberChange::Replace { removed, .. }, None) = (add, replaced) {
+                tracing::warn!(
+                    replaced_id = format!("{removed:x}"),
+                    "this member had no data, and has replaced the one with its name or URL, whose \
+                     directory cannot be used any more; if that was not lost, check --data-dir"
+                );
+            }
+            return Ok(asked.joined(MemberId(id), changed.members));
+        }
         Err(refused) => refused,
     };
     // An earlier attempt, whose answer was lost, may have succeeded.

@@ -4,6 +4,7 @@ use std::sync::{Arc, RwLock, RwLockReadGuard};
 
 use quorate_founding::{InitialData, OriginState};
 use quorate_ids::{ClusterId, MemberId};
+use quorate_net::MISDIRECTED_KEY;
 use tonic::{
     Request, Status,
     metadata::{Ascii, MetadataMap, MetadataValue},
@@ -70,6 +71,21 @@ impl Claim {
             origin_state: text(ORIGIN_KEY).and_then(|it| it.parse().ok()),
             callee_id: text(CALLEE_ID_KEY).and_then(id).map(MemberId),
         }
+    }
+
+    /// Whether the call is meant for another member than this one.
+    pub fn means_another_than(self, own_id: MemberId) -> bool {
+        self.callee_id.is_some_and(|id| id != own_id)
+    }
+
+    /// Returns the refusal of the member with this ID. If the call is meant for another one, it makes the
+    /// caller dial again; otherwise that would keep its connection to the wrong member.
+    pub fn refuse(self, own_id: MemberId, mut refusal: Status) -> Status {
+        if self.means_another_than(own_id) {
+            let mark = MetadataValue::from_static("1");
+            refusal.metadata_mut().insert(MISDIRECTED_KEY, mark);
+        }
+        refusal
     }
 }
 

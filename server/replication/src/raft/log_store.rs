@@ -244,7 +244,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
                     return Ok(None);
                 }
                 let entries = store.read(next, end, READ_BYTES_MAX).await?;
-                if entries.is_empty() {
+                if entries.first().is_none_or(|it| it.log_id.index != next) {
                     let missing = format!("the log lacks the committed entry {}", next + 1);
                     return Err(io::Error::other(missing));
                 }

@@ -114,6 +114,27 @@ impl Place {
             )
             .await;
         assert!(earlier.members[0].client().local("").await.expect("keys") == keys);
+        self.restores_once(earlier, member).await;
+    }
+
+    /// With `--once`, only the directory of the same restore is accepted, and stays as it is.
+    async fn restores_once(&self, mut restored: Cluster, other: &Member) {
+        let again = async |member: &Member, flag| {
+            self.execute(creating(&[QUORATE, "backup", "restore", flag], member))
+                .await
+        };
+        let member = &mut restored.members[0];
+        member.client().put("later", "1").await.expect("put");
+        member.kill();
+        for (member, flag) in [(&*member, "--bump-revision=0"), (other, "--once")] {
+            let refused = again(member, flag).await.expect_err("it has data");
+            assert!(refused.contains("not empty"), "{refused}");
+        }
+        again(member, "--once").await.expect("it is restored");
+        member.start();
+        member.serves().await;
+        let kept = async || member.client().local("later").await.ok()?.pop();
+        eventually("the later key is kept", LIMIT, kept).await;
     }
 }
 

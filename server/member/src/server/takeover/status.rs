@@ -51,8 +51,7 @@ pub(in crate::server) enum TakeoverStatus {
     },
 }
 
-/// The members that have reached the peer port. It also stands in for the service `Peer` until the member has
-/// an identity, so that the calls of a leader count. Clones share the list.
+/// The members that have reached the peer port. Clones share the list.
 #[derive(Clone, Default)]
 pub(in crate::server) struct Callers(Arc<Mutex<BTreeSet<(ClusterId, MemberId)>>>);
 
@@ -79,11 +78,19 @@ impl Callers {
     }
 }
 
-impl NamedService for Callers {
+/// Stands in for the service `Peer` until the member has an identity, so that the calls of a leader count.
+#[derive(Clone)]
+struct StandIn {
+    callers: Callers,
+    /// `None` until the member has read it from the data of etcd.
+    own_id: Option<MemberId>,
+}
+
+impl NamedService for StandIn {
     const NAME: &'static str = peer_server::SERVICE_NAME;
 }
 
-impl Service<http::Request<RequestBody>> for Callers {
+impl Service<http::Request<RequestBody>> for StandIn {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = BoxFuture<Self::Response, Infallible>;
@@ -93,23 +100,28 @@ impl Service<http::Request<RequestBody>> for Callers {
     }
 
     fn call(&mut self, request: http::Request<RequestBody>) -> Self::Future {
-        self.add(Claim::of(&MetadataMap::from_headers(
-            request.into_parts().0.headers,
-        )));
-        Box::pin(future::ready(Ok(
-            Status::unavailable(NOT_JOINED).into_http()
-        )))
+        let claim = Claim::of(&MetadataMap::from_headers(request.into_parts().0.headers));
+        self.callers.add(claim);
+        let refusal = Status::unavailable(NOT_JOINED);
+        let refusal = match self.own_id {
+            Some(own_id) => claim.refuse(own_id, refusal),
+            None => refusal,
+        };
+        Box::pin(future::ready(Ok(refusal.into_http())))
     }
 }
 
 impl TakeoverStatus {
     /// The services of the peer port.
     pub(in crate::server) fn services(self) -> GrpcServices {
+        let stand_in = |callers: &Callers, own_id| {
+            let callers = callers.clone();
+            GrpcServices::default().with(StandIn { callers, own_id })
+        };
         let services = match &self {
-            Self::Reading(callers) | Self::Read(callers, ..) => {
-                GrpcServices::default().with(callers.clone())
-            }
-            Self::Empty(..) => GrpcServices::default().with(Callers::default()),
+            Self::Empty(_, own_id) => stand_in(&Callers::default(), Some(*own_id)),
+            Self::Reading(callers) => stand_in(callers, None),
+            Self::Read(callers, owner, _) => stand_in(callers, Some(owner.member_id)),
             Self::Identified { .. } => GrpcServices::default(),
         };
         services.with(TakeoverServer::new(self))
