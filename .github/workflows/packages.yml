@@ -47,6 +47,10 @@ jobs:
         with:
           name: packages-${{ matrix.system }}
           path: target/packages
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/etcd/go.mod
+          cache-dependency-path: tests/etcd/go.sum
       - uses: mamba-org/setup-micromamba@v2
       - uses: helm/kind-action@v1
         with:
@@ -78,6 +82,11 @@ jobs:
           REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes packages/*/*.deb packages/*/*.tar.gz
+      - name: Attach the packages to a release
+        run: |
+          mkdir release
+          cp packages/*/*.deb packages/*/*.tar.gz packages/packages-ubuntu-24.04/*.tgz release
+          (cd release && sha256sum -- *) >SHA256SUMS
+          gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes release/* SHA256SUMS
         env:
           GH_TOKEN: ${{ github.token }}

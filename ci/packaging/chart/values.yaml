@@ -5,7 +5,8 @@ replicas: 3
 shrinkTo: 0
 
 # Whether members found an empty cluster if all volumes are empty. Set it to false after the installation.
-founding: true
+# By default, they do, unless an earlier upgrade has forbidden it.
+founding: null
 
 image:
   repository: quorate
@@ -13,7 +14,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# Kubernetes does not allow to change these later.
+# Kubernetes does not allow changing these later.
 storage:
   size: 8Gi
   className: "" # by default that of the cluster
@@ -28,6 +29,9 @@ tls:
   enabled: false
   secret: "" # as above
   clientCertAuth: false # needs a secret, whose CA signs the certificates of clients
+
+# Who may reach the port for clients, as `from` in a NetworkPolicy. By default everybody.
+clientsFrom: []
 
 # A Secret with the password of root. It turns authentication on.
 auth:

@@ -30,6 +30,7 @@ def values(kubernetes: Kubernetes) -> None:
     refused(lambda: render("replicaCount=5"), "replicaCount")
     refused(lambda: render("tls.clientCertAuth=true"), "needs tls.enabled")
     refused(lambda: render("backup.to=/var/backups"), "no location of backups")
+    refused(lambda: render("replicas=5", "shrinkTo=3"), "set shrinkTo=0")
     refused(lambda: render("recovery.member=3"), "below replicas")
     refused(lambda: render("dns.enabled=true", "auth.secret=s"), "set dns.user")
 
@@ -61,14 +62,25 @@ def life(kubernetes: Kubernetes) -> None:
             members.wait(5)
         members.has_all_writes(3, 4)
         refused(lambda: members.upgrade("peerTls.enabled=false"), "set peerTls.enabled=true")
+        refused(lambda: members.upgrade("clusterDomain=other"), "keep clusterDomain")
+        refused(lambda: members.upgrade("nameOverride=other"), "by an empty store-other")
         refused(lambda: members.upgrade("replicas=3"), "etcdctl member remove")
         with members.writing("three members"):
             for member_id in [members.ids()[members.pod(number)] for number in (4, 3)]:
                 until(lambda it=member_id: members.inside(0, "member", "remove", f"{it:x}"), "no member is removed")
             members.upgrade("replicas=3", "shrinkTo=3")
             members.wait(3)
-            members.delete_claims(3, 4)
         expect(len(members.ids()) == 3, "the cluster has not shrunk")
+        leftover = f"kubectl delete pvc data-{NAME}-3 data-{NAME}-4"
+        refused(lambda: members.upgrade("replicas=5", "shrinkTo=0"), leftover)
+
+        space.helm("uninstall", "store", "--wait", "--cascade=foreground")
+        refused(members.upgrade, leftover)
+        members.delete_claims(3, 4)
+        until(lambda: len(space.get("pvc")["items"]) == 3, "the claims are not deleted")
+        members.upgrade()
+        members.wait(3)
+        members.has_all_writes(0, 1, 2)
 
 
 def losses(kubernetes: Kubernetes) -> None:
@@ -82,6 +94,7 @@ def losses(kubernetes: Kubernetes) -> None:
         members.upgrade("tls.enabled=true", "auth.secret=root", "dns.enabled=true", "dns.user=root", *backups)
         members.wait(3)
         members.upgrade("founding=false")
+        members.upgrade("founding=null")  # As after an upgrade that forgets the values; founding stays forbidden.
         anonymous = Members(space, NAME, (CA,))
         refused(lambda: anonymous.inside(0, "put", "a", "1"), "user name is empty")
         members.waits_for(0, "8053")
@@ -92,8 +105,11 @@ def losses(kubernetes: Kubernetes) -> None:
             members.delete_claims(0, 1)
             members.delete_pods(0, 1)
             members.waits_for(0, "has no leader")
+            # With the wrong number, the way back must not cost the last volume.
+            members.upgrade("recovery.member=0")
+            members.upgrade("recovery.member=null")
             members.upgrade("recovery.member=2")
-            members.delete_pods(2)
+            space.kubectl("delete", "pod", members.pod(2), "--ignore-not-found")
             members.wait(1)
             refused(lambda: members.upgrade("recovery.member=null"), "kubectl delete pvc")
             members.delete_claims(0, 1)
@@ -107,6 +123,8 @@ def losses(kubernetes: Kubernetes) -> None:
         members.delete_pods(0, 1, 2)
         members.waits_for(0, "all members are empty")
         members.upgrade("recovery.member=0", "recovery.restoreFrom=/backups/first", "backup.to=/backups/second")
+        members.delete_pods(0)
+        members.wait(1)
         members.delete_pods(0)
         members.wait(1)
         members.delete_claims(1, 2)

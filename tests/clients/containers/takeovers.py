@@ -50,7 +50,7 @@ def stateful_set(kubernetes: Kubernetes) -> None:
 def bitnami(kubernetes: Kubernetes) -> None:
     with namespace(kubernetes, "bitnami") as space:
         members = install_etcd(space, "removeMemberOnContainerTermination=true")
-        values = ["bitnami=true", "founding=false", "peerTls.enabled=false"]
+        values = ["bitnami=true", "peerTls.enabled=false"]
         refused(lambda: members.upgrade(), "keep bitnami=true")
         refused(lambda: members.upgrade("bitnami=true"), "set peerTls.enabled=false")
         refused(lambda: members.upgrade(*values), "removeMemberOnContainerTermination=false")

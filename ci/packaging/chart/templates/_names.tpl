@@ -42,3 +42,15 @@ app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 {{- define "quorate.survivor" -}}
 {{ if not (kindIs "invalid" .Values.recovery.member) }}{{ int .Values.recovery.member }}{{ end }}
 {{- end }}
+
+{{/* The value of --initial-cluster-state: "new" allows a founding. */}}
+{{- define "quorate.state" -}}
+{{- $running := lookup "v1" "ConfigMap" .Release.Namespace (print (include "quorate.fullname" .) "-members") -}}
+{{- if include "quorate.survivor" . -}}
+existing
+{{- else if kindIs "bool" .Values.founding -}}
+{{ ternary "new" "existing" .Values.founding }}
+{{- else -}}
+{{ dig "data" "ETCD_INITIAL_CLUSTER_STATE" (ternary "existing" "new" .Values.bitnami) $running }}
+{{- end }}
+{{- end }}

@@ -11,4 +11,4 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
 data:
   ETCD_INITIAL_CLUSTER: {{ join "," $members | quote }}
-  ETCD_INITIAL_CLUSTER_STATE: {{ ternary "new" "existing" (and .Values.founding (not (include "quorate.survivor" .))) }}
+  ETCD_INITIAL_CLUSTER_STATE: {{ include "quorate.state" . }}

@@ -8,9 +8,9 @@ spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
-{{- if not .Values.peerTls.enabled }}
+{{- if or .Values.clientsFrom (not .Values.peerTls.enabled) }}
 ---
-# Whoever reaches the peer port can read and change all data.
+# Without certificates, whoever reaches the peer port can read and change all data.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -21,8 +21,10 @@ spec:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{ port: 2379 }, { port: 2381 }, { port: 8053 }, { port: 8053, protocol: UDP }]
-    - ports: [{ port: 2380 }]
+    - ports: [{ port: 2379 }]
+      from: {{ toJson .Values.clientsFrom }}
+    - ports: [{ port: 2381 }, { port: 8053 }, { port: 8053, protocol: UDP }]
+    - ports: [{ port: 2379 }, { port: 2380 }]
       from:
         - podSelector:
             matchLabels: {{- include "quorate.selector" . | nindent 14 }}

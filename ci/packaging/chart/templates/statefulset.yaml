@@ -106,6 +106,9 @@ spec:
           command: [quorate, backup, restore]
           args:
             - {{ quote . }}
+            # The pod may be created again. The token tells this restore from earlier ones.
+            - --once
+            - --initial-cluster-token={{ print . " " $.Values.backup.to | sha256sum | trunc 16 }}
             - --name=$(POD_NAME)
             - --data-dir={{ $volume }}/data
             - --initial-advertise-peer-urls={{ $peer }}://{{ $host }}:2380
