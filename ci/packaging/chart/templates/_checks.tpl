@@ -36,14 +36,16 @@
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
   {{- include "quorate.checkChanges" (list $ .) }}
 {{- else }}
-  {{- with include "quorate.claims" (list . .Values.replicas -1 "") }}
-    {{- fail (printf "an earlier cluster had more pods; install with its number of replicas, or, if their data is not wanted, run `kubectl delete pvc %s`" .) }}
-  {{- end }}
   {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
     {{- $labels := .spec.selector.matchLabels | default dict }}
     {{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (eq (get $labels "app.kubernetes.io/component") "etcd") }}
       {{- fail (printf "this would replace the StatefulSet %s by an empty %s; keep bitnami=true if it comes from Bitnami's chart, and keep nameOverride and fullnameOverride" .metadata.name $name) }}
     {{- end }}
+  {{- end }}
+{{- end }}
+{{- if not (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members")) }}
+  {{- with include "quorate.claims" (list . .Values.replicas -1 "") }}
+    {{- fail (printf "an earlier cluster had more pods; install with its number of replicas, or, if their data is not wanted, run `kubectl delete pvc %s`" .) }}
   {{- end }}
 {{- end }}
 {{- end }}
