@@ -63,8 +63,15 @@ def bitnami(kubernetes: Kubernetes) -> None:
         members.inside(0, "auth", "enable")
         members.flags = ("--user=root:secret",)
         before = members.ids()
+        values += ["auth.secret=store-etcd", "auth.key=etcd-root-password"]
+        with members.writing("a first pod, and back"):
+            members.upgrade(*values)
+            members.waits_for(2, "still missing")
+            space.helm("rollback", "store")
+            members.delete_pods(2)
+            members.wait(3)
         with members.writing("takeover"):
-            members.upgrade(*values, "auth.secret=store-etcd", "auth.key=etcd-root-password")
+            members.upgrade(*values)
             members.waits_for(2, "still missing")
             members.delete_pods(1, 0)
             members.wait(3)
