@@ -244,7 +244,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
                     return Ok(None);
                 }
                 let entries = store.read(next, end, READ_BYTES_MAX).await?;
-                if entries.first().is_none_or(|it| it.log_id.index != next) {
+                let is_read = entries.first().is_some_and(|it| it.log_id.index == next);
+                debug_assert!(is_read, "Raft applies only entries that the log has");
+                if !is_read {
                     let missing = format!("the log lacks the committed entry {}", next + 1);
                     return Err(io::Error::other(missing));
                 }

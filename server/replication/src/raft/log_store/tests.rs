@@ -62,6 +62,7 @@ async fn a_snapshot_replaces_a_shorter_log_of_a_newer_term() {
 }
 
 #[tokio::test]
+#[cfg_attr(debug_assertions, should_panic = "only entries that the log has")]
 async fn entries_to_apply_must_be_in_the_log() {
     let storage = open().await;
     let mut store = LogStore::new(&storage).expect("a new log");
