@@ -137,7 +137,7 @@ impl Plan {
             self.add_successions();
             self.add_minorities();
             self.add_connection_faults();
-            self.add_misdirections(10);
+            self.add_misdirections(30);
         }
         if !is_deposed {
             restarts.add_to(self);
@@ -324,7 +324,7 @@ mod tests {
                 .into_iter()
                 .for_each(|kind| *plans_with.entry(kind).or_default() += 1);
         }
-        assert_eq!(plans_with.len(), 34, "{plans_with:?}");
+        assert_eq!(plans_with.len(), 35, "{plans_with:?}");
         for (kind, plans) in plans_with {
             assert!((30..270).contains(&plans), "{kind} in {plans} plans of 300");
         }
