@@ -44,7 +44,10 @@ fn members_find_each_other_at_their_announced_addresses() {
 fn a_member_does_not_answer_in_place_of_others() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
-        cluster.members.iter_mut().for_each(Member::kill);
+        // After an early kill, it would not know that it has data, and serve no client without a leader.
+        writes(&cluster.members[0]).await;
+        cluster.members[0].stop().await;
+        cluster.members[1..].iter_mut().for_each(Member::kill);
         let urls: Vec<_> = cluster.members.iter().map(Member::peer_url).collect();
         let member = &mut cluster.members[0];
         member.add_flags(&[&format!("--listen-peer-urls={}", urls.join(","))]);
