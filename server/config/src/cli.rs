@@ -270,7 +270,7 @@ pub struct Options {
     #[arg(long, value_name = "SECONDS", help_heading = AUTH, default_value_t = 300,
           value_parser = go::integer::<u64>)]
     pub auth_token_ttl: u64,
-    /// File with the password of root; at each start, the member sets it, and enables authentication
+    /// File with root's password; at each start, the member gives root this password and enables authentication
     #[arg(long, value_name = "FILE", help_heading = AUTH)]
     pub root_password_file: Option<String>,
     /// Cost of password hashes, from 4 to 31; other values mean 10

@@ -37,7 +37,7 @@ pub struct Newcomer {
     pub may_found: bool,
 }
 
-/// The status of a listed member, or why it has told none.
+/// The status of a listed member, or the reason why it has not answered.
 pub type Reply<'a> = (&'a Listed, Result<&'a Status, &'a str>);
 
 /// What the member does after a round.
@@ -51,10 +51,10 @@ pub enum Step {
     Wait(Waiting),
 }
 
-/// Why a member neither founds nor joins. The texts begin with the name of a peer.
+/// Why a member neither founds nor joins. The first text is the name of a peer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Waiting {
-    /// A peer has told no status, for this reason.
+    /// A peer has not answered. The second text is the error.
     #[error(
         "{0} does not answer ({1}), and may have data; a cluster is founded when all members in \
          --initial-cluster run, and are empty"
@@ -91,15 +91,16 @@ pub enum Waiting {
 
 /// What a peer has.
 enum Has<'a> {
-    /// No data, or only the founding entry of the listed cluster.
+    /// The peer is empty, or has only begun to found the cluster in `--initial-cluster`.
     Nothing(&'a Status),
+    /// The peer is a member of a cluster that this member can join.
     Cluster(&'a Status),
-    /// Not what a founding or a join needs.
+    /// The peer prevents a founding, for this reason.
     Obstacle(Waiting),
 }
 
 impl Newcomer {
-    /// Decides after a round in which all other listed members were asked.
+    /// Returns the next step, given one reply from each other member in `--initial-cluster`.
     pub fn step(&self, replies: &[Reply<'_>]) -> Step {
         let found: Vec<_> = replies.iter().map(|it| (it.0, self.has(*it))).collect();
         let running = found.iter().filter_map(|(peer, has)| match has {
@@ -146,7 +147,7 @@ impl Newcomer {
             OriginState::Undecided(InitialData::Empty) if is_founder => Has::Nothing(status),
             OriginState::Undecided(InitialData::Empty) => Has::Obstacle(Waiting::Other(name())),
             OriginState::Undecided(_) => Has::Obstacle(Waiting::HasData(name())),
-            // It may need the vote of this member for its first leader.
+            // The peer's cluster has never had a leader, and may need this member's vote to elect one.
             _ if is_founder && began_empty && status.raft == RaftState::Founding => {
                 Has::Nothing(status)
             }
@@ -156,8 +157,9 @@ impl Newcomer {
         }
     }
 
-    /// Finds the place of this member among the `members` of a running cluster. One with its name or
-    /// one of its URLs is replaced if it had another directory or other URLs.
+    /// Decides how this member enters a running cluster with these `members`. If none of them has its name
+    /// or one of its URLs, it is added. Otherwise it keeps that member's ID if the URLs are equal and no other
+    /// directory is recorded for it. In all other cases, it replaces that member.
     pub fn place<'a>(&self, members: &'a Members, replies: &[Reply<'_>]) -> joining::Step<'a> {
         let own = &self.own;
         let with_url = members.iter().find(|it| shares_url(it, &own.peer_urls));

@@ -193,7 +193,8 @@ async fn check_return(
     Ok(admission.check_return(patience, progress).await?)
 }
 
-/// Starts the task that sets root's password, publishes this member's name and URLs, and serves clients by raising `ready`.
+/// Starts the task that opens the client port. Before that, it sets root's password, and tries to publish
+/// this member's name and URLs.
 fn serve_when_ready(
     config: &Config,
     node: &Arc<Node>,
@@ -207,10 +208,14 @@ fn serve_when_ready(
     let is_exposed = config.peers.is_open_to_other_hosts();
     task::spawn(async move {
         node.ready().await;
-        if let Some(password) = root_password
-            && let Err(error) = password.establish(&node).await
-        {
-            return on_fatal(error.to_string());
+        if let Some(password) = root_password {
+            if let Err(error) = password.establish(&node).await {
+                return on_fatal(error.to_string());
+            }
+            // Authentication may still be disabled.
+            if node.is_stopping() {
+                return;
+            }
         }
         if is_exposed {
             warn_of_open_peer_port(&node);

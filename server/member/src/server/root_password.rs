@@ -72,7 +72,7 @@ impl RootPassword {
         }
     }
 
-    /// Makes the changes that are missing. Needs a leader only if there are any.
+    /// Makes the changes that are missing. Needs a leader only if there are any. Gives up when the member stops.
     pub(super) async fn establish(&self, node: &Node) -> Result<(), RootPasswordError> {
         let (mut is_current, mut failures) = (false, 0);
         while !node.is_stopping() {
