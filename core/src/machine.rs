@@ -13,6 +13,7 @@ use crate::{
     probe,
     request::{PutRequest, TxnRequest},
     response::Response,
+    stamp::{Actor, Stamp},
     store::write::Write,
     txn::{self, TxnPlan},
     values::{self, Load, NewValues, NotLoaded, ReadError},
@@ -100,6 +101,25 @@ impl StateMachine {
         entry: &Entry,
         load: Load<'_>,
     ) -> Result<(Applied, NewValues), NotLoaded> {
+        self.apply_at(entry, None, load)
+    }
+
+    /// Like [`Self::apply_with`]. With the [wall clock of the leader](crate::command::Proposal::wall_ms), a new
+    /// revision gets a [stamp](crate::stamp).
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::apply_with`].
+    ///
+    /// # Panics
+    ///
+    /// Panics if the log goes backwards.
+    pub fn apply_at(
+        &mut self,
+        entry: &Entry,
+        wall_ms: Option<u64>,
+        load: Load<'_>,
+    ) -> Result<(Applied, NewValues), NotLoaded> {
         let before = (self.applied_index, self.applied_term, self.time_ms);
         self.advance(entry.index, entry.term);
         let state = &mut self.0;
@@ -117,6 +137,11 @@ impl StateMachine {
         let result = values::refusal(result).inspect_err(|_| {
             (self.0.applied_index, self.0.applied_term, self.0.time_ms) = before;
         })?;
+        if let Some(wall_ms) = wall_ms.filter(|_| !effects.events.is_empty()) {
+            let (store, actor) = (&mut self.0.store, Actor::of(entry));
+            let stamp = Stamp { wall_ms, actor };
+            (store.stamps).push(store.revision(), stamp, effects.events.len());
+        }
         let applied = Applied {
             index: entry.index,
             revision: self.revision(),

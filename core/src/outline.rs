@@ -1,4 +1,4 @@
-//! Reads keys and their history without values, for tools that show a store.
+//! Reads keys and their history apart from their values, for tools that show a store.
 
 use std::ops::Bound;
 
@@ -8,6 +8,7 @@ use crate::{
     error::Error,
     kv::{KeyRange, LeaseId},
     store::record::Record,
+    values::{Load, NotLoaded},
     view::View,
 };
 
@@ -102,6 +103,27 @@ impl View {
     pub fn newest_changes(&self) -> impl Iterator<Item = Outline<'_>> {
         let changes = self.store.changes_after(self.compact_revision().max(1) - 1);
         changes.rev().map(Outline::of)
+    }
+
+    /// Like [`Self::newest_changes`], for the changes below a revision.
+    pub fn changes_before(&self, revision: i64) -> impl Iterator<Item = Outline<'_>> {
+        let changes = self.store.changes_in(self.compact_revision()..revision);
+        changes.rev().map(Outline::of)
+    }
+
+    /// Returns the value of the version that a put has created at a revision, if it is not removed yet.
+    ///
+    /// # Errors
+    ///
+    /// `load` has not returned the value.
+    pub fn value_with(
+        &self,
+        key: &[u8],
+        revision: i64,
+        load: Load<'_>,
+    ) -> Result<Option<Bytes>, NotLoaded> {
+        let version = self.store.history(key).and_then(|it| it.live_at(revision));
+        version.map(|it| it.load_value(load)).transpose()
     }
 
     /// Number of leases.

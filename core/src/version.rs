@@ -47,11 +47,14 @@ impl Version {
     /// Checkpoints have a hash of all applied entries and their outcomes, which members compare.
     pub const RUNNING_HASH: Self = Self::new(3, 5, 7);
 
+    /// Proposals have the wall clock of the leader, and checkpoints have [stamps](crate::stamp).
+    pub const STAMPS: Self = Self::new(3, 5, 8);
+
     /// The newest version that this code supports.
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::RUNNING_HASH;
+    pub const LATEST: Self = Self::STAMPS;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

@@ -51,6 +51,7 @@ pub(crate) async fn run(command: DevCommand) -> Result {
 
 async fn serve(command: &DevCommand) -> Result<Infallible> {
     let mut settings = LocalCluster::builder()
+        .refuse_web_pages()
         .members(command.members)
         .port(command.port.unwrap_or(0));
     if let Some(path) = &command.data_dir {

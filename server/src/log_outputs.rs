@@ -19,9 +19,16 @@ use rotation::{RotatingFile, Rotation};
 /// Value of `--log-outputs` that cannot be combined with others.
 const DEFAULT: &str = "default";
 
-/// The outputs of the log.
+/// Modes of new files, before the umask. The audit log names the keys of all users.
+const LOG_MODE: u32 = 0o666;
+const AUDIT_MODE: u32 = 0o600;
+
+/// The outputs of the log and of the audit log.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct LogOutputs(Vec<Output>);
+pub(crate) struct LogOutputs {
+    log: Vec<Output>,
+    audit: Option<Output>,
+}
 
 #[derive(Clone, Debug, PartialEq)]
 enum Output {
@@ -42,8 +49,11 @@ pub(crate) enum LogError {
          one file, or omit --enable-log-rotation"
     )]
     NothingToRotate,
+    /// Both logs would write and rotate the same file.
+    #[error("--audit-log is also in --log-outputs; give it a file of its own")]
+    SameFile,
     /// A URL that is not that of a local file.
-    #[error("--log-outputs {0:?} is not a file of this host; write a path, or file:///PATH")]
+    #[error("the log {0:?} is not a file of this host; write a path, or file:///PATH")]
     Url(String),
     /// The JSON of `--log-rotation-config-json` is invalid.
     #[error("improperly formatted log rotation config: {0}")]
@@ -72,25 +82,30 @@ impl LogOutputs {
         if names.len() > 1 && names.contains(&DEFAULT) {
             return Err(LogError::SeveralDefaults);
         }
-        let outputs = names.into_iter().map(|name| match name {
+        let output = |name| match name {
             // systemd connects standard error to the journal.
             "" | DEFAULT | "stderr" | "systemd/journal" => Ok(Output::Stderr),
             "stdout" => Ok(Output::Stdout),
             name => path(name).map(|path| Output::File(path, rotation.clone())),
-        });
-        let outputs: Vec<Output> = outputs.collect::<Result<_, _>>()?;
-        let files = outputs
-            .iter()
-            .filter(|output| matches!(output, Output::File(..)));
-        if rotation.is_some() && files.count() != 1 {
+        };
+        let log: Vec<Output> = names.into_iter().map(output).collect::<Result<_, _>>()?;
+        let audit = Some(options.audit_log.as_str()).filter(|it| !it.is_empty());
+        let audit = audit.map(output).transpose()?;
+        let files: Vec<_> = log.iter().filter_map(Output::file).collect();
+        let audit_file = audit.as_ref().and_then(Output::file);
+        if audit_file.as_ref().is_some_and(|it| files.contains(it)) {
+            return Err(LogError::SameFile);
+        }
+        let rotates_audit_only = files.is_empty() && audit_file.is_some();
+        if rotation.is_some() && files.len() != 1 && !rotates_audit_only {
             return Err(LogError::NothingToRotate);
         }
-        Ok(Self(outputs))
+        Ok(Self { log, audit })
     }
 
     /// Whether a person reads the log on a terminal.
     pub(crate) fn is_terminal(&self) -> bool {
-        match self.0[..] {
+        match self.log[..] {
             [Output::Stderr] => io::stderr().is_terminal(),
             [Output::Stdout] => io::stdout().is_terminal(),
             _ => false,
@@ -102,18 +117,39 @@ impl LogOutputs {
     /// # Errors
     /// [`LogError::Open`].
     pub(crate) fn open(&self) -> Result<Outputs, LogError> {
-        let open = |output: &Output| match output {
-            Output::Stderr => Ok(Box::new(io::stderr()) as Writer),
-            Output::Stdout => Ok(Box::new(io::stdout()) as Writer),
-            Output::File(path, rotation) => {
-                open_file(path, rotation.as_ref()).map_err(|error| LogError::Open {
+        let outputs = self.log.iter().map(|it| it.open(LOG_MODE));
+        Ok(Outputs(Mutex::new(outputs.collect::<Result<_, _>>()?)))
+    }
+
+    /// Opens the audit log, if there is one.
+    ///
+    /// # Errors
+    /// [`LogError::Open`].
+    pub(crate) fn open_audit_log(&self) -> Result<Option<Writer>, LogError> {
+        let audit = self.audit.as_ref();
+        audit.map(|it| it.open(AUDIT_MODE)).transpose()
+    }
+}
+
+impl Output {
+    fn file(&self) -> Option<PathBuf> {
+        match self {
+            Self::File(path, _) => Some(std::path::absolute(path).unwrap_or_else(|_| path.clone())),
+            Self::Stderr | Self::Stdout => None,
+        }
+    }
+
+    fn open(&self, mode: u32) -> Result<Writer, LogError> {
+        match self {
+            Self::Stderr => Ok(Box::new(io::stderr())),
+            Self::Stdout => Ok(Box::new(io::stdout())),
+            Self::File(path, rotation) => {
+                open_file(path, rotation.as_ref(), mode).map_err(|error| LogError::Open {
                     path: path.clone(),
                     error,
                 })
             }
-        };
-        let outputs = self.0.iter().map(open).collect::<Result<_, _>>()?;
-        Ok(Outputs(Mutex::new(outputs)))
+        }
     }
 }
 
@@ -136,15 +172,15 @@ fn path(output: &str) -> Result<PathBuf, LogError> {
     Ok(OsString::from_vec(percent_decode_str(path).collect()).into())
 }
 
-type Writer = Box<dyn Write + Send>;
+pub(crate) type Writer = Box<dyn Write + Send>;
 
 /// The open outputs. Each gets every line.
 pub(crate) struct Outputs(Mutex<Vec<Writer>>);
 
-fn open_file(path: &Path, rotation: Option<&Rotation>) -> io::Result<Writer> {
+fn open_file(path: &Path, rotation: Option<&Rotation>, mode: u32) -> io::Result<Writer> {
     Ok(match rotation {
-        None => Box::new(rotation::open(path)?),
-        Some(rotation) => Box::new(RotatingFile::open(path.to_owned(), rotation.clone())?),
+        None => Box::new(rotation::open(path, mode)?),
+        Some(rotation) => Box::new(RotatingFile::open(path.to_owned(), rotation.clone(), mode)?),
     })
 }
 
@@ -182,7 +218,7 @@ mod tests {
             panic!("valid flags");
         };
         let outputs = LogOutputs::new(&options).map_err(|error| error.to_string())?;
-        Ok(outputs.0)
+        Ok(outputs.log)
     }
 
     #[test]
@@ -195,6 +231,13 @@ mod tests {
         );
         let error = outputs(&["--log-outputs=default,a.log"]).expect_err("a mistake");
         assert!(error.starts_with("multi logoutput for \"default\" is not supported yet"));
+    }
+
+    #[test]
+    fn the_audit_log_rotates_alone_and_shares_no_file() {
+        assert!(outputs(&["--enable-log-rotation", "--audit-log=a.log"]).is_ok());
+        let error = outputs(&["--log-outputs=./a.log", "--audit-log=a.log"]);
+        assert!(error.expect_err("the same file").starts_with("--audit-log"));
     }
 
     #[test]

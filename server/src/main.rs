@@ -55,6 +55,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         }
         Subcommand::GrpcProxy(_) => refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
         Subcommand::Inspect(command) => finish(tools::run(tools::inspect::run(command))),
+        Subcommand::Kv(command) => exit(tools::run(tools::kv::run(*command))),
         Subcommand::Man(_) => success(cli::manual()),
         Subcommand::Member(MemberCommand::Compare { directories }) => {
             finish(tools::run(tools::compare::run(directories)))
@@ -82,12 +83,14 @@ fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
         Ok(config) => config,
         Err(error) => return refuse(&error, ExitCode::FAILURE),
     };
-    match outputs.and_then(|outputs| Ok((outputs.is_terminal(), outputs.open()?))) {
-        Ok((is_terminal, writer)) => logging::init(log_level, log_format, is_terminal, writer),
+    let opened = outputs.and_then(|it| Ok((it.is_terminal(), it.open()?, it.open_audit_log()?)));
+    let (is_terminal, writer, audit_file) = match opened {
+        Ok(opened) => opened,
         Err(error) => return refuse(&error, ExitCode::FAILURE),
-    }
+    };
+    logging::init(log_level, log_format, is_terminal, writer);
     log_start(&config, &warnings);
-    match process::run(&config) {
+    match process::run(&config, audit_file) {
         Ok(()) => ExitCode::SUCCESS,
         // A service manager must not start it again.
         Err(error) if error.is_removal() => {

@@ -17,6 +17,7 @@ use std::{
     time::Duration,
 };
 
+use quorate_audit::AuditLog;
 use quorate_config::{Config, cli::GatewayCommand};
 use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
 use quorate_net::ConnectionLimit;
@@ -34,7 +35,7 @@ use quorate_tools::{
 use rustix::process::{Resource, getrlimit, setrlimit};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::{allocator, service_manager};
+use crate::{allocator, log_outputs::Writer, service_manager};
 
 /// Exit code after a fatal error.
 const EXIT_FATAL: i32 = 1;
@@ -168,7 +169,7 @@ fn handle_panics() {
 ///
 /// # Errors
 /// The member cannot be started.
-pub(crate) fn run(config: &Config) -> Result<(), StartError> {
+pub(crate) fn run(config: &Config, audit_file: Option<Writer>) -> Result<(), StartError> {
     handle_panics();
     let client_connections = client_connections(raise_file_limit())?;
     if config.locks_memory {
@@ -176,7 +177,12 @@ pub(crate) fn run(config: &Config) -> Result<(), StartError> {
     }
     task::spawn_thread("purge", allocator::purge).map_err(StartError::System)?;
     let runtime = task::main_thread().map_err(StartError::System)?;
-    let ended = runtime.block_on(run_member(config, client_connections));
+    let audit_log = audit_file.map(|file| AuditLog::start(file, quorate_audit::QUEUE_BYTES_MAX));
+    let audit_log = audit_log.transpose().map_err(StartError::System)?;
+    let ended = runtime.block_on(run_member(config, client_connections, audit_log.clone()));
+    if let Some(log) = audit_log {
+        runtime.block_on(log.close());
+    }
     HAS_ENDED.store(true, Relaxed);
     // Lookups of host names cannot be canceled. Waiting for them could take many seconds.
     runtime.shutdown_background();
@@ -209,6 +215,7 @@ pub(crate) fn run_gateway(command: &GatewayCommand) -> Result<(), ProxyError> {
 async fn run_member(
     config: &Config,
     client_connections: ConnectionLimit,
+    audit_log: Option<AuditLog>,
 ) -> Result<(), StartError> {
     let mut stop_signals = StopSignals::new().map_err(StartError::System)?;
     let mut hangup = signal(SignalKind::hangup()).map_err(StartError::System)?;
@@ -222,6 +229,7 @@ async fn run_member(
         observer: None,
         traffic: None,
         audit: None,
+        audit_log,
         on_fatal: Arc::new(exit_immediately),
     };
     let backup = config.backup.as_ref();

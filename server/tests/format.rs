@@ -21,6 +21,7 @@ use quorate_core::{
     kv::{Event, KeyRange, LeaseId},
     members::{MemberChange, Rules},
     request::{DeleteRangeRequest, PutRequest},
+    stamp::Stamp,
 };
 use quorate_node::Node;
 use quorate_runtime::clock;
@@ -30,9 +31,11 @@ use self::small_member::{copy_directory, with_member};
 mod small_member;
 
 /// The sample in the current formats.
-const NEWEST: &str = "v10";
+const NEWEST: &str = "v11";
 
-const SUPPORTED: &[&str] = &["v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10"];
+const SUPPORTED: &[&str] = &[
+    "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11",
+];
 
 fn sample(version: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -80,6 +83,11 @@ fn describe(node: &Node) -> String {
     for name in state.users() {
         let user = state.user(name).expect("the user exists");
         say(format!("user {name}: {}", user.roles.join(",")));
+    }
+    for revision in 1..=state.revision() {
+        if let Some(Stamp { wall_ms, actor }) = state.stamp(revision) {
+            say(format!("{revision} at {wall_ms} by {actor:?}"));
+        }
     }
     let first = state.compact_revision().max(1);
     for (revision, events) in state
@@ -176,6 +184,7 @@ fn commands() -> Vec<Command> {
         ]
         .map(|request| Command::Auth(Valid::<AuthRequest>::check(request).expect("valid"))),
     );
+    commands.push(put("old", "before the compaction".to_owned(), None));
     for number in 0..60 {
         commands.push(put("a", format!("{number}").repeat(40), None));
         commands.push(put("b/c", format!("value {number}"), Some(lease)));
@@ -220,8 +229,14 @@ fn write_sample() {
         };
         let added = node.change_members(&learner, rules).await;
         added.expect("add a learner");
-        for command in commands() {
-            let author = Author::Anonymous;
+        let user = |name: &str| Author::User {
+            name: name.to_owned(),
+            auth_revision: 1,
+        };
+        let authors = [Author::Anonymous, user("al"), user("bo")]
+            .into_iter()
+            .cycle();
+        for (command, author) in commands().into_iter().zip(authors) {
             node.propose(&author, &command)
                 .await
                 .expect("apply the command");

@@ -4,7 +4,7 @@
 //! checkpoint = chunk+
 //! chunk      = record+
 //! records    = head, compaction hash*, member*, removed member*, downgrade?,
-//!              origin?, alarm*, auth*, leases settled?, lease*, (key, version+)*
+//!              origin?, alarm*, auth*, leases settled?, lease*, stamp*, (key, version+)*
 //! ```
 //!
 //! Chunks have no lengths, checksums or end mark. Whoever stores them has to return them complete,
@@ -15,7 +15,7 @@
 //! The records of alarms, users and roles are described in `auth.rs`. Only the *logical* versions
 //! of a key are written, oldest first, so the bytes do not depend on how many compacted versions a
 //! replica has removed. The keys of leases and the event log are not written, because they follow
-//! from the versions.
+//! from the versions. Stamps are those of the logical versions, as described in `store/stamps/codec.rs`.
 
 mod auth;
 mod read;
@@ -69,6 +69,8 @@ mod tag {
     pub(super) const ORIGIN: u8 = 20;
     /// A put with the length and the checksum of its value. From cluster version 3.5.5 on.
     pub(super) const STORED_PUT: u8 = 21;
+    /// From cluster version 3.5.8 on.
+    pub(super) const STAMP: u8 = 22;
 }
 
 /// Continues the hash of a checkpoint, which contains the whole replicated state.

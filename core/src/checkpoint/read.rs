@@ -17,6 +17,7 @@ use crate::{
         NEVER_COMPACTED, Store,
         history::History,
         record::{Record, Revision},
+        stamps::{Decoder, Stamps},
     },
     values::NewValues,
     view::View,
@@ -46,6 +47,11 @@ pub struct Restore {
     versions: Option<History>,
     /// The changes for the event log, ordered by key.
     changes: Vec<(Revision, Record)>,
+    /// The stamps that were read. Their versions are counted at the end.
+    stamps: Stamps,
+    stamp_decoder: Decoder,
+    /// The main revision of each version, if there are stamps.
+    revisions: Vec<i64>,
     threshold: Option<usize>,
     new_values: NewValues,
 }
@@ -66,6 +72,7 @@ enum Progress {
     Roles,
     LeaseRenewalsFlushed,
     Leases,
+    Stamps,
     Keys,
 }
 
@@ -98,6 +105,9 @@ impl Restore {
             key: None,
             versions: None,
             changes: Vec::new(),
+            stamps: Stamps::default(),
+            stamp_decoder: Decoder::default(),
+            revisions: Vec::new(),
             threshold: None,
             new_values: Vec::new(),
         }
@@ -150,7 +160,12 @@ impl Restore {
             return Err(DecodeError::Truncated);
         }
         (self.state.alarms, self.state.auth) = std::mem::take(&mut self.auth).finish()?;
-        self.finish_keys()
+        let stamps = self.stamps.len();
+        let machine = self.finish_keys()?;
+        match machine.store.stamps.len() == stamps {
+            true => Ok(machine),
+            false => Err(DecodeError::Inconsistent("a stamp has no version")),
+        }
     }
 
     fn finish_keys(mut self) -> Result<StateMachine, DecodeError> {
@@ -158,6 +173,7 @@ impl Restore {
         if !self.state.store.restore_log(self.changes) {
             return Err(DecodeError::Inconsistent("revisions are missing"));
         }
+        self.state.store.stamps = self.stamps.of_versions(self.revisions);
         self.state.store.threshold = self.threshold;
         Ok(StateMachine::restored(self.state))
     }
@@ -205,6 +221,12 @@ impl Restore {
                 self.advance(Progress::LeaseRenewalsFlushed)
             }
             tag::LEASE => self.read_lease(reader),
+            tag::STAMP => {
+                self.advance(Progress::Stamps)?;
+                let (revision, stamp) = self.stamp_decoder.decode(reader)?;
+                self.stamps.push(revision, stamp, 1);
+                Ok(())
+            }
             tag::KEY => self.read_key(reader),
             tag::PUT | tag::TOMBSTONE => self.read_version(reader, tag),
             tag::STORED_PUT if self.threshold.is_some() => self.read_version(reader, tag),

@@ -12,7 +12,10 @@ use crate::{
         wire::{put_bytes, put_i64, put_len, put_u64},
     },
     kv::LeaseId,
-    store::record::{Content, Record},
+    store::{
+        record::{Content, Record},
+        stamps::{Encoder, Stamps},
+    },
     values::{Load, NotLoaded, without_loading},
     view::View,
 };
@@ -39,6 +42,7 @@ enum Next {
     Head,
     Auth(auth::Next),
     Leases(Bound<LeaseId>),
+    Stamps(Stamps, Encoder),
     /// The next key, and the number of its versions that are already written.
     Keys(Vec<u8>, usize),
     Nothing,
@@ -75,6 +79,7 @@ impl Checkpoint {
                     Next::auth(auth::write(&self.view.auth, next, self.chunk_bytes, out))
                 }
                 Next::Leases(from) => self.write_leases(from, out),
+                Next::Stamps(stamps, encoder) => self.write_stamps(stamps, encoder, out),
                 Next::Keys(from, skip) => self.write_keys(&from, skip, form, out)?,
                 Next::Nothing => break,
             };
@@ -139,7 +144,20 @@ impl Checkpoint {
                 return Next::Leases(Bound::Excluded(id));
             }
         }
-        Next::Keys(Vec::new(), 0)
+        Next::Stamps(self.view.store.logical_stamps(), Encoder::default())
+    }
+
+    /// Appends stamps until the chunk is full. Returns the next record to write.
+    fn write_stamps(&self, stamps: Stamps, mut encoder: Encoder, out: &mut Vec<u8>) -> Next {
+        let is_full = stamps.from(encoder.revision() + 1).any(|(at, stamp)| {
+            out.push(tag::STAMP);
+            encoder.encode(at, stamp, out);
+            out.len() >= self.chunk_bytes
+        });
+        match is_full {
+            true => Next::Stamps(stamps, encoder),
+            false => Next::Keys(Vec::new(), 0),
+        }
     }
 
     /// Appends keys until the chunk is full, starting with `from` but without its first `skip`

@@ -4,7 +4,8 @@
 //! between versions, so their layout must not change by accident. A proposal is encoded as
 //!
 //! ```text
-//! version u8 | request_id u64 LE | time_ms u64 LE | command
+//! 1 | request_id u64 LE | time_ms u64 LE | command
+//! 2 | request_id u64 LE | time_ms u64 LE | wall_ms u64 LE | command
 //! ```
 //!
 //! The cluster time has a fixed offset, so that the leader can set it in place. A command consists
@@ -34,12 +35,17 @@ pub(crate) use self::{
 };
 use crate::{command::Proposal, error::Error, version::Version};
 
-/// The version of the layout written by [`Proposal::encode`]; the only one so far.
+/// The versions of the layout: without and with the wall clock.
 const PROPOSAL_VERSION: u8 = 1;
+const WALL_VERSION: u8 = 2;
 
 const REQUEST_ID_OFFSET: usize = 1;
 const TIME_OFFSET: usize = 9;
+const WALL_OFFSET: usize = 17;
+
+/// The offset of the command in each version.
 const COMMAND_OFFSET: usize = 17;
+const WALL_COMMAND_OFFSET: usize = 25;
 
 /// Why data could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -82,12 +88,31 @@ pub enum DecodeError {
 impl Proposal {
     /// Encodes a log entry.
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(COMMAND_OFFSET + self.command.len());
-        out.push(PROPOSAL_VERSION);
+        self.encode_at(None)
+    }
+
+    /// Encodes a log entry, with the wall clock of the leader in milliseconds since 1970. That needs
+    /// [`Version::STAMPS`].
+    pub fn encode_at(&self, wall_ms: Option<u64>) -> Bytes {
+        let (version, header_bytes) = match wall_ms {
+            None => (PROPOSAL_VERSION, COMMAND_OFFSET),
+            Some(_) => (WALL_VERSION, WALL_COMMAND_OFFSET),
+        };
+        let mut out = Vec::with_capacity(header_bytes + self.command.len());
+        out.push(version);
         out.extend(self.request_id.to_le_bytes());
         out.extend(self.time_ms.to_le_bytes());
+        if let Some(wall_ms) = wall_ms {
+            out.extend(wall_ms.to_le_bytes());
+        }
         out.extend(&self.command);
         out.into()
+    }
+
+    /// Returns the wall clock in an encoded proposal, if it has one.
+    pub fn wall_ms(encoded: &[u8]) -> Option<u64> {
+        let bytes = encoded.get(WALL_OFFSET..)?.first_chunk()?;
+        (encoded[0] == WALL_VERSION).then(|| u64::from_le_bytes(*bytes))
     }
 
     /// Decodes a log entry. The command shares the buffer and remains encoded; use
@@ -97,7 +122,7 @@ impl Proposal {
     ///
     /// [`DecodeError::Truncated`], [`DecodeError::Version`].
     pub fn decode(encoded: Bytes) -> Result<Self, DecodeError> {
-        check_header(&encoded)?;
+        let command_offset = check_header(&encoded)?;
         let number = |offset| {
             let bytes = encoded[offset..]
                 .first_chunk()
@@ -107,7 +132,7 @@ impl Proposal {
         Ok(Self {
             request_id: number(REQUEST_ID_OFFSET),
             time_ms: number(TIME_OFFSET),
-            command: encoded.slice(COMMAND_OFFSET..),
+            command: encoded.slice(command_offset..),
         })
     }
 
@@ -122,17 +147,21 @@ impl Proposal {
         let mut encoded = encoded
             .try_into_mut()
             .unwrap_or_else(|shared| shared[..].into());
-        encoded[TIME_OFFSET..COMMAND_OFFSET].copy_from_slice(&time_ms.to_le_bytes());
+        encoded[TIME_OFFSET..WALL_OFFSET].copy_from_slice(&time_ms.to_le_bytes());
         Ok(encoded.freeze())
     }
 }
 
-fn check_header(encoded: &[u8]) -> Result<(), DecodeError> {
-    match encoded.first() {
-        None => Err(DecodeError::Truncated),
-        Some(&PROPOSAL_VERSION) if encoded.len() < COMMAND_OFFSET => Err(DecodeError::Truncated),
-        Some(&PROPOSAL_VERSION) => Ok(()),
-        Some(&version) => Err(DecodeError::Version(version)),
+/// Returns the offset of the command.
+fn check_header(encoded: &[u8]) -> Result<usize, DecodeError> {
+    let command_offset = match *encoded.first().ok_or(DecodeError::Truncated)? {
+        PROPOSAL_VERSION => COMMAND_OFFSET,
+        WALL_VERSION => WALL_COMMAND_OFFSET,
+        version => return Err(DecodeError::Version(version)),
+    };
+    match encoded.len() < command_offset {
+        true => Err(DecodeError::Truncated),
+        false => Ok(command_offset),
     }
 }
 

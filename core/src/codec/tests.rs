@@ -295,8 +295,8 @@ fn rejects_proposals_with_an_unknown_version() {
         Err(DecodeError::Truncated)
     );
     assert_eq!(
-        Proposal::decode(vec![2; 16].into()),
-        Err(DecodeError::Version(2))
+        Proposal::decode(vec![3; 16].into()),
+        Err(DecodeError::Version(3))
     );
     assert_eq!(
         Proposal::stamp(vec![0; 20].into(), 1),

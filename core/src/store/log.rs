@@ -1,6 +1,8 @@
 //! The event log: all changes of keys in order. Used by watchers that catch up, by hashing and by
 //! physical compaction.
 
+use std::ops::Range;
+
 use imbl::Vector;
 
 use super::record::{Record, Revision};
@@ -70,6 +72,15 @@ impl EventLog {
         // Finds the start in O(log n).
         let position = self.position(main);
         self.changes.focus().narrow(position..).into_iter()
+    }
+
+    /// Iterates over the changes of some main revisions.
+    pub(crate) fn between(&self, mains: Range<i64>) -> impl DoubleEndedIterator<Item = &Record> {
+        let (start, end) = (self.position(mains.start), self.position(mains.end));
+        self.changes
+            .focus()
+            .narrow(start..end.max(start))
+            .into_iter()
     }
 
     /// Number of changes in the main revisions that contain the first `changes` changes at or after

@@ -15,11 +15,12 @@ mod range;
 pub(crate) mod record;
 mod size;
 mod sort;
+pub(crate) mod stamps;
 mod tree;
 mod validate;
 pub(crate) mod write;
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use self::{
     compaction_hashes::CompactionHashes,
@@ -27,6 +28,7 @@ use self::{
     log::EventLog,
     record::{Record, Revision},
     size::Size,
+    stamps::Stamps,
     tree::{Histories, Tree},
 };
 use crate::{
@@ -54,6 +56,7 @@ pub(crate) struct Store {
     /// remove.
     sweep: Option<usize>,
     pub(crate) compaction_hashes: CompactionHashes,
+    pub(crate) stamps: Stamps,
 }
 
 /// The result of [`Store::change`].
@@ -84,6 +87,7 @@ impl Store {
             threshold: None,
             sweep: None,
             compaction_hashes: CompactionHashes::default(),
+            stamps: Stamps::default(),
         }
     }
 
@@ -118,7 +122,7 @@ impl Store {
         history.map(History::newest)
     }
 
-    fn history(&self, key: &[u8]) -> Option<&History> {
+    pub(crate) fn history(&self, key: &[u8]) -> Option<&History> {
         self.keys.get(key)
     }
 
@@ -197,6 +201,11 @@ impl Store {
     /// Iterates over the versions after a revision, which must not be below the compact revision.
     pub(crate) fn changes_after(&self, revision: i64) -> impl DoubleEndedIterator<Item = &Record> {
         self.log.from(revision + 1)
+    }
+
+    /// Iterates over the versions of some main revisions, which must not be below the compact revision.
+    pub(crate) fn changes_in(&self, mains: Range<i64>) -> impl DoubleEndedIterator<Item = &Record> {
+        self.log.between(mains)
     }
 
     /// See [`watch::History::events_in_whole_revisions`](crate::watch::History).

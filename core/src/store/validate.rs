@@ -11,6 +11,7 @@ impl Store {
         self.keys.validate();
         self.invariant_histories();
         self.invariant_log();
+        self.invariant_stamps();
     }
 
     /// Checks the histories and the totals. After physical compaction, no compacted version may

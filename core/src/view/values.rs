@@ -7,6 +7,7 @@ use crate::{
     command::Command,
     request::{RangeRequest, TxnRequest},
     selection::{AppliedTxn, Selection},
+    store::stamps::Stamps,
     txn::{self, TxnPlan},
     validate::Valid,
     values::{self, Load, NotLoaded, ReadError, StoredValue},
@@ -23,9 +24,10 @@ impl View {
         self.store.size().stored_bytes
     }
 
-    /// Like [`Self::size_bytes`], but counts only the references to stored values.
+    /// Like [`Self::size_bytes`], but counts only the references to stored values, and also the stamps.
     pub fn memory_bytes(&self) -> u64 {
-        self.store.size().memory_bytes() + self.leases.size_bytes()
+        let store = &self.store;
+        store.size().memory_bytes() + store.stamps.memory_bytes() + self.leases.size_bytes()
     }
 
     /// Returns the stored values that a checkpoint refers to, ordered by revision. Takes long if
@@ -119,7 +121,7 @@ impl View {
     ///
     /// A value is not available.
     pub fn content_hash_with(&self, load: Load<'_>) -> Result<u32, NotLoaded> {
-        let content = Self {
+        let mut content = Self {
             applied_index: 0,
             applied_term: 0,
             time_ms: 0,
@@ -127,6 +129,7 @@ impl View {
             leases: self.leases.without_renewals(),
             ..self.clone()
         };
+        content.store.stamps = Stamps::default();
         let hash = content.state_hash_with(load)?;
         Ok((hash ^ hash >> 32) as u32)
     }

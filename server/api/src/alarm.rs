@@ -8,6 +8,7 @@ use quorate_core::{
 use quorate_proto::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, alarm_request::AlarmAction as Asked,
 };
+use quorate_runtime::stages;
 
 use super::{caller::Caller, context::Context, errors::ApiError};
 
@@ -37,6 +38,8 @@ pub(super) async fn answer(
         return Ok(Vec::new());
     };
     let member_id = request.member_id;
+    let name = kind_name(kind);
+    stages::set_subject(format!("{action:?} {name} of member {member_id:x}"));
     let alarm = Alarm { kind, member_id };
     let command = Command::Alarm { action, alarm };
     let (_, outcome) = context.propose(caller, command).await?;

@@ -11,10 +11,11 @@ use quorate_proto::{
     authpb, core_requests, core_responses,
     etcdserverpb::{auth_server::Auth, *},
 };
+use quorate_runtime::stages;
 use quorate_snapshot::NAME_BYTES_MAX;
 use tonic::{Request, Response, Status};
 
-use super::{caller::Caller, context::Context, errors::ApiError, login, metadata};
+use super::{audit, caller::Caller, context::Context, errors::ApiError, login, metadata};
 
 pub(super) struct AuthService(Context);
 
@@ -269,6 +270,7 @@ impl AuthService {
         caller: &Caller,
         request: AuthRequest,
     ) -> Result<Option<ResponseHeader>, ApiError> {
+        stages::set_subject(audit::auth_subject(&request));
         self.permit(caller).await?;
         // The core accepts longer names, because existing logs may contain them.
         if let AuthRequest::UserAdd { name, .. } | AuthRequest::RoleAdd { name } = &request

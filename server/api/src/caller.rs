@@ -1,8 +1,8 @@
 //! The credentials that come with a call, before they are verified.
 
-use std::fmt;
+use std::{fmt, net::SocketAddr};
 
-use quorate_net::CommonName;
+use quorate_net::{CommonName, Origin};
 use tonic::Request;
 
 /// Prefix that some clients write before the token, as is common in HTTP.
@@ -17,6 +17,8 @@ const GATEWAY_KEY: &str = "grpcgateway-accept";
 pub(super) struct Caller {
     token: Option<String>,
     common_name: Option<CommonName>,
+    /// Known only if there is an audit log.
+    pub(super) address: Option<SocketAddr>,
 }
 
 impl Caller {
@@ -37,6 +39,7 @@ impl Caller {
         Self {
             token,
             common_name: common_name.cloned(),
+            address: (request.extensions().get::<Origin>()).and_then(|it| it.remote),
         }
     }
 
@@ -102,7 +105,7 @@ mod tests {
     fn the_token_is_not_logged() {
         let caller = Caller {
             token: Some("a.1".to_owned()),
-            common_name: None,
+            ..Caller::default()
         };
         let shown = "Caller { common_name: None, has_token: true, .. }";
         assert_eq!(format!("{caller:?}"), shown);

@@ -11,7 +11,9 @@ use quorate_proto::etcdserverpb::{
 };
 use tonic::{Request, Response, Status};
 
-use super::{context::Context, convert, errors::ApiError, metadata, permission};
+use quorate_runtime::stages;
+
+use super::{audit, context::Context, convert, errors::ApiError, metadata, permission};
 
 const FIXED_MEMBERS: &str =
     "the members of a local cluster cannot be changed; start separate servers for that";
@@ -118,6 +120,7 @@ impl ClusterService {
     }
 
     async fn change(&self, change: &MemberChange) -> Result<Members, Status> {
+        stages::set_subject(audit::member_subject(change));
         let rules = self
             .rules
             .ok_or_else(|| Status::failed_precondition(FIXED_MEMBERS))?;

@@ -2,6 +2,7 @@
 
 use std::{borrow::Borrow, ops::Deref, sync::Arc};
 
+use bytes::Bytes;
 use quorate_auth::{SimpleToken, SimpleTokens, Tokens};
 use quorate_core::{
     Command, Error, Response as Outcome, Valid, View,
@@ -14,9 +15,12 @@ use quorate_core::{
 use quorate_ids::Index;
 use quorate_node::{Node, NodeError};
 use quorate_proto::etcdserverpb::ResponseHeader;
-use quorate_runtime::Signal;
+use quorate_runtime::{
+    Signal,
+    stages::{self, Stages},
+};
 
-use super::{caller::Caller, errors::ApiError};
+use super::{audit, caller::Caller, errors::ApiError};
 
 /// The node, and the signal that ends streams. Clones share both.
 #[derive(Clone)]
@@ -70,6 +74,14 @@ impl Context {
     /// # Errors
     /// [`ApiError::InvalidAuthToken`], and the errors of [`Node::caught_up`].
     pub(super) async fn author(&self, caller: &Caller) -> Result<Author, ApiError> {
+        let author = self.verify(caller).await?;
+        if let (Author::User { name, .. }, Some(_)) = (&author, &self.node.replica().audit_log) {
+            stages::set_user(name);
+        }
+        Ok(author)
+    }
+
+    async fn verify(&self, caller: &Caller) -> Result<Author, ApiError> {
         self.node.caught_up().await?;
         if !self.node.with_state(|state| state.auth_enabled()) {
             return Ok(Author::Anonymous);
@@ -146,6 +158,27 @@ impl Context {
         answer
     }
 
+    /// Like [`Self::permit`], for a request in a stream of `method`. The audit log gets a refusal.
+    pub(super) async fn permit_in_stream(
+        &self,
+        method: &str,
+        caller: &Caller,
+        key: Option<&Bytes>,
+        may: impl Fn(&View, &Author) -> Result<(), Error>,
+    ) -> Result<Author, ApiError> {
+        let mut stages = Stages::default();
+        let permit = async {
+            key.into_iter().for_each(stages::set_key);
+            self.permit(caller, may).await
+        };
+        let permitted = stages::measure(&mut stages, permit).await;
+        if let Err(error) = &permitted {
+            let refusal = Some(&error.clone().into());
+            audit::record(&self.node, method, caller.address, &stages, refusal);
+        }
+        permitted
+    }
+
     async fn permit_here(
         &self,
         caller: &Caller,
@@ -180,7 +213,11 @@ impl Context {
         };
         let mut author = self.permit(caller, may).await?;
         loop {
-            let refusal = match self.node.propose(&author, &command).await {
+            let refusal = match self
+                .node
+                .propose_for(caller.address, &author, &command)
+                .await
+            {
                 Err(NodeError::Refused(Error::Auth(
                     refusal @ (AuthError::AuthOldRevision | AuthError::UserEmpty),
                 ))) => refusal,

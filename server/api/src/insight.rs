@@ -1,4 +1,4 @@
-//! The Insight service, which the console and `quorate doctor` use.
+//! The Insight service, which the console, `quorate kv` and `quorate doctor` use.
 
 use std::{ops::Bound, time::Duration};
 
@@ -7,9 +7,13 @@ use quorate_core::{
     Error, View,
     auth::{Author, PermissionKind},
     kv::{KeyRange as Range, LeaseId},
+    values::Load,
     watch::Lag,
 };
-use quorate_proto::insight::{insight_server::Insight, *};
+use quorate_proto::{
+    core_requests,
+    insight::{insight_server::Insight, *},
+};
 use quorate_runtime::{clock, task};
 use tonic::{Request, Response, Status};
 
@@ -33,11 +37,16 @@ impl Insight for InsightService {
         let scope = Scope::new(&request.prefix, &request.ranges)?;
         let view = self.readable(&caller, &scope).await?;
         let header = Some(self.0.header(view.revision()));
-        let listed = task::run_blocking(move || browse::list_view(&view, &scope, &request)).await;
-        Ok(Response::new(ListResponse {
-            header,
-            ..listed.map_err(ApiError::from)?
-        }))
+        let list = move |load: Load<'_>| {
+            let mut listed = browse::list_view(&view, &scope, &request)?;
+            if request.previews {
+                let keys = listed.entries.iter_mut().filter_map(|it| it.key.as_mut());
+                browse::add_previews(&view, keys, load);
+            }
+            Ok(listed)
+        };
+        let listed = self.0.with_values(list).await?;
+        Ok(Response::new(ListResponse { header, ..listed }))
     }
 
     async fn history(&self, request: Request<HistoryRequest>) -> Answer<HistoryResponse> {
@@ -61,6 +70,46 @@ impl Insight for InsightService {
         let found =
             task::run_blocking(move || browse::changes(&view, &scope, request.after, limit)).await;
         Ok(Response::new(ChangesResponse { header, ..found }))
+    }
+
+    async fn log(&self, request: Request<LogRequest>) -> Answer<LogResponse> {
+        let (caller, request) = self.accept(request)?;
+        let scope = Scope::new(&request.prefix, &request.ranges)?;
+        let view = self.readable(&caller, &scope).await?;
+        let header = Some(self.0.header(view.revision()));
+        let found = task::run_blocking(move || browse::log(&view, &scope, &request)).await;
+        Ok(Response::new(LogResponse { header, ..found }))
+    }
+
+    async fn find(&self, request: Request<FindRequest>) -> Answer<FindResponse> {
+        let (caller, request) = self.accept(request)?;
+        let scope = Scope::new(&request.prefix, &request.ranges)?;
+        let view = self.readable(&caller, &scope).await?;
+        let header = Some(self.0.header(view.revision()));
+        let find = move |load: Load<'_>| browse::find(&view, &scope, &request, load);
+        let found = self.0.with_values(find).await?;
+        Ok(Response::new(FindResponse { header, ..found }))
+    }
+
+    async fn revision_at(&self, request: Request<RevisionAtRequest>) -> Answer<RevisionAtResponse> {
+        let (caller, request) = self.accept(request)?;
+        let scope = Scope::new(&request.prefix, &request.ranges)?;
+        let view = self.readable(&caller, &scope).await?;
+        let header = Some(self.0.header(view.revision()));
+        let find = move || browse::revision_at(&view, &scope, request.time_ms);
+        let revision = task::run_blocking(find).await?;
+        Ok(Response::new(RevisionAtResponse { header, revision }))
+    }
+
+    async fn access(&self, request: Request<AccessRequest>) -> Answer<AccessResponse> {
+        let (caller, request) = self.accept(request)?;
+        let (author, node) = (self.0.author(&caller).await?, &self.0.node);
+        let found = node.with_state(|state| access(state, &author, &request));
+        Ok(Response::new(AccessResponse {
+            header: Some(self.0.header_now()),
+            is_outdated: node.leader().is_none() || node.consensus().is_cut_off(),
+            ..found?
+        }))
     }
 
     async fn queues(&self, request: Request<QueuesRequest>) -> Answer<QueuesResponse> {
@@ -192,6 +241,32 @@ impl InsightService {
             ..lease
         }))
     }
+}
+
+fn access(
+    state: &View,
+    author: &Author,
+    request: &AccessRequest,
+) -> Result<AccessResponse, ApiError> {
+    let mut response = AccessResponse {
+        has_authentication: state.auth_enabled(),
+        ..AccessResponse::default()
+    };
+    if !request.user.is_empty() {
+        state.authorize_user(author, &request.user)?;
+        response.roles_of_user = state.user(&request.user)?.roles;
+    }
+    if !request.role.is_empty() {
+        state.authorize_role(author, &request.role)?;
+        let permissions = state.role(&request.role)?.into_iter();
+        response.permissions = permissions.map(core_requests::permission).collect();
+    }
+    if request.lists_names {
+        state.authorize_admin(author)?;
+        response.users = state.users().map(str::to_owned).collect();
+        response.roles = state.roles().map(str::to_owned).collect();
+    }
+    Ok(response)
 }
 
 /// Returns the requested leases, without their times.

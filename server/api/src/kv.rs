@@ -108,6 +108,7 @@ impl Kv for KvService {
     ) -> Result<Response<CompactionResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
         let CompactionRequest { revision, physical } = request.into_inner();
+        stages::set_subject(format!("revision {revision}"));
         let (store_revision, _) = self
             .0
             .propose(&caller, Command::Compact { revision })

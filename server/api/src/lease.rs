@@ -211,7 +211,11 @@ impl KeepAlives {
             Some(id) => Ok(state.authorize_lease_keys(author, id, PermissionKind::Write)?),
             None => Ok(state.authorize_anyone(author)?),
         };
-        self.context.permit(&self.caller, may).await?;
+        let method = "Lease/LeaseKeepAlive";
+        (self
+            .context
+            .permit_in_stream(method, &self.caller, None, may))
+        .await?;
         // As in etcd, the header has the revision before the renewal.
         let header = Some(self.context.header_now());
         let renewed = match LeaseId::new(id) {

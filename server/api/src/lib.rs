@@ -5,6 +5,7 @@ pub mod browse;
 
 mod alarm;
 mod answer;
+mod audit;
 mod auth;
 mod caller;
 mod cluster;
@@ -89,6 +90,12 @@ pub fn services(
     rules: Option<Rules>,
 ) -> GrpcServices {
     let received_max = received_bytes_max(&node);
+    let services = match node.replica().audit_log {
+        None => GrpcServices::default(),
+        Some(_) => GrpcServices::default()
+            .with_origins()
+            .with_observer(Arc::new(audit::CallAudit(node.clone()))),
+    };
     let context = Context::new(node, stop);
     // The size of responses is not limited: it depends on what the client has requested.
     macro_rules! limited {
@@ -100,7 +107,7 @@ pub fn services(
         };
     }
     let metrics = CallMetrics::new(methods(), level == MetricsLevel::Extensive);
-    GrpcServices::default()
+    services
         .with_metrics(metrics)
         .with(limited!(KvServer, kv::KvService::new))
         .with(limited!(WatchServer, watch::WatchService::new))

@@ -21,6 +21,7 @@ pub(super) async fn token(
     name: String,
     password: String,
 ) -> Result<String, ApiError> {
+    stages::set_user(&name);
     // This member must have applied every acknowledged change of a password.
     context.node.read_barrier().await?;
     let timeout = context.node.limits().request_timeout;

@@ -82,6 +82,7 @@ impl Maintenance for MaintenanceService {
         let caller = metadata::check(&self.0, &request)?;
         permission::admin(&self.0, &caller).await?;
         let target = request.into_inner().target_id;
+        stages::set_subject(format!("member {target:x}"));
         stages::begin("transferring leadership");
         self.0
             .node

@@ -247,7 +247,9 @@ impl Session {
             }
             Ok(())
         };
-        match self.context.permit(&self.caller, may).await {
+        let key = Some(request.range.start());
+        let permit = (self.context).permit_in_stream("Watch/Watch", &self.caller, key, may);
+        match permit.await {
             Ok(_) => self.watch.create(request),
             Err(error) => self.watch.refuse(format_like_go(&error.into())),
         }

@@ -19,6 +19,7 @@ mod gateway;
 mod go;
 mod inspect;
 mod installed;
+mod kv;
 mod migrate;
 mod overrides;
 mod parse;
@@ -45,6 +46,10 @@ pub use feature_gates::{FeatureGates, Gate, Stage};
 pub use gateway::{GatewayAction, GatewayCommand};
 pub use inspect::{InspectCommand, Inspection};
 pub use installed::{completions, manual};
+pub use kv::{
+    ChangeFlags, CopyKeys, ExportKeys, FindCommand, ImportKeys, KeysFormat, KvAction, KvCommand,
+    LogCommand,
+};
 pub use migrate::MigrateCommand;
 pub use parse::{Invocation, Sources, help, parse};
 pub use reference::reference;
@@ -296,7 +301,10 @@ pub struct Options {
     /// Where to write the log: stderr, stdout, paths or file:// URLs, separated by commas
     #[arg(long, value_name = "OUTPUTS", help_heading = LOGGING, default_value = "default")]
     pub log_outputs: String,
-    /// Replace the log file when it is full
+    /// Write a JSON line for each change, administrative call, login and refusal to this file, or to stdout or stderr
+    #[arg(long, value_name = "PATH", help_heading = LOGGING, default_value = "")]
+    pub audit_log: String,
+    /// Replace the log file and the audit log when they are full
     #[arg(long, value_name = "BOOL", help_heading = LOGGING, default_value_t = false,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]

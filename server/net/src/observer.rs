@@ -26,6 +26,11 @@ pub trait CallObserver: Send + Sync {
     fn needs_trace_parent(&self) -> bool {
         false
     }
+
+    /// Whether [`Self::ended`] is also called for a stream, when it is opened or refused.
+    fn needs_streams(&self) -> bool {
+        false
+    }
 }
 
 /// All observers of a port.
@@ -51,6 +56,15 @@ pub struct EndedCall<'a> {
 }
 
 impl EndedCall<'_> {
+    /// Why the call has failed, if it has.
+    pub fn failure(&self) -> Option<Status> {
+        let status = self.answer.map_or_else(
+            || Some(Status::cancelled("the client has canceled the call")),
+            Status::from_header_map,
+        );
+        status.filter(|it| it.code() != Code::Ok)
+    }
+
     /// The status code of the response.
     pub fn code(&self) -> Code {
         // The status of a successful response is in its trailers.

@@ -50,6 +50,8 @@ pub struct GrpcServices {
     services: BTreeMap<&'static str, Box<dyn Call>>,
     metrics: CallMetrics,
     observers: Observers,
+    stream_observers: Observers,
+    tells_origin: bool,
 }
 
 /// The connection of a request. Requests for pages have it as an extension.
@@ -152,8 +154,19 @@ impl GrpcServices {
     /// Reports unary calls to `observer` when they end.
     #[must_use]
     pub fn with_observer(mut self, observer: Arc<dyn CallObserver>) -> Self {
+        if observer.needs_streams() {
+            let observers = self.stream_observers.iter().cloned();
+            self.stream_observers = observers.chain([observer.clone()]).collect();
+        }
         let observers = self.observers.iter().cloned().chain([observer]);
         self.observers = observers.collect();
+        self
+    }
+
+    /// Gives each call its [`Origin`] as an extension.
+    #[must_use]
+    pub fn with_origins(mut self) -> Self {
+        self.tells_origin = true;
         self
     }
 
@@ -188,8 +201,13 @@ impl GrpcServices {
         origin: Origin,
     ) -> impl Future<Output = Response<ResponseBody>> + Send + use<> {
         let counted = self.metrics.start(&mut request);
-        let is_unary = counted.as_ref().is_some_and(|call| call.is_unary);
-        let observers = is_unary.then(|| self.observers.clone());
+        let observers = counted.as_ref().map(|call| match call.is_unary {
+            true => self.observers.clone(),
+            false => self.stream_observers.clone(),
+        });
+        if self.tells_origin {
+            request.extensions_mut().insert(origin);
+        }
         let mut observed = ObservedCall::begin(observers, &request, origin.remote);
         let timeout = deadline::timeout_of(request.headers());
         let answer = match self.services.get(service_name(request.uri().path())) {

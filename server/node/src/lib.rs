@@ -27,7 +27,7 @@ mod space;
 mod types;
 mod upkeep;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use quorate_auth::Auth;
 use quorate_core::{Command, Response, StateMachine, View, auth::Author, kv::LeaseId};
@@ -120,6 +120,7 @@ pub struct Node {
     checkpoints: Arc<Checkpoints>,
     compaction: Arc<Compaction>,
     catch_up: CatchUp,
+    cluster_version: Arc<ClusterVersion>,
     corruption_check: Arc<CorruptionCheck>,
     peer_calls: PeerCalls,
     peers: Arc<Peers>,
@@ -131,8 +132,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates the node and starts its background tasks. `first_request` is the first request id,
-    /// which must differ between runs of a member. `users` decides when clients are served; see
+    /// Creates the node and starts its background tasks. `users` decides when clients are served; see
     /// [`Self::ready`] and [`Self::caught_up`].
     pub fn start(
         options: NodeOptions,
@@ -140,11 +140,10 @@ impl Node {
         consensus: Consensus,
         peers: Arc<Peers>,
         surroundings: Surroundings,
-        first_request: u64,
         users: KnownUsers,
     ) -> Arc<Self> {
         let setup = Setup::new(options, replica, consensus, peers);
-        let log = Arc::new(LeaderLog::new(&setup, first_request));
+        let log = Arc::new(LeaderLog::new(&setup));
         let proposer = Arc::new(Proposer::new(&setup, log.clone()));
         let reads = Arc::new(Reads::new(&setup));
         let lease_upkeep = Arc::new(LeaseUpkeep::new(&setup, log.clone()));
@@ -155,11 +154,11 @@ impl Node {
         let checkpoints = Arc::new(Checkpoints::new(&setup));
         let compaction = Arc::new(Compaction::new(&setup));
         let reconfiguration = Reconfiguration::start(&setup, log.clone(), lease_upkeep.clone());
-        let version = ClusterVersion::new(&setup, log.clone());
+        let cluster_version = Arc::new(ClusterVersion::new(&setup, log.clone()));
         AutoCompaction::start(&setup, &log);
         task::spawn(reads.clone().run());
         task::spawn(lease_upkeep.clone().run());
-        task::spawn(Upkeep::new(&setup, version, checkpoints.clone()).run());
+        task::spawn(Upkeep::new(&setup, cluster_version.clone(), checkpoints.clone()).run());
         ValueFiles::start(&setup);
         task::spawn(compaction.clone().run());
         task::spawn(proposer.clone().run());
@@ -177,6 +176,7 @@ impl Node {
                 cluster_id: setup.options.cluster_id,
             },
             reconfiguration,
+            cluster_version,
             corruption_check,
             heavy_commands: HeavyCommands::new(&setup),
             memory: Memory::new(setup.options.memory_limit_bytes),
@@ -283,6 +283,9 @@ impl Node {
     /// stream, before it has the users of its cluster.
     pub async fn ready(&self) {
         self.catch_up.ready().await;
+        // So the first writes of a new cluster have a time and an author.
+        let raised = self.cluster_version.update();
+        self.stopping.unless_raised(raised).await;
     }
 
     /// Waits until the state contains all changes of users and permissions that were in this
@@ -312,13 +315,26 @@ impl Node {
         author: &Author,
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
+        self.propose_for(None, author, command).await
+    }
+
+    /// Like [`Self::propose`]. The audit log names the `client`.
+    ///
+    /// # Errors
+    /// As [`Self::propose`].
+    pub async fn propose_for(
+        &self,
+        client: Option<SocketAddr>,
+        author: &Author,
+        command: &Command,
+    ) -> Result<(i64, Response), NodeError> {
         self.space.check(command).await?;
         if command.reads_values() {
             Box::pin(check_values(&self.replica, command)).await?;
         }
         match self.heavy_commands.turn(command).await? {
-            None => self.proposer.propose(author, command).await,
-            Some(turn) => Box::pin(self.propose_in_turn(turn, author, command)).await,
+            None => self.proposer.propose_for(client, author, command).await,
+            Some(turn) => Box::pin(self.propose_in_turn(turn, client, author, command)).await,
         }
     }
 
@@ -326,13 +342,14 @@ impl Node {
     async fn propose_in_turn(
         &self,
         turn: OwnedSemaphorePermit,
+        client: Option<SocketAddr>,
         author: &Author,
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
         let proposer = self.proposer.clone();
         let (author, command) = (author.clone(), command.clone());
         let proposed = task::spawn(async move {
-            let outcome = proposer.propose(&author, &command).await;
+            let outcome = proposer.propose_for(client, &author, &command).await;
             drop(turn);
             outcome
         });

@@ -56,6 +56,7 @@ impl Node {
             version: self.options.reported_version.server().to_owned(),
             details: Some(self.details(&view).await),
             hash: hash(view.clone(), hash_revision).await,
+            is_etcd: false,
         }
     }
 
@@ -103,6 +104,9 @@ impl Node {
         details.sync_s = around.log.pace().last_known().as_secs_f64();
         details.uptime_s = around.started.elapsed().as_secs();
         details.is_peer_port_open = around.is_peer_port_open;
+        details.is_client_port_open = around.is_client_port_open;
+        details.allows_any_page = around.allows_any_page;
+        details.is_local = around.is_local;
         details.certificates = around.certificates.iter().flat_map(certificates).collect();
         details
     }

@@ -132,6 +132,12 @@ pub struct Surroundings {
     pub certificates: Vec<(&'static str, Arc<Tls>)>,
     /// Whether other hosts can call the peer port without a certificate.
     pub is_peer_port_open: bool,
+    /// The same for the client port.
+    pub is_client_port_open: bool,
+    /// Whether the scripts of any web page can call the JSON gateway.
+    pub allows_any_page: bool,
+    /// Whether the cluster runs in one process, as that of `quorate dev`.
+    pub is_local: bool,
 }
 
 /// Status of the cluster as seen by one member.

@@ -3,7 +3,7 @@
 //! a wall clock that is wrong or jumps.
 //!
 //! * [`now`] and the timers use the node's monotonic clock, which never goes backwards.
-//! * [`wall`] is for messages, logs and backups. No replicated state may depend on it.
+//! * [`wall`] is for messages, logs, backups and the times of revisions. No command may depend on it.
 
 use std::{
     fmt,

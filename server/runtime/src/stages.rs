@@ -35,6 +35,8 @@ pub struct Stages {
     begun: Vec<(&'static str, Instant)>,
     key: Option<Bytes>,
     is_read_only: bool,
+    user: Option<Box<str>>,
+    subject: Option<Box<str>>,
 }
 
 impl Stages {
@@ -77,6 +79,16 @@ impl Stages {
         self.is_read_only
     }
 
+    /// The user who has made the request, if that is known.
+    pub fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
+    /// What an administrative request is about.
+    pub fn subject(&self) -> Option<&str> {
+        self.subject.as_deref()
+    }
+
     fn begin(&mut self, name: &'static str, at: Instant) {
         let is_new = self.begun.last().is_none_or(|(last, _)| *last != name);
         if is_new && self.begun.len() < STAGES_MAX {
@@ -103,6 +115,16 @@ pub fn set_key(key: &Bytes) {
 /// Records that the request is a transaction that cannot write.
 pub fn set_read_only() {
     change(|stages| stages.is_read_only = true);
+}
+
+/// Records the user who has made the request.
+pub fn set_user(name: &str) {
+    change(|stages| stages.user = Some(name.into()));
+}
+
+/// Records what an administrative request is about.
+pub fn set_subject(subject: String) {
+    change(|stages| stages.subject = Some(subject.into()));
 }
 
 fn change(change: impl FnOnce(&mut Stages)) {

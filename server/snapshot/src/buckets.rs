@@ -13,6 +13,9 @@ pub(crate) const MEMBERS: &str = "members";
 pub(crate) const MEMBERS_REMOVED: &str = "members_removed";
 pub(crate) const META: &str = "meta";
 
+/// Times and authors of revisions, in blocks by their first revision. etcd ignores this bucket.
+pub(crate) const STAMPS: &str = "quorateStamps";
+
 /// Keys in the bucket `auth`.
 pub(crate) const ENABLED: &[u8] = b"authEnabled";
 pub(crate) const REVISION: &[u8] = b"authRevision";

@@ -51,7 +51,7 @@ impl Export {
     /// # Errors
     /// A user or role is too large for the format.
     pub fn new(view: &View) -> Result<Self, ExportError> {
-        Self::with(view, view.key_versions(), meta(view), MAGIC)
+        Self::with(view, view.key_versions(), 0, meta(view), MAGIC)
     }
 
     /// Like [`Self::new`], but omits the versions of keys up to the revision `base`. Only
@@ -61,12 +61,13 @@ impl Export {
         let versions = view.key_versions_after(base)?;
         let mut meta = meta(view);
         meta.push((buckets::BASE.into(), base.to_be_bytes().into()));
-        Some(Self::with(view, versions, meta, INCREMENTAL_MAGIC))
+        Some(Self::with(view, versions, base, meta, INCREMENTAL_MAGIC))
     }
 
     fn with(
         view: &View,
         versions: KeyVersions,
+        base: i64,
         meta: Content,
         magic: u32,
     ) -> Result<Self, ExportError> {
@@ -84,7 +85,8 @@ impl Export {
             (buckets::MEMBERS_REMOVED, Vec::new()),
             (buckets::META, meta),
         ];
-        let small = small.into_iter().map(|(name, mut content)| {
+        let stamps = Some((buckets::STAMPS, stamps(view, base))).filter(|(_, it)| !it.is_empty());
+        let small = small.into_iter().chain(stamps).map(|(name, mut content)| {
             content.sort_unstable();
             let elements: Box<dyn Elements> = Box::new(content);
             (name, elements)
@@ -246,6 +248,13 @@ fn leases(view: &View) -> Content {
         (id.to_be_bytes().to_vec(), lease.encode_to_vec())
     });
     leases.collect()
+}
+
+fn stamps(view: &View, base: i64) -> Content {
+    let blocks = view.stamp_blocks(base).into_iter();
+    blocks
+        .map(|(first, block)| (first.to_be_bytes().to_vec(), block))
+        .collect()
 }
 
 fn members(view: &View) -> Content {

@@ -100,6 +100,7 @@ impl Snapshot {
                     (buckets::USERS, _) => read_user(&mut data.auth, value),
                     (buckets::ROLES, _) => read_role(&mut data.auth, value),
                     (buckets::LEASE, _) => read_lease(data, value),
+                    (buckets::STAMPS, _) => data.add_stamps(value).ok(),
                     (buckets::ALARM, _) => {
                         AlarmMember::decode(key).ok().map(|it| self.alarms.push(it))
                     }

@@ -1,6 +1,7 @@
 //! The settings of a cluster in this process.
 
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -22,8 +23,12 @@ pub const MEMBERS_MAX: usize = 9;
 /// A new member fills its first segments with zeros, so small ones let it start sooner.
 const SEGMENT_BYTES: u64 = 1 << 20;
 
+/// With any other name, a request is from a page whose name was made to resolve to this machine.
+const LOCAL_HOSTS: [&str; 3] = ["127.0.0.1", "localhost", "::1"];
+
 /// Prefixes of the flags that affect the whole process, or the files and the founding of a member.
 const REFUSED_FLAGS: &[&str] = &[
+    "audit-log",
     "backup-to",
     "config-file",
     "data-dir",
@@ -63,6 +68,7 @@ pub struct Builder {
     port: u16,
     flags: Vec<String>,
     tune: fn(&mut Tuning),
+    refuses_pages: bool,
 }
 
 impl Default for Builder {
@@ -73,6 +79,7 @@ impl Default for Builder {
             port: 0,
             flags: Vec::new(),
             tune: |_| {},
+            refuses_pages: false,
         }
     }
 }
@@ -100,6 +107,13 @@ impl Builder {
     /// scheduled backups are refused. Only the first member opens the ports for DNS and metrics.
     pub fn flag(mut self, flag: impl Into<String>) -> Self {
         self.flags.push(flag.into());
+        self
+    }
+
+    /// Keeps web pages other than the console from using the cluster, unless the flags `--cors` and
+    /// `--host-whitelist` allow them. By default, all may, as with etcd.
+    pub fn refuse_web_pages(mut self) -> Self {
+        self.refuses_pages = true;
         self
     }
 
@@ -182,13 +196,16 @@ impl Builder {
             ("initial-cluster", all.join(",")),
         ];
         let reserved = || own.iter().map(|(flag, _)| flag).chain(REFUSED_FLAGS);
-        let mut given = self.flags.iter().filter_map(|it| {
+        let given = self.flags.iter().filter_map(|it| {
             it.strip_prefix('-')?
                 .trim_start_matches('-')
                 .split('=')
                 .next()
         });
-        if let Some(flag) = given.find(|flag| reserved().any(|it| flag.starts_with(it))) {
+        if let Some(flag) = given
+            .clone()
+            .find(|flag| reserved().any(|it| flag.starts_with(it)))
+        {
             return Err(format!(
                 "--{flag} cannot be set for a member of a local cluster; remove it"
             ));
@@ -197,6 +214,13 @@ impl Builder {
         let mut config = Config::from_flags(own.iter().chain(&self.flags).map(String::as_str))?;
         config.data_dir = directory.join(name(number));
         config.has_fixed_members = true;
+        let closes = |flag| self.refuses_pages && !given.clone().any(|it| it == flag);
+        if closes("cors") {
+            config.access.origins = Some(BTreeSet::new());
+        }
+        if closes("host-whitelist") {
+            config.access.hosts = Some(LOCAL_HOSTS.map(String::from).into());
+        }
         // Only one member can listen on these ports.
         if number > 0 {
             (config.dns, config.metrics) = (None, Vec::new());

@@ -143,6 +143,7 @@ impl Setup {
             observer: None,
             traffic: None,
             audit: None,
+            audit_log: None,
             on_fatal: Arc::new(move |reason| threads.fail(reason)),
         };
         let server = server::start(&self.config, disk, self.tuning.clone(), hooks).await;

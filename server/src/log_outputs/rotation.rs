@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
     thread::{self, JoinHandle},
     time::{Duration, SystemTime},
@@ -52,23 +53,26 @@ pub(super) struct RotatingFile {
     file: File,
     bytes: u64,
     rotation: Rotation,
+    mode: u32,
     /// Compresses and removes old files.
     cleaning: Option<JoinHandle<()>>,
 }
 
-/// Opens a log file to append to it.
-pub(super) fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).open(path)
+/// Opens a log file to append to it. A new one gets this mode.
+pub(super) fn open(path: &Path, mode: u32) -> io::Result<File> {
+    let mut options = OpenOptions::new();
+    options.create(true).append(true).mode(mode).open(path)
 }
 
 impl RotatingFile {
-    pub(super) fn open(path: PathBuf, rotation: Rotation) -> io::Result<Self> {
-        let file = open(&path)?;
+    pub(super) fn open(path: PathBuf, rotation: Rotation, mode: u32) -> io::Result<Self> {
+        let file = open(&path, mode)?;
         Ok(Self {
             bytes: file.metadata()?.len(),
             file,
             path,
             rotation,
+            mode,
             cleaning: None,
         })
     }
@@ -76,7 +80,7 @@ impl RotatingFile {
     /// Renames the file and creates a new one. If that fails, the old file stays in use.
     fn rotate(&mut self) -> io::Result<()> {
         fs::rename(&self.path, old_path(&self.path, UtcDateTime::now()))?;
-        self.file = open(&self.path)?;
+        self.file = open(&self.path, self.mode)?;
         self.bytes = 0;
         if self.cleaning.as_ref().is_none_or(JoinHandle::is_finished) {
             let (path, rotation) = (self.path.clone(), self.rotation.clone());
@@ -140,7 +144,8 @@ fn clean(path: &Path, rotation: &Rotation) -> io::Result<()> {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let plain = name.strip_suffix(COMPRESSED_SUFFIX).unwrap_or(&name);
-        if plain.starts_with(&stem) && plain.ends_with(&extension) {
+        let time = plain.strip_prefix(&stem);
+        if (time.and_then(|it| it.strip_suffix(&extension))).is_some_and(is_time) {
             old.push(entry.path());
         }
     }
@@ -165,10 +170,17 @@ fn clean(path: &Path, rotation: &Rotation) -> io::Result<()> {
     Ok(())
 }
 
+/// Whether a text is a time as in [`old_path`]. Another log may have a name that begins like this one.
+fn is_time(text: &str) -> bool {
+    text.replace(|it: char| it.is_ascii_digit(), "0") == "0000-00-00T00-00-00.000"
+}
+
 fn compress(path: &Path) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
     name.push(COMPRESSED_SUFFIX);
-    let mut compressed = GzEncoder::new(File::create(&name)?, Compression::default());
+    let file = File::create(&name)?;
+    file.set_permissions(fs::metadata(path)?.permissions())?;
+    let mut compressed = GzEncoder::new(file, Compression::default());
     io::copy(&mut File::open(path)?, &mut compressed)?;
     compressed.finish()?;
     fs::remove_file(path)
@@ -190,7 +202,8 @@ mod tests {
             compress: true,
             ..Rotation::default()
         };
-        let mut log = RotatingFile::open(path.clone(), rotation).expect("a file");
+        let mut log = RotatingFile::open(path.clone(), rotation, 0o600).expect("a file");
+        fs::write(directory.join("server-audit.log"), "").expect("another log");
         let half = vec![b'x'; (BYTES_PER_MB / 2) as usize];
         for _ in 0..9 {
             log.write_all(&half).expect("written");
@@ -203,12 +216,12 @@ mod tests {
         let names = files.map(|file| file.expect("a file").file_name().display().to_string());
         let mut names: Vec<_> = names.collect();
         names.sort();
-        assert_eq!(names.len(), 3, "{names:?}");
+        assert_eq!(names.len(), 4, "{names:?}");
         assert!(
             names[..2].iter().all(|name| name.ends_with(".log.gz")),
             "{names:?}"
         );
-        assert_eq!(names[2], "server.log");
+        assert_eq!(names[2..], ["server-audit.log", "server.log"]);
         assert_eq!(fs::metadata(&path).expect("exists").len(), BYTES_PER_MB / 2);
         fs::remove_dir_all(&directory).expect("removed");
     }

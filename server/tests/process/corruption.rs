@@ -7,6 +7,7 @@ use std::{
 };
 
 use quorate_core::{Applied, Command, Entry, StateMachine};
+use quorate_proto::etcdserverpb::{AlarmRequest, alarm_request::AlarmAction};
 use quorate_proto::etcdserverpb::{AlarmType, DefragmentRequest};
 use quorate_replication::replica::{Observer, Replica};
 use tonic::Code;
@@ -114,6 +115,13 @@ fn a_member_whose_entry_has_another_outcome_stops() {
         assert_eq!(client.alarms().await.expect("alarms can be read"), []);
         assert!(client.metric("quorate_hash_mismatches_total").await > 0.0);
         doctor::finds(&cluster.members[1], "warning members-differed").await;
+        replace_first(&mut cluster).await;
+        for member in &mut cluster.members[1..] {
+            member.stop().await;
+            member.start();
+            member.serves().await;
+        }
+        doctor::loses(&cluster.members[1], "members-differed").await;
     });
 }
 
@@ -168,5 +176,28 @@ fn a_member_with_other_keys_is_found() {
             "{error}"
         );
         wrong.stop().await;
+
+        cluster.members[2].start();
+        cluster.members[2].serves().await;
+        replace_first(&mut cluster).await;
+        for raised in client.alarms().await.expect("alarms can be read") {
+            let disarm = AlarmRequest {
+                action: AlarmAction::Deactivate.into(),
+                member_id: raised.member_id,
+                alarm: raised.alarm,
+            };
+            client.call(disarm).await.expect("disarmed");
+        }
+        doctor::loses(&cluster.members[1], "different-hashes").await;
+        doctor::loses(&cluster.members[1], "alarm").await;
     });
+}
+
+/// Does what the doctor advises for a member with other data. It has stopped.
+async fn replace_first(cluster: &mut Cluster) {
+    let url = cluster.members[1].peer_url();
+    let member = &mut cluster.members[0];
+    std::fs::rename(member.data_dir(), member.data_dir().with_extension("kept")).expect("writable");
+    member.add_flags(&[&format!("--replace={}", member.name())]);
+    member.join(&url).await;
 }

@@ -3,8 +3,15 @@
 use std::{fs, path::Path, process::Command, time::Duration};
 
 use quorate_client::Client;
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
 
-use crate::harness::{Process, QUORATE, Signal, eventually, run};
+use crate::{
+    doctor,
+    harness::{Process, QUORATE, Signal, eventually, run},
+};
 
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -22,6 +29,36 @@ async fn after(log: &Path, text: &str) -> String {
         )
     };
     eventually(text, LIMIT, find).await
+}
+
+#[test]
+fn web_pages_cannot_use_it_and_the_doctor_has_no_advice_that_it_refuses() {
+    run(async |directory| {
+        let log = directory.join("log");
+        let mut command = Command::new(QUORATE);
+        let _dev = Process::spawn(command.arg("dev").env("TMPDIR", &directory), &log);
+        let endpoints = after(&log, "ETCDCTL_ENDPOINTS=").await;
+        let first = endpoints.split(',').next().expect("a URL");
+        let answer = async |request: &str| {
+            let mut stream = TcpStream::connect(first.trim_start_matches("http://"))
+                .await
+                .expect("open");
+            let request = format!("{request}\r\nConnection: close\r\n\r\n");
+            stream.write_all(request.as_bytes()).await.expect("sent");
+            let mut answer = String::new();
+            stream.read_to_string(&mut answer).await.expect("an answer");
+            answer.to_lowercase()
+        };
+        let preflight =
+            answer("OPTIONS /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nOrigin: http://a.invalid")
+                .await;
+        assert!(!preflight.contains("access-control-allow"), "{preflight}");
+        let rebound = answer("POST /v3/kv/range HTTP/1.1\r\nHost: a.invalid").await;
+        assert!(rebound.starts_with("http/1.1 421"), "{rebound}");
+        let browser = answer("GET / HTTP/1.1\r\nHost: localhost\r\nAccept: text/html").await;
+        assert!(browser.contains("location: console/"), "{browser}");
+        doctor::has_only(|| doctor::doctor(first, &[]), &["warning slow-disk"]).await;
+    });
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Causes each finding of `quorate doctor`. Different hashes are in `corruption`, and different versions in
-//! `upgrade`.
+//! Causes each finding of `quorate doctor`, follows its advice, and sees it go. Further ones are in `corruption`,
+//! `dev`, `full_disk`, `peer_port`, `tls::expiry` and `upgrade`.
 
 use std::{fs, process::Command, sync::Arc, time::Duration};
 
@@ -21,7 +21,9 @@ use crate::{
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-fn doctor(endpoints: &str, flags: &[&str]) -> Command {
+const CORS: &str = "--cors=http://127.0.0.1:2379";
+
+pub(crate) fn doctor(endpoints: &str, flags: &[&str]) -> Command {
     let mut command = Command::new(QUORATE);
     command
         .env_clear()
@@ -64,7 +66,7 @@ async fn findings(mut command: Command) -> Vec<String> {
     found
 }
 
-async fn finds_with(command: impl Fn() -> Command, expected: &str) {
+pub(crate) async fn finds_with(command: impl Fn() -> Command, expected: &str) {
     let look = async || {
         findings(command())
             .await
@@ -79,23 +81,61 @@ pub(crate) async fn finds(member: &Member, expected: &str) {
     finds_with(|| doctor(&member.client_url(), &[]), expected).await;
 }
 
+/// Waits until the cluster can be examined, and has no finding of this check.
+pub(crate) async fn loses_with(command: impl Fn() -> Command, check: &str) {
+    let is_gone = async || {
+        let found = findings(command()).await;
+        let is_there =
+            |it: &String| it.ends_with(&format!(" {check}")) || it.ends_with("no-access");
+        (!found.iter().any(is_there)).then_some(())
+    };
+    eventually(&format!("no {check}"), LIMIT, is_gone).await;
+}
+
+pub(crate) async fn loses(member: &Member, check: &str) {
+    loses_with(|| doctor(&member.client_url(), &[]), check).await;
+}
+
+/// Waits until there are no other findings than these.
+pub(crate) async fn has_only(command: impl Fn() -> Command, allowed: &[&str]) {
+    let is_allowed = |it: &String| allowed.contains(&it.as_str());
+    let look = async || {
+        findings(command())
+            .await
+            .iter()
+            .all(is_allowed)
+            .then_some(())
+    };
+    eventually("no other finding", LIMIT, look).await;
+}
+
+async fn restart(member: &mut Member, flags: &[&str]) {
+    member.stop().await;
+    member.add_flags(flags);
+    member.start();
+    member.serves().await;
+}
+
+async fn compact(member: &Member) {
+    let revision = member.serves().await.header.expect("a header").revision;
+    let compaction = CompactionRequest {
+        revision,
+        physical: true,
+    };
+    member.client().call(compaction).await.expect("compaction");
+}
+
 #[test]
 fn a_healthy_cluster_has_no_finding_until_members_fail() {
     run(async |directory| {
         let backups = format!("--backup-to={}", directory.join("backups").display());
-        let mut cluster = Cluster::start(&directory, 3, &[FAST, &[&backups]].concat()).await;
+        let mut cluster = Cluster::start(&directory, 3, &[FAST, &[&backups, CORS]].concat()).await;
         let endpoint = cluster.members[0].client_url();
         let writers = Writers::start(&cluster.clients(), 2, "w/");
         writers.write(100).await;
         // On a busy machine, syncs may be slow, and an election may come in between.
-        eventually("no finding", LIMIT, async || {
-            let found = findings(doctor(&endpoint, &[])).await;
-            found
-                .iter()
-                .all(|it| it == "warning slow-disk")
-                .then_some(())
-        })
-        .await;
+        let is_healthy = || has_only(|| doctor(&endpoint, &[]), &["warning slow-disk"]);
+        is_healthy().await;
         writers.stop().await;
 
         cluster.members[2].kill();
@@ -117,6 +157,8 @@ fn a_healthy_cluster_has_no_finding_until_members_fail() {
             findings(doctor(&endpoint, &[])).await,
             ["failure no-access"]
         );
+        cluster.members.iter_mut().for_each(Member::start);
+        is_healthy().await;
     });
 }
 
@@ -132,13 +174,16 @@ fn a_member_that_is_cut_off_lags() {
         writers.write(1100).await;
         writers.stop().await;
         finds(&cluster.members[0], "warning lagging-member").await;
+        let repaired = format!("--listen-peer-urls={}", cluster.members[2].peer_url());
+        restart(&mut cluster.members[2], &[&repaired]).await;
+        loses(&cluster.members[0], "lagging-member").await;
     });
 }
 
 #[test]
 fn frequent_elections_are_found() {
     run(async |directory| {
-        let cluster = Cluster::start(&directory, 3, FAST).await;
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
         eventually("frequent elections", LIMIT, async || {
             let leader = cluster.leader().await;
             let next = cluster.members[(leader + 1) % 3].id().await;
@@ -154,6 +199,10 @@ fn frequent_elections_are_found() {
                 .then_some(())
         })
         .await;
+        for member in &mut cluster.members {
+            restart(member, &["--election-timeout=2000"]).await;
+        }
+        loses(&cluster.members[0], "frequent-elections").await;
     });
 }
 
@@ -170,6 +219,10 @@ fn a_stalled_disk_is_found() {
             resume.raise();
         };
         let _ = tokio::join!(member.client().put("a", "1"), found);
+        // The usual time of a sync follows the latest ones.
+        let writers = Writers::start(&cluster.clients(), 1, "w/");
+        loses(member, "slow-disk").await;
+        writers.stop().await;
         running.stop().await;
     });
 }
@@ -177,9 +230,17 @@ fn a_stalled_disk_is_found() {
 #[test]
 fn a_single_member_without_upkeep_has_warnings() {
     run(async |directory| {
-        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
-        let (member, endpoint) = (&cluster.members[0], cluster.members[0].client_url());
+        let mut cluster = Cluster::stopped(&directory, 3, FAST);
+        let (first, others) = cluster.members.split_first_mut().expect("members");
+        first.add_flags(&[&format!(
+            "--initial-cluster={}={}",
+            first.name(),
+            first.peer_url()
+        )]);
+        first.start();
+        let (member, endpoint) = (&*first, first.client_url());
         finds(member, "warning no-backups").await;
+        finds(member, "warning open-to-web-pages").await;
         finds(member, "warning no-fault-tolerance").await;
         execute(doctor(&endpoint, &[]))
             .await
@@ -194,17 +255,16 @@ fn a_single_member_without_upkeep_has_warnings() {
         };
         futures_util::future::join_all((0..100).map(write)).await;
         finds(member, "warning uncompacted-history").await;
-        let compaction = CompactionRequest {
-            revision: 10_000,
-            physical: false,
-        };
-        member.client().call(compaction).await.expect("compaction");
-        assert!(
-            !findings(doctor(&endpoint, &[]))
-                .await
-                .concat()
-                .contains("uncompacted-history")
-        );
+
+        compact(member).await;
+        let backups = format!("--backup-to={}", directory.join("backups").display());
+        let advised = [&backups, CORS, "--host-whitelist=127.0.0.1"];
+        restart(first, &advised).await;
+        for member in others {
+            member.add_flags(&advised);
+            member.join(&first.peer_url()).await;
+        }
+        has_only(|| doctor(&endpoint, &[]), &["warning slow-disk"]).await;
     });
 }
 
@@ -247,6 +307,10 @@ fn a_lack_of_quota_or_memory_is_found() {
             .await;
             eventually("writes are refused", LIMIT, async || put().await.err()).await;
             finds(member, "failure alarm").await;
+            member.client().delete("a").await.expect("deleted");
+            compact(member).await;
+            loses(member, "alarm").await;
+            loses(member, finding.trim_start_matches("warning ")).await;
         }
     });
 }
@@ -255,11 +319,13 @@ fn a_lack_of_quota_or_memory_is_found() {
 fn a_small_disk_is_found() {
     run(async |directory| {
         let place = directory.join("disk");
-        let Some(_mounted) = Mounted::new(&place, 250) else {
+        let Some(mounted) = Mounted::new(&place, 250) else {
             return;
         };
         let cluster = Cluster::start(&place, 1, FAST_ALONE).await;
         finds(&cluster.members[0], "warning little-disk-space").await;
+        mounted.resize(1000);
+        loses(&cluster.members[0], "little-disk-space").await;
     });
 }
 
@@ -290,6 +356,13 @@ fn failing_backups_and_damaged_values_are_found() {
             .await
             .expect_err("the value is damaged");
         finds(member, "failure damaged-values").await;
+
+        member.client().delete("a").await.expect("deleted");
+        compact(member).await;
+        fs::remove_file(&backups).expect("writable");
+        fs::rename(directory.join("moved"), &backups).expect("writable");
+        loses(member, "damaged-values").await;
+        loses(member, "old-backup").await;
     });
 }
 
@@ -298,6 +371,9 @@ fn certificates_and_passwords_are_used_and_examined() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
         let member = &mut cluster.members[0];
+        crate::grpc::send(member.client(), "user add al secret")
+            .await
+            .expect("a user");
         tokens::enable(member.client()).await;
         let endpoint = member.client_url();
         assert_eq!(
@@ -308,6 +384,14 @@ fn certificates_and_passwords_are_used_and_examined() {
             findings(doctor(&endpoint, &["--user=root:wrong"])).await,
             ["failure no-access"]
         );
+        finds_with(
+            || doctor(&endpoint, &["--user=al:secret"]),
+            "note not-examined",
+        )
+        .await;
+        let root = format!("--user=root:{}", tokens::PASSWORD);
+        loses_with(|| doctor(&endpoint, &[&root]), "not-examined").await;
+        loses_with(|| doctor(&endpoint, &[&root]), "open-to-web-pages").await;
         member.stop().await;
 
         let certificates = directory.join("certificates");
@@ -339,7 +423,7 @@ fn certificates_and_passwords_are_used_and_examined() {
 }
 
 #[test]
-fn an_open_peer_port_is_found() {
+fn open_ports_are_found() {
     run(async |directory| {
         let inside = |script: &str| {
             let mut command = Command::new("unshare");
@@ -359,18 +443,38 @@ fn an_open_peer_port_is_found() {
             command
         };
         if !inside("true").output().is_ok_and(|it| it.status.success()) {
-            return skip(
-                "test of an open peer port",
-                "network namespaces cannot be created",
-            );
+            return skip("test of open ports", "network namespaces cannot be created");
         }
-        let script = r#"{ "$0" --listen-peer-urls=http://0.0.0.0:2380 2>member.log &
-            for attempt in $(seq 300); do "$0" doctor >found && break; sleep 0.1; done; cat found; }"#;
-        let said = execute(inside(script)).await.expect("the script ends");
-        assert!(
-            said.contains("WARNING: Other hosts may reach a peer port"),
-            "{said}"
+        let examine = async |member: &str, doctor: &str| {
+            let script = format!(
+                r#"{{ "$0" {member} 2>member.log &
+                for attempt in $(seq 300); do "$0" doctor {doctor} >found && break; sleep 0.1; done; cat found; }}"#
+            );
+            let said = execute(inside(&script)).await.expect("the script ends");
+            assert!(said.contains("0 failures"), "{said}");
+            ["[open-peer-port]", "[open-client-port]"].map(|it| said.contains(it))
+        };
+        let open = "--listen-peer-urls=http://0.0.0.0:2380 --listen-client-urls=http://0.0.0.0:2379 \
+                    --advertise-client-urls=http://127.0.0.1:2379";
+        assert_eq!(examine(open, "").await, [true, true]);
+
+        for arguments in [&["init"][..], &["member", "m=127.0.0.1"]] {
+            let mut command = Command::new(QUORATE);
+            command
+                .arg("cert")
+                .args(arguments)
+                .arg("--dir=.")
+                .current_dir(&directory);
+            execute(command).await.expect("a certificate");
+        }
+        let tls = "--cert-file=member-m.crt --key-file=member-m.key --trusted-ca-file=ca.crt --client-cert-auth";
+        let closed = format!(
+            "{} {tls} {} --data-dir=other --initial-advertise-peer-urls=https://127.0.0.1:2380",
+            open.replace("http:", "https:"),
+            tls.replace("--", "--peer-")
         );
+        let user = "--cacert=ca.crt --cert=member-m.crt --key=member-m.key";
+        assert_eq!(examine(&closed, user).await, [false, false]);
     });
 }
 
@@ -400,5 +504,71 @@ fn etcd_is_examined_as_far_as_it_tells() {
             said.expect_err("a failure")
                 .contains("belong to different clusters")
         );
+    });
+}
+
+#[test]
+fn the_advice_for_etcd_works_on_etcd() {
+    run(async |directory| {
+        let Some(peers) = peers() else {
+            return;
+        };
+        let flags = [FAST, &["--quota-backend-bytes=2000000"]].concat();
+        let mut etcd = Cluster::new(&peers.etcd, &directory, Port::pairs(3), &flags);
+        let (first, others) = etcd.members.split_first_mut().expect("members");
+        first.add_flags(&[&format!(
+            "--initial-cluster={}={}",
+            first.name(),
+            first.peer_url()
+        )]);
+        first.start();
+        first.serves().await;
+        let etcdctl = async |line: &str| {
+            let mut command = Command::new(&peers.etcdctl);
+            command
+                .arg(format!("--endpoints={}", first.client_url()))
+                .args(line.split(' '));
+            execute(command).await
+        };
+        eventually("writes are refused", LIMIT, async || {
+            first.client().put("a", vec![0; 100_000]).await.err()
+        })
+        .await;
+        finds(first, "failure alarm").await;
+        let said = execute(doctor(&first.client_url(), &[]))
+            .await
+            .expect_err("a failure");
+        assert!(
+            !said.contains("--join") && said.contains("`etcdctl member add`"),
+            "{said}"
+        );
+        compact(first).await;
+        for line in ["defrag --cluster", "alarm disarm"] {
+            assert!(said.contains(&format!("`etcdctl {line}`")), "{said}");
+            etcdctl(line).await.expect(line);
+        }
+        loses(first, "alarm").await;
+        loses(first, "little-space").await;
+
+        for member in others {
+            let add = format!(
+                "member add {} --peer-urls={}",
+                member.name(),
+                member.peer_url()
+            );
+            let printed =
+                eventually("a new member", LIMIT, async || etcdctl(&add).await.ok()).await;
+            let cluster = printed
+                .lines()
+                .find_map(|it| it.strip_prefix("ETCD_INITIAL_CLUSTER="));
+            let cluster = format!(
+                "--initial-cluster={}",
+                cluster.expect("flags").trim_matches('"')
+            );
+            member.add_flags(&[&cluster, "--initial-cluster-state=existing"]);
+            member.start();
+            member.serves().await;
+        }
+        loses(first, "no-fault-tolerance").await;
     });
 }

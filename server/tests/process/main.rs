@@ -4,6 +4,7 @@
 #![cfg(not(madsim))]
 
 mod api;
+mod audit_log;
 mod auto_join;
 mod beside_etcd;
 mod catch_up;
@@ -26,6 +27,7 @@ mod harness;
 mod hashes;
 mod heavy_commands;
 mod inspect;
+mod kv;
 mod large_values;
 mod late_answers;
 mod leader_change;

@@ -27,10 +27,14 @@ fn a_leader_that_nobody_can_call_hands_over() {
 #[test]
 fn the_doctor_finds_it_if_no_other_member_can_lead() {
     run(async |directory| {
-        let (mut cluster, proxies) = Cluster::behind_proxies(&directory, 3, FAST).await;
+        let (mut cluster, mut proxies) = Cluster::behind_proxies(&directory, 3, FAST).await;
         let leader = cluster.leader().await;
         cluster.members[(leader + 1) % 3].kill();
         proxies[leader].refuse();
         doctor::finds(&cluster.members[leader], "failure unreachable-leader").await;
+        proxies[leader]
+            .resume(cluster.members[leader].peer_port())
+            .await;
+        doctor::loses(&cluster.members[leader], "unreachable-leader").await;
     });
 }

@@ -143,6 +143,7 @@ fn members_of_the_previous_release_are_upgraded_one_by_one() {
             doctor::finds(&cluster.members[2], "warning different-versions").await;
         })
         .await;
+        doctor::loses(&cluster.members[2], "different-versions").await;
         assert_second_founding_is_refused(&mut cluster).await;
     });
 }

@@ -68,6 +68,7 @@ pub(crate) fn with_member<T>(
             observer: None,
             traffic: None,
             audit: None,
+            audit_log: None,
             on_fatal: Arc::new(|reason| panic!("{reason}")),
         };
         let server = server::start(&config, disk, tuning, hooks).await?;

@@ -3,14 +3,17 @@
 use std::{
     collections::BTreeMap,
     io::{self, IsTerminal as _, Write as _},
+    path::PathBuf,
     sync::{Arc, Mutex},
 };
 
 use quorate_client::{CallOptions, Client, Credentials};
 use quorate_config::{SrvService, cli::ConnectionFlags};
 use quorate_net::{ChannelOptions, Endpoint, dns::Resolver, url::Url};
+use quorate_runtime::clock;
 use quorate_tls::{Tls, TlsOptions};
 use rustix::termios::{self, LocalModes, OptionalActions};
+use tonic::Status;
 
 use super::Result;
 
@@ -67,6 +70,21 @@ impl Connection {
             calls,
             by_url: Mutex::default(),
         })
+    }
+
+    /// Returns the message of an error. A member that refuses an expired certificate may not say so, so this does.
+    pub(super) fn explain(&self, status: &Status) -> String {
+        let now_s = i64::try_from(clock::wall().as_secs()).unwrap_or(i64::MAX);
+        let mut all = self.tls.certificates().into_iter();
+        let is_own = |file: &PathBuf| self.tls.options().cert_file.as_ref() == Some(file);
+        match all.find(|it| is_own(&it.file) && it.valid_until.unix_timestamp() < now_s) {
+            Some(own) => format!(
+                "the certificate {} has expired ({})",
+                own.file.display(),
+                status.message()
+            ),
+            None => status.message().to_owned(),
+        }
     }
 
     /// Returns a client of one member.

@@ -31,7 +31,10 @@ pub async fn run(command: DoctorCommand) -> Result<ExitCode> {
     drop(step);
     let overview = examined.unwrap_or_else(|status| OverviewResponse {
         members: Vec::new(),
-        findings: vec![not_examined(&status)],
+        findings: vec![
+            quorate_doctor::expired(&connection.explain(&status))
+                .unwrap_or_else(|| not_examined(&status)),
+        ],
     });
     Ok(report(&command, &overview))
 }

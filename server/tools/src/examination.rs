@@ -152,12 +152,13 @@ impl Examination<'_> {
                 options.timeout = options.timeout.max(HASH_TIMEOUT);
             }
         });
-        match client.call(ReportRequest { hash_revision }).await {
-            Err(status) if !is_silence(&status) => {}
+        let refusal = match client.call(ReportRequest { hash_revision }).await {
+            Err(status) if !is_silence(&status) => status,
             answer => return answer,
-        }
+        };
         // The member does not know the call, or the user may not make it.
         let mut report = from_status(self.status(url).await?);
+        report.is_etcd = refusal.code() == Code::Unimplemented;
         if hash_revision > 0 {
             let hashed = client
                 .call(HashKvRequest {
@@ -203,5 +204,6 @@ fn from_status(status: StatusResponse) -> ReportResponse {
         version: status.version,
         hash: None,
         details: None,
+        is_etcd: false,
     }
 }

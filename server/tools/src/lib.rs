@@ -1,4 +1,4 @@
-//! Subcommands that run or examine a cluster, register services, or move data into a new one or out of a stopped one.
+//! Subcommands that run or examine a cluster, work with its keys, register services, or move data into a new one or out of a stopped one.
 
 pub mod backup;
 pub mod backup_store;
@@ -8,9 +8,11 @@ pub mod console;
 mod data_dir;
 pub mod doctor;
 mod etcd_dir;
+mod etcd_insight;
 mod examination;
 pub mod export;
 pub mod inspect;
+pub mod kv;
 pub mod migrate;
 pub mod placement;
 mod progress;
@@ -37,7 +39,7 @@ pub use data_dir::has_data;
 pub use signals::StopSignals;
 
 /// Errors are only shown to the operator.
-pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+pub type Result<T = (), E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
 
 /// Runs a subcommand.
 pub fn run<T>(command: impl Future<Output = Result<T>>) -> Result<T> {

@@ -1,6 +1,6 @@
 //! Text for a terminal. What users have stored must not control it.
 
-use std::{ffi::OsStr, fmt::Write as _, os::unix::ffi::OsStrExt as _};
+use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
 
 use bytes::Bytes;
 
@@ -8,31 +8,7 @@ use super::{Result, say};
 
 /// Returns bytes as one line, from which [`unescape`] restores them.
 pub(super) fn escape(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len());
-    let hex = |text: &mut String, bytes: &[u8]| {
-        for byte in bytes {
-            let _ = write!(text, "\\x{byte:02x}");
-        }
-    };
-    for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            match letter {
-                '\\' => text.push_str("\\\\"),
-                _ if is_hidden(letter) => {
-                    hex(&mut text, letter.encode_utf8(&mut [0; 4]).as_bytes())
-                }
-                _ => text.push(letter),
-            }
-        }
-        hex(&mut text, chunk.invalid());
-    }
-    text
-}
-
-/// Control characters, and those that have no width or change the direction of the text.
-fn is_hidden(letter: char) -> bool {
-    letter.is_control()
-        || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}')
+    quorate_core::escape(bytes).into_owned()
 }
 
 /// Returns the bytes for which an argument stands.
@@ -82,7 +58,7 @@ pub(super) fn table<const N: usize>(
             line.push_str(cell);
             line.push_str(&" ".repeat(width + 2 - cell.chars().count()));
         }
-        say(line + &row[N - 1]);
+        say((line + &row[N - 1]).trim_end());
     }
 }
 

@@ -179,6 +179,7 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
         observer: None,
         traffic: None,
         audit: None,
+        audit_log: None,
         on_fatal: Arc::new(|reason| panic!("a restored member fails: {reason}")),
     };
     let server = server::start(

@@ -13,6 +13,7 @@ use madsim::{
     task::NodeId,
     time::{sleep, timeout},
 };
+use quorate_audit::AuditLog;
 use quorate_ids::Term;
 use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
 use quorate_node::Node;
@@ -21,6 +22,7 @@ use quorate_runtime::Signal;
 
 use super::{
     Flags, Lineage, Remedy, Start,
+    audit_log::AuditFile,
     confirmations::MemberAudit,
     gauges::Gauges,
     holdings, logging,
@@ -31,7 +33,7 @@ use super::{
 };
 use crate::{
     disk::SimDisk,
-    history::{ProcessEvent, What},
+    history::{ProcessEvent, Told, What},
     plan::{Plan, Release},
     recorder::Recorder,
 };
@@ -437,6 +439,11 @@ impl Life {
         }
         drop(removed);
         server.stop().await;
+        if let Some(log) = &node.replica().audit_log {
+            log.close().await;
+            let (dropped, revisions) = (0, Vec::new());
+            recorder.told(self.number, Told::Audits { dropped, revisions });
+        }
         match reason {
             Some(reason) => self.halt(start, &reason),
             None => self.end_in_order(start),
@@ -456,6 +463,13 @@ impl Life {
         };
         // With several lineages, the messages show whether they keep apart.
         let is_traced = lineage.recorder.records_messages() || self.plan.has_procedures();
+        let audit_log = self.plan.knobs.audit_queue_bytes.map(|bytes| {
+            let file = AuditFile {
+                member: self.number,
+                recorder: lineage.recorder.clone(),
+            };
+            AuditLog::start(file, bytes as usize).expect("simulated threads always start")
+        });
         let life = self.clone();
         Hooks {
             observer: Some(Arc::new(observer)),
@@ -464,6 +478,7 @@ impl Life {
                 self.number,
                 lineage.recorder.clone(),
             ))),
+            audit_log,
             on_fatal: Arc::new(move |reason| life.halt(start, &reason)),
         }
     }

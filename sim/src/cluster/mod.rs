@@ -1,5 +1,6 @@
 //! The cluster under test. Each member has its own simulated node, disk and clock.
 
+mod audit_log;
 mod backups;
 mod confirmations;
 mod gauges;

@@ -7,7 +7,9 @@ use std::sync::{
 
 use quorate_core::{
     Applied, Command, Entry, LeaseChange, StateMachine,
+    auth::Author,
     members::{Member, Role},
+    stamp::Actor,
     values::NewValues,
 };
 use quorate_replication::replica::{Observer, Replica};
@@ -39,6 +41,9 @@ impl Observer for ApplyObserver {
         }
         let applied = &self.lineage.values.resolve(applied);
         let is_first = (self.lineage.recorder).committed(entry.index, committed(entry, applied));
+        if is_first && !applied.events.is_empty() {
+            self.lineage.recorder.told(self.member, stamp(entry, state));
+        }
         if let (Command::Auth(request), Ok(_)) = (&entry.command, &applied.result) {
             self.lineage
                 .recorder
@@ -125,6 +130,29 @@ fn is_sampled(state: &StateMachine) -> bool {
     state
         .applied_index()
         .is_multiple_of(stride.max(1).next_power_of_two())
+}
+
+/// Reports the stamp of the revision that an entry has made.
+fn stamp(entry: &Entry, state: &StateMachine) -> Told {
+    let (revision, term) = (state.revision(), entry.term);
+    let Some(stamp) = state.stamp(revision) else {
+        return Told::Unstamped { revision, term };
+    };
+    Told::Stamps {
+        revision,
+        term,
+        wall_ms: stamp.wall_ms,
+        actor: match stamp.actor {
+            Actor::Anonymous => "anonymous".to_owned(),
+            Actor::Expiry => "expiry".to_owned(),
+            Actor::User(name) => format!("user:{name}"),
+        },
+        sender: match &entry.author {
+            Author::Anonymous => "anonymous".to_owned(),
+            Author::Member => "expiry".to_owned(),
+            Author::User { name, .. } => format!("user:{name}"),
+        },
+    }
 }
 
 fn committed(entry: &Entry, applied: &Applied) -> What {

@@ -10,7 +10,10 @@ use quorate_core::probe::{self, Point, ProposalStep, Watcher};
 use tokio::sync::oneshot;
 
 use super::{logging, proposals::Proposals};
-use crate::{history::What, recorder::Recorder};
+use crate::{
+    history::{Told, What},
+    recorder::Recorder,
+};
 
 /// Crashes a member. Returns whether it was running.
 type Trap = Box<dyn FnOnce() -> bool + Send>;
@@ -114,6 +117,11 @@ impl Watcher for Seen {
     }
 
     fn proposal(&self, request_id: u64, step: ProposalStep) {
+        if let (ProposalStep::Appending { term }, Some(member)) = (step, logging::running_member())
+        {
+            let wall_ms = quorate_runtime::clock::wall_ms();
+            (self.recorder.of_member(member)).told(member, Told::Appends { term, wall_ms });
+        }
         let mut proposals = self.proposals.lock().expect("lock is not poisoned");
         if let (Some(told), Some(member)) =
             (proposals.note(request_id, step), logging::running_member())

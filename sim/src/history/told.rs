@@ -67,6 +67,40 @@ pub enum Told {
     Adopts(Version),
     /// Its directory has files that need this cluster version.
     Stores(Version),
+    /// As the leader, it appends an entry.
+    Appends {
+        /// Its term.
+        term: u64,
+        /// Its wall clock.
+        wall_ms: u64,
+    },
+    /// It is the first to apply a revision, which has a stamp.
+    Stamps {
+        /// The revision.
+        revision: i64,
+        /// The term of its entry.
+        term: u64,
+        /// The time in the stamp.
+        wall_ms: u64,
+        /// The author in the stamp: `anonymous`, `expiry` or `user:NAME`.
+        actor: String,
+        /// The author of the entry, in the same form.
+        sender: String,
+    },
+    /// It is the first to apply a revision, which has no stamp.
+    Unstamped {
+        /// The revision.
+        revision: i64,
+        /// The term of its entry.
+        term: u64,
+    },
+    /// It writes to its audit log, or has closed it.
+    Audits {
+        /// Number of lost lines that it reports.
+        dropped: u64,
+        /// The changes that it reports.
+        revisions: Vec<i64>,
+    },
     /// It logged a warning or an error.
     Logs {
         /// Severity of the message.

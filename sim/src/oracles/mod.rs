@@ -4,6 +4,7 @@
 //! The directory `sim/histories/<oracle>/` contains broken histories that the oracle must reject,
 //! and good ones that all oracles must accept.
 
+mod audit;
 mod auth;
 mod backups;
 mod clocks;
@@ -38,6 +39,7 @@ mod replica_equality;
 mod service;
 mod space;
 mod stall;
+mod stamps;
 mod troubles;
 mod versions;
 mod watch;
@@ -65,7 +67,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 28] = [
+pub const ORACLES: [Oracle; 30] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -156,6 +158,16 @@ pub const ORACLES: [Oracle; 28] = [
         name: "auth",
         promise: "Requests succeed with the required permissions, and are denied without them.",
         check: Check::Each(auth::check),
+    },
+    Oracle {
+        name: "stamps",
+        promise: "A revision has the wall clock of its leader, and the author of its request.",
+        check: Check::Each(stamps::check),
+    },
+    Oracle {
+        name: "audit",
+        promise: "Each acknowledged write is in the audit log or is counted, unless its member crashes.",
+        check: Check::Each(audit::check),
     },
     Oracle {
         name: "backups",

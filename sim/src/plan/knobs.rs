@@ -80,6 +80,9 @@ pub struct Limits {
     /// Age at which revisions are compacted automatically, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention_ms: Option<u64>,
+    /// Maximum size of the lines that wait for the audit log, in bytes. Without it, there is no such log.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub audit_queue_bytes: Option<u64>,
 }
 
 /// The server's defaults. Only the checkpoints differ: the server writes them by the size of the
@@ -120,6 +123,7 @@ impl Default for Limits {
             state_memory_bytes: None,
             checkpoint_log_bytes: None,
             retention_ms: None,
+            audit_queue_bytes: None,
         }
     }
 }
@@ -163,6 +167,7 @@ impl Limits {
             value_file_bytes: stream.magnitude(1 << 10, 1 << 20),
             scrub_interval_ms: stream.magnitude(500, 60_000),
             value_files_from_index: stream.pick(&[0, 0, 1]) * stream.magnitude(10, 1_000),
+            audit_queue_bytes: stream.pick(&[None, Some(500), Some(1 << 20), Some(1 << 20)]),
         }
     }
 }

@@ -68,7 +68,7 @@ fn run_proposal(encoded: Bytes) -> bool {
     assert_eq!(stamped, own);
     match Proposal::decode(encoded.clone()) {
         Ok(proposal) => {
-            assert_eq!(proposal.encode(), encoded);
+            assert_eq!(proposal.encode_at(Proposal::wall_ms(&encoded)), encoded);
             let expected = Proposal {
                 time_ms: TIME_MS,
                 ..proposal.clone()

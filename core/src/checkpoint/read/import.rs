@@ -14,7 +14,11 @@ use crate::{
     kv::{KeyRange, KeyValue, LeaseId},
     machine::StateMachine,
     members::Member,
-    store::record::{Content, Generation, Record},
+    stamp,
+    store::{
+        record::{Content, Generation, Record},
+        stamps::Stamps,
+    },
     values::Reference,
     version::Version,
     view::View,
@@ -36,6 +40,8 @@ pub struct Import {
     pub auth: ImportedAuth,
     /// In order of revisions.
     versions: Vec<Record>,
+    /// May include those of other revisions than the versions have.
+    stamps: Stamps,
     threshold: Option<usize>,
 }
 
@@ -85,6 +91,7 @@ impl Import {
                 roles: roles.map(|(name, role)| (name.into(), role)).collect(),
             },
             versions: view.key_versions().0,
+            stamps: view.store.stamps.clone(),
             threshold: view.threshold(),
         }
     }
@@ -127,6 +134,14 @@ impl Import {
     /// Adds the next change, the deletion of a key.
     pub fn delete(&mut self, main: i64, sub: u32, key: &[u8]) {
         self.add(Record::tombstone(Revision { main, sub }, key));
+    }
+
+    /// Adds a block of [`View::stamp_blocks`]. Skips stamps that are not newer than those added before.
+    ///
+    /// # Errors
+    /// The block is invalid.
+    pub fn add_stamps(&mut self, block: &[u8]) -> Result<(), DecodeError> {
+        stamp::add_block(&mut self.stamps, block)
     }
 
     fn add(&mut self, record: Record) {
@@ -206,6 +221,7 @@ impl Import {
         let mut restore = Restore::new();
         restore.progress = Progress::Keys;
         restore.threshold = self.threshold;
+        restore.stamps = self.stamps;
         let state = &mut restore.state;
         state.store = empty_store(self.revision, self.compact_revision)?;
         state.auth = self.auth.into_table()?;

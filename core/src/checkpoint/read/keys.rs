@@ -90,6 +90,9 @@ impl Restore {
         if version.at().main >= self.state.store.compact_revision() {
             self.changes.push((version.at(), version.clone()));
         }
+        if self.stamps.len() > 0 {
+            self.revisions.push(version.at().main);
+        }
         match &mut self.versions {
             Some(versions) => versions.push(version),
             None => self.versions = Some(History::new(version)),

@@ -135,7 +135,7 @@ impl Keys for Local<'_> {
         Ok(found
             .take(limit)
             .take_while(|it| room.take(it.key))
-            .map(version)
+            .map(|it| version(self.view, it))
             .collect())
     }
 

@@ -1,9 +1,12 @@
-//! Shows the keys as folders, which end with `/`. For the console and for `quorate inspect`.
+//! Shows the keys as folders, which end with `/`. For the console, `quorate kv` and `quorate inspect`.
 
 mod folders;
 mod listing;
 mod queues;
+mod revisions;
 mod scope;
+mod search;
+mod secret;
 #[cfg(test)]
 mod tests;
 
@@ -12,15 +15,23 @@ use quorate_core::{
     View,
     kv::{KeyRange, LeaseId},
     outline::Outline,
+    stamp::Actor,
 };
-use quorate_proto::insight::{ChangesResponse, HistoryRequest, HistoryResponse, Version};
+use quorate_proto::insight::{ChangesResponse, HistoryRequest, HistoryResponse, Stamp, Version};
 
 pub use self::{
     folders::{busiest, sizes},
     listing::{Keys, list},
     scope::{Scope, TooManyRanges, with_prefix},
+    search::Search,
+    secret::is_secret,
 };
-pub(crate) use self::{listing::list_view, queues::queues};
+pub(crate) use self::{
+    listing::list_view,
+    queues::queues,
+    revisions::{log, revision_at},
+    search::{add_previews, find},
+};
 
 const SEPARATOR: u8 = b'/';
 
@@ -57,13 +68,26 @@ impl Room {
     }
 }
 
-fn version(outline: Outline<'_>) -> Version {
+fn stamp(view: &View, revision: i64) -> Option<Stamp> {
+    view.stamp(revision).map(|it| Stamp {
+        time_ms: it.wall_ms,
+        user: match it.actor {
+            Actor::User(name) => name.to_owned(),
+            Actor::Anonymous | Actor::Expiry => String::new(),
+        },
+        is_expiry: it.actor == Actor::Expiry,
+    })
+}
+
+fn version(view: &View, outline: Outline<'_>) -> Version {
     Version {
         key: Bytes::copy_from_slice(outline.key),
         revision: outline.revision,
         version: outline.version,
         value_bytes: (!outline.is_deletion()).then_some(outline.value_bytes as u64),
         lease: outline.lease.map_or(0, LeaseId::get),
+        stamp: stamp(view, outline.revision),
+        preview: None,
     }
 }
 
@@ -77,7 +101,10 @@ pub fn history(view: &View, request: &HistoryRequest) -> HistoryResponse {
     let fitting = std::iter::from_fn(|| rest.next_if(|it| room.take(it.key)));
     HistoryResponse {
         header: None,
-        versions: fitting.take(items(request.limit)).map(version).collect(),
+        versions: fitting
+            .take(items(request.limit))
+            .map(|it| version(view, it))
+            .collect(),
         more: rest.peek().is_some(),
         compact_revision: view.compact_revision().max(0),
     }
@@ -91,7 +118,7 @@ pub fn changes(view: &View, scope: &Scope, after: i64, limit: usize) -> ChangesR
     for change in examined.filter(|it| scope.contains(it.key)) {
         response.count += 1;
         if response.changes.len() < limit && room.take(change.key) {
-            response.changes.push(version(change));
+            response.changes.push(version(view, change));
         }
     }
     response.is_partial =

@@ -48,7 +48,7 @@ pub(crate) fn queues(view: &View, scope: &Scope, limit: usize) -> QueuesResponse
             .into_iter()
             .take(PLACES_MAX)
             .take_while(|it| room.take(it.key));
-        let places: Vec<_> = fitting.map(version).collect();
+        let places: Vec<_> = fitting.map(|it| version(view, it)).collect();
         let (name, count) = (Bytes::copy_from_slice(name), keys.len() as u64);
         (!places.is_empty()).then_some(Queue {
             name,

@@ -77,7 +77,7 @@ impl Scope {
     }
 
     /// The parts of the scope that are in a range.
-    pub(super) fn within(&self, range: &KeyRange) -> Vec<KeyRange> {
+    pub fn within(&self, range: &KeyRange) -> Vec<KeyRange> {
         let other = Span::of(range);
         let first = self
             .spans

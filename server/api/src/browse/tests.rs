@@ -92,6 +92,7 @@ impl Sample {
             range_end: self.key(0, 2),
         });
         ListRequest {
+            previews: false,
             ranges: ranges.collect(),
             prefix: self.key(0, 2),
             revision: self.below(2) as i64 * (1 + self.below(150) as i64),

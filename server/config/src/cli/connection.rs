@@ -1,4 +1,4 @@
-//! Arguments of `quorate console` and `quorate doctor`, which connect to a cluster as `etcdctl` does.
+//! The flags with which subcommands connect to a cluster, and the arguments of `console` and `doctor`.
 
 use std::path::PathBuf;
 

@@ -412,7 +412,12 @@ pub(super) fn refusal(error: &clap::Error) -> UsageError {
     }
     let unknown = context(error, ContextKind::InvalidArg).unwrap_or_default();
     if !unknown.starts_with('-') {
-        return UsageError::Positional(unknown);
+        return match subcommand::similar(&unknown) {
+            Some(similar) => UsageError::Flag(format!(
+                "{unknown:?} is not a valid flag; did you mean `quorate {similar}`?"
+            )),
+            None => UsageError::Positional(unknown),
+        };
     }
     let advice = match suggestion(error) {
         Some(similar) => format!("did you mean {similar}?"),

@@ -8,8 +8,12 @@ use quorate_tls::cert::CertCommand;
 
 use super::{
     BackupCommand, ConsoleCommand, DevCommand, DoctorCommand, ExportCommand, GatewayCommand,
-    InspectCommand, MigrateCommand, RegisterCommand, RestoreCommand, ServicesCommand, parse,
+    InspectCommand, KvCommand, MigrateCommand, RegisterCommand, RestoreCommand, ServicesCommand,
+    parse,
 };
+
+/// A word with more typos than this does not resemble a subcommand.
+const TYPOS_MAX: usize = 2;
 
 /// Follows the flags in the help and in the manual page.
 pub(super) const NOTES: &str = "\
@@ -69,6 +73,8 @@ pub enum Subcommand {
     GrpcProxy(Ignored),
     /// Read a stopped member, a snapshot or a backup, without changing it
     Inspect(InspectCommand),
+    /// Read, change, review and revert keys
+    Kv(Box<KvCommand>),
     /// Print the manual page
     Man(Ignored),
     /// Replace a failed member, or compare stopped ones
@@ -142,7 +148,13 @@ impl Subcommand {
         if !first.is_some_and(is_known) {
             return Ok(None);
         }
-        let matches = program().try_get_matches_from(arguments)?;
+        // The default of a member's flag would become the value of a global flag with the same name.
+        let command = if first == Some("help") {
+            program()
+        } else {
+            Self::command()
+        };
+        let matches = command.try_get_matches_from(arguments)?;
         Self::from_arg_matches(&matches).map(Some)
     }
 }
@@ -159,6 +171,22 @@ pub(super) fn described() -> Command {
     let help = flags.get_arguments().filter(|flag| flag.get_id() == "help");
     let help = help.map(|flag| flag.clone().next_line_help(true));
     program().disable_help_flag(true).args(help)
+}
+
+/// Returns the subcommand that a word resembles.
+pub(super) fn similar(word: &str) -> Option<String> {
+    let program = Subcommand::command();
+    let visible = program.get_subcommands().filter(|it| !it.is_hide_set());
+    let of_kv = program
+        .find_subcommand("kv")
+        .into_iter()
+        .flat_map(Command::get_subcommands);
+    let all = visible
+        .map(|it| ("", it))
+        .chain(of_kv.map(|it| ("kv ", it)));
+    let typos = |command: &Command| strsim::damerau_levenshtein(word, command.get_name());
+    let (parent, best) = all.min_by_key(|(_, it)| typos(it))?;
+    (typos(best) <= TYPOS_MAX.min(word.len() / 2)).then(|| format!("{parent}{}", best.get_name()))
 }
 
 /// The flags of a member that are shown to users, without `--help`.
@@ -213,6 +241,17 @@ mod tests {
             panic!("not a check");
         };
         assert_eq!(flags.flags, expected);
+    }
+
+    #[test]
+    fn suggests_similar_subcommands() {
+        for (word, expected) in [
+            ("docter", Some("doctor")),
+            ("get", Some("kv get")),
+            ("true", None),
+        ] {
+            assert_eq!(similar(word).as_deref(), expected);
+        }
     }
 
     #[test]

@@ -31,6 +31,9 @@ fn unreachable(member: &Member) -> Option<Finding> {
         cause: "It is stopped, was never started, or the network or TLS does not let the call through.",
         next_step: "Start it, and do what its log says. If its data is lost, run `quorate member replace` on a new machine.",
     };
+    if let Some(found) = super::expired(&member.error) {
+        return Some(found);
+    }
     let summary = format!("Member {} does not answer", name(member));
     let finding = || CHECK.found(Severity::Failure, summary, member.error.clone());
     (member.report.is_none() && !member.is_earlier_release).then(finding)

@@ -97,7 +97,8 @@ fn mismatches(cluster: &Cluster<'_>) -> Option<Finding> {
         name: "members-differed",
         cause: "Faulty memory, a data directory that was set back, or a bug. A member that differs from a majority stops.",
         next_step: "Do what the log of the member that has stopped says. Its files may have the only copy of some \
-                    writes: save them with `quorate export` before you replace it.",
+                    writes: save them with `quorate export` before you replace it. This warning stays until the \
+                    members that it names are restarted.",
     };
     let noticed = cluster.details().filter(|(_, it)| it.hash_mismatches > 0);
     let each =

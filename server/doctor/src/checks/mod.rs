@@ -1,5 +1,6 @@
 //! The checks: pure functions from the reports of the members to findings.
 
+mod advice;
 mod availability;
 mod data;
 mod resources;
@@ -8,6 +9,8 @@ mod security;
 use std::cmp::Reverse;
 
 use quorate_proto::insight::{Details, Finding, Member, ReportResponse, finding::Severity};
+
+pub use self::security::expired;
 
 /// What is known about a cluster.
 struct Cluster<'a> {
@@ -33,6 +36,10 @@ pub(crate) fn findings(members: &[Member], compares_hashes: bool) -> Vec<Finding
     found.extend(resources::check(&cluster));
     found.extend(security::check(&cluster));
     found.extend(not_examined(&cluster));
+    let adapted = found
+        .into_iter()
+        .filter_map(|it| advice::adapt(&cluster, it));
+    let mut found: Vec<Finding> = adapted.collect();
     found.sort_by_key(|finding| Reverse(finding.severity));
     found
 }

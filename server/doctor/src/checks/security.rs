@@ -1,6 +1,6 @@
-//! Certificates, and who can reach the peer ports.
+//! Certificates, and who can reach the ports.
 
-use quorate_proto::insight::Finding;
+use quorate_proto::insight::{Finding, finding::Severity};
 
 use super::{Check, Cluster, failure_if, list};
 use crate::units::time;
@@ -9,18 +9,38 @@ use crate::units::time;
 const EXPIRY_SOON_S: i64 = 30 * 86_400;
 
 pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
-    [certificates(cluster), peer_ports(cluster)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        certificates(cluster),
+        peer_ports(cluster),
+        client_ports(cluster),
+        web_pages(cluster),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
+}
+
+const EXPIRY: Check = Check {
+    name: "certificate-expiry",
+    cause: "After the expiry, new connections of clients or members are refused.",
+    next_step: "Replace the files. Members load them without a restart.",
+};
+
+/// Returns a finding if the error of a connection says that a certificate has expired.
+pub fn expired(error: &str) -> Option<Finding> {
+    let is_expiry = ["has expired", "expired certificate"]
+        .iter()
+        .any(|it| error.contains(it));
+    is_expiry.then(|| {
+        EXPIRY.found(
+            Severity::Failure,
+            "A certificate has expired",
+            error.to_owned(),
+        )
+    })
 }
 
 fn certificates(cluster: &Cluster<'_>) -> Option<Finding> {
-    const CHECK: Check = Check {
-        name: "certificate-expiry",
-        cause: "After the expiry, new connections of clients or members are refused.",
-        next_step: "Replace the files. Members load them without a restart.",
-    };
     let all = cluster.details().flat_map(|(name, details)| {
         let certificates = details.certificates.iter();
         certificates.map(move |it| {
@@ -54,7 +74,7 @@ fn certificates(cluster: &Cluster<'_>) -> Option<Finding> {
     } else {
         "A certificate expires soon"
     };
-    Some(CHECK.found(failure_if(has_expired), summary, list(each)?))
+    Some(EXPIRY.found(failure_if(has_expired), summary, list(each)?))
 }
 
 /// Without authentication, the client port probably gives the same access, so it is only a warning.
@@ -74,5 +94,46 @@ fn peer_ports(cluster: &Cluster<'_>) -> Option<Finding> {
         failure_if(has_authentication),
         "Other hosts may reach a peer port",
         evidence,
+    ))
+}
+
+fn client_ports(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "open-client-port",
+        cause: "Whoever reaches a client port can read and change all keys.",
+        next_step: "Add the user root, and run `etcdctl auth enable`; or use only https client URLs with \
+                    --trusted-ca-file and --client-cert-auth.",
+    };
+    let open = cluster
+        .details()
+        .filter(|(_, it)| it.is_client_port_open && !it.has_authentication);
+    let each = open.map(|(name, _)| {
+        format!("{name} listens beyond loopback, and asks for no login or certificate")
+    });
+    Some(CHECK.found(
+        Severity::Warning,
+        "Other hosts may use a client port",
+        list(each)?,
+    ))
+}
+
+fn web_pages(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "open-to-web-pages",
+        cause: "As in etcd, --cors is * by default. So a page in any browser that reaches a client port, also on \
+                loopback, can read and change all keys.",
+        next_step: "Set --cors to a client URL and --host-whitelist to its host, or enable authentication. The console \
+                    works either way.",
+    };
+    let open = cluster
+        .details()
+        .filter(|(_, it)| it.allows_any_page && !it.has_authentication);
+    let each = open.map(|(name, _)| {
+        format!("{name} allows all origins, and asks for no login or certificate")
+    });
+    Some(CHECK.found(
+        Severity::Warning,
+        "Web pages may read and change keys",
+        list(each)?,
     ))
 }

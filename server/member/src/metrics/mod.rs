@@ -76,6 +76,10 @@ impl Metrics {
         if let Some(server) = &self.dns {
             dns::add(&mut page, &server.figures());
         }
+        if let Some(log) = &self.node.replica().audit_log {
+            let help = "Number of lines that the audit log has lost.";
+            page.counter("quorate_audit_dropped_total", help, log.dropped());
+        }
         unused::add(&mut page);
         page.render()
     }

@@ -2,6 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
+use quorate_audit::AuditLog;
 use quorate_config::Config;
 use quorate_core::{
     Version,
@@ -118,6 +119,8 @@ pub struct Hooks {
     pub traffic: Option<Arc<dyn Traffic>>,
     /// Observes how reads and keep-alives are confirmed.
     pub audit: Option<Arc<dyn Audit>>,
+    /// The log of `--audit-log`. The caller closes it after the server has stopped.
+    pub audit_log: Option<AuditLog>,
     /// Called with the reason when the member cannot continue, for example because the log cannot
     /// be written or Raft has stopped. The server must then be terminated without delay.
     pub on_fatal: Arc<dyn Fn(String) + Send + Sync>,

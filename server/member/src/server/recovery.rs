@@ -11,7 +11,7 @@ use quorate_node::{KnownUsers, Node, NodeOptions, Surroundings};
 use quorate_replication::{
     peers::Peers,
     raft::{self, Consensus, ConsensusOptions, Tap},
-    replica::Replica,
+    replica::{Replica, ReplicaOptions},
 };
 use quorate_runtime::clock;
 use quorate_storage::{LogPosition, Storage};
@@ -68,17 +68,20 @@ pub(super) async fn start_node(
     };
     let restored = storage.checkpoints.latest();
     let checkpoint_bytes = restored.map_or(0, |checkpoint| checkpoint.content.bytes);
-    let observer = hooks.observer.clone();
     let last = storage.recovered.last;
     let last_index = last.map_or(Index(0), LogPosition::entry_index);
     let replica = Arc::new(Replica::new(
         state,
         storage.values.clone(),
         auth.ignoring_tokens_until(last_index.get()),
-        watch_limits,
-        tuning.inline_command_keys,
-        checkpoint_bytes,
-        observer,
+        ReplicaOptions {
+            watch_limits,
+            inline_keys_max: tuning.inline_command_keys,
+            checkpoint_bytes,
+            first_request: random_id()?,
+            observer: hooks.observer.clone(),
+            audit_log: hooks.audit_log.clone(),
+        },
     ));
     let options = ConsensusOptions {
         member_id: node_options.member_id,
@@ -100,7 +103,6 @@ pub(super) async fn start_node(
         consensus,
         peers,
         surroundings(config, storage, certificates),
-        random_id()?,
         users,
     );
     node.consensus().elect_if_sole_voter().await;
@@ -118,6 +120,11 @@ fn surroundings(
         space: storage.space.clone(),
         certificates,
         is_peer_port_open: config.peers.is_open_to_other_hosts(),
+        is_client_port_open: config.clients.is_open_to_other_hosts(),
+        allows_any_page: config.has_gateway
+            && config.access.origins.is_none()
+            && config.clients.is_open(),
+        is_local: config.has_fixed_members,
     }
 }
 

@@ -53,6 +53,7 @@ impl Member {
             observer: None,
             traffic: None,
             audit: None,
+            audit_log: None,
             on_fatal: Arc::new(|reason| panic!("the member has to stop: {reason}")),
         };
         let tuning = Tuning::production().expect("random numbers");

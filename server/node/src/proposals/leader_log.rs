@@ -1,12 +1,6 @@
 //! Appends commands to this member's log while it leads.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use quorate_core::{Command, auth::Author, codec::encode_command, command::Proposal, probe};
@@ -23,24 +17,20 @@ use crate::Setup;
 pub(crate) struct LeaderLog {
     replica: Arc<Replica>,
     consensus: Consensus,
-    next_request: AtomicU64,
     request_timeout: Duration,
 }
 
 impl LeaderLog {
-    /// `first_request` is the first request id.
-    pub(crate) fn new(setup: &Setup, first_request: u64) -> Self {
+    pub(crate) fn new(setup: &Setup) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
-            next_request: AtomicU64::new(first_request),
             request_timeout: setup.options.limits.request_timeout,
         }
     }
 
-    /// Returns a request id that no other proposal has.
-    pub(crate) fn new_request_id(&self) -> u64 {
-        self.next_request.fetch_add(1, Ordering::Relaxed)
+    fn new_request_id(&self) -> u64 {
+        self.replica.proposals.new_id()
     }
 
     /// Appends an encoded command if this member leads in `term`. Calls `refused` if it was not
@@ -77,7 +67,10 @@ impl LeaderLog {
     pub(crate) async fn apply(&self, term: Term, command: &Command) -> Option<()> {
         let request_id = self.new_request_id();
         let deadline = clock::now() + self.request_timeout;
-        let heard = self.replica.proposals.wait(request_id, term, deadline);
+        let heard = self
+            .replica
+            .proposals
+            .wait(request_id, term, deadline, None);
         let replica = self.replica.clone();
         let refused = move |_| replica.proposals.lost(request_id, Lost::Unknown);
         self.stamp(request_id, term, self.encode(command), refused)
@@ -94,7 +87,8 @@ impl LeaderLog {
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
         let proposal = self.stamped(request_id, term, command);
-        self.consensus.propose(&proposal, term, refused).await;
+        let wall_ms = self.replica.wall_ms();
+        (self.consensus.propose(&proposal, wall_ms, term, refused)).await;
     }
 
     /// Returns a proposal of the leader itself, which the caller appends.

@@ -5,7 +5,7 @@ mod heavy_commands;
 mod leader_log;
 mod value_reads;
 
-use std::{sync::Arc, time::Duration};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use quorate_core::{
@@ -91,6 +91,16 @@ impl Proposer {
         author: &Author,
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
+        self.propose_for(None, author, command).await
+    }
+
+    /// See [`Node::propose_for`](super::Node::propose_for).
+    pub(super) async fn propose_for(
+        &self,
+        client: Option<SocketAddr>,
+        author: &Author,
+        command: &Command,
+    ) -> Result<(i64, Response), NodeError> {
         if command.since().is_some() && !self.replica.with_state(|state| state.supports(command)) {
             return Err(NodeError::NotSupported);
         }
@@ -102,7 +112,7 @@ impl Proposer {
         if self.replica.proposals.len() >= PROPOSALS_MAX {
             return Err(NodeError::TooManyRequests);
         }
-        let outcome = self.propose_encoded(encoded.into()).await;
+        let outcome = self.propose_encoded(client, encoded.into()).await;
         if outcome.is_err() {
             self.metrics.proposals_failed.increment();
         }
@@ -110,7 +120,11 @@ impl Proposer {
         Ok((outcome.revision, outcome.result?))
     }
 
-    async fn propose_encoded(&self, command: Bytes) -> Result<Outcome, NodeError> {
+    async fn propose_encoded(
+        &self,
+        client: Option<SocketAddr>,
+        command: Bytes,
+    ) -> Result<Outcome, NodeError> {
         let deadline = clock::now() + self.request_timeout;
         loop {
             if self.stopping.is_raised() {
@@ -134,8 +148,8 @@ impl Proposer {
             stages::begin("consensus");
             // Each attempt has its own id, so that a late result of an earlier one is not mistaken
             // for its result.
-            let request_id = self.log.new_request_id();
-            let heard = self.replica.proposals.wait(request_id, term, deadline);
+            let request_id = self.replica.proposals.new_id();
+            let heard = (self.replica.proposals).wait(request_id, term, deadline, client);
             let proposal = peer::Proposal {
                 request_id,
                 command: command.clone(),

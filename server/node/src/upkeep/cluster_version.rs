@@ -8,6 +8,7 @@ use quorate_ids::{Index, MemberId, Term};
 use quorate_proto::peer::VersionRequest;
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
+use tokio::sync::Mutex;
 use tonic::Code;
 
 use crate::{Setup, proposals::LeaderLog};
@@ -25,6 +26,8 @@ pub(crate) struct ClusterVersion {
     value_files_from_index: Index,
     /// The newest version that this member supports.
     own: Version,
+    /// Held during an update, so that an earlier one cannot lower the version.
+    updating: Mutex<()>,
 }
 
 impl ClusterVersion {
@@ -36,6 +39,7 @@ impl ClusterVersion {
             log,
             value_files_from_index: setup.options.value_files_from_index,
             own: setup.options.version,
+            updating: Mutex::new(()),
         }
     }
 
@@ -45,6 +49,7 @@ impl ClusterVersion {
         let Some(term) = self.consensus.leading_term() else {
             return;
         };
+        let _updating = self.updating.lock().await;
         let (applied_term, known) = self
             .replica
             .with_state(|state| (Term(state.applied_term()), state.cluster_version()));

@@ -31,14 +31,14 @@ const UPKEEP_TICK: Duration = Duration::from_millis(200);
 /// Runs the regular tasks.
 pub(super) struct Upkeep {
     consensus: Consensus,
-    cluster_version: ClusterVersion,
+    cluster_version: Arc<ClusterVersion>,
     checkpoints: Arc<Checkpoints>,
 }
 
 impl Upkeep {
     pub(super) fn new(
         setup: &Setup,
-        cluster_version: ClusterVersion,
+        cluster_version: Arc<ClusterVersion>,
         checkpoints: Arc<Checkpoints>,
     ) -> Self {
         Self {

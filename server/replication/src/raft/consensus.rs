@@ -264,10 +264,11 @@ impl Consensus {
 
     /// Appends a proposal to the log if this member leads in `term`. There is no notification of
     /// success; the entry is applied like any other. `refused` is called if the entry will not, or
-    /// may not, be committed.
+    /// may not, be committed. `wall_ms` is from [`Replica::wall_ms`].
     pub async fn propose(
         &self,
         proposal: &Proposal,
+        wall_ms: Option<u64>,
         term: Term,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
@@ -286,7 +287,7 @@ impl Consensus {
         });
         let write = self
             .raft
-            .write(EncodedProposal(proposal.encode()))
+            .write(EncodedProposal(proposal.encode_at(wall_ms)))
             .responder(responder)
             .with_leader(convert::log_id(term, 0).leader_id);
         // An error means that Raft has stopped. The responder is dropped, and the request ends when

@@ -163,14 +163,15 @@ fn apply(
     load: Load<'_>,
 ) -> io::Result<Result<NewValues, NotLoaded>> {
     let log_id = entry.log_id;
-    let Some(entry) = decode(entry)? else {
+    let Some(proposal) = DecodedEntry::new(entry)?.proposal else {
         state.skip(
             convert::entry_index(&log_id).get(),
             convert::term_of(&log_id).get(),
         );
         return Ok(Ok(NewValues::new()));
     };
-    Ok(state.apply_with(&entry, load).map(|(_, stored)| stored))
+    let applied = state.apply_at(&proposal.entry, proposal.wall_ms, load);
+    Ok(applied.map(|(_, stored)| stored))
 }
 
 /// Returns `None` for an entry without a command.

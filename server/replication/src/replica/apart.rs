@@ -7,7 +7,7 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use quorate_core::{Applied, Entry, StateMachine, kv::Event, probe, values::Load, watch::Matching};
+use quorate_core::{Applied, StateMachine, kv::Event, probe, values::Load, watch::Matching};
 use quorate_ids::{Index, Term};
 use quorate_runtime::task;
 use quorate_storage::Unreadable;
@@ -16,21 +16,24 @@ use super::{DecodedProposal, Effects, Outcome, Replica, running_hash::outcome_di
 
 impl Replica {
     /// Applies an entry on another thread.
-    pub(super) async fn apply_in_background(&self, entry: &Entry) -> Result<Applied, Unreadable> {
+    pub(super) async fn apply_in_background(
+        &self,
+        proposal: &DecodedProposal,
+    ) -> Result<Applied, Unreadable> {
         probe!(AppliedApart);
         // The copy would bring back history that compaction removes in the meantime.
         self.is_compaction_held.store(true, Ordering::Relaxed);
         let state = self.with_state(StateMachine::clone);
-        let (observer, own_entry) = (self.observer.clone(), entry.clone());
+        let (observer, own) = (self.observer.clone(), proposal.clone());
         let apply = move |load: Load<'_>| {
-            observer.iter().for_each(|it| it.applying(&own_entry));
+            observer.iter().for_each(|it| it.applying(&own.entry));
             let mut copy = state.clone();
-            let effects = Effects::of(&mut copy, &own_entry, load)?;
+            let effects = Effects::of(&mut copy, &own, load)?;
             Ok((copy, effects))
         };
         let applied = self.values.compute(apply).await.map(|(changed, effects)| {
             let mut state = self.state.write().expect("apply does not panic");
-            let applied = self.complete(entry, effects, &changed);
+            let applied = self.complete(&proposal.entry, effects, &changed);
             (std::mem::replace(&mut *state, changed), applied)
         });
         self.is_compaction_held.store(false, Ordering::Relaxed);

@@ -11,6 +11,8 @@ use quorate_ids::{Index, Term};
 pub(crate) struct DecodedProposal {
     pub(crate) entry: Entry,
     pub(super) request_id: u64,
+    /// The wall clock of the leader.
+    pub(crate) wall_ms: Option<u64>,
     /// Size of the encoded proposal.
     pub(super) bytes: u64,
     /// Its CRC-32C.
@@ -23,6 +25,7 @@ impl DecodedProposal {
     /// stop, because otherwise its state would differ from that of the other members.
     pub(crate) fn new(index: Index, term: Term, encoded: Bytes) -> io::Result<Self> {
         let (bytes, digest) = (encoded.len() as u64, crc32c::crc32c(&encoded));
+        let wall_ms = Proposal::wall_ms(&encoded);
         let proposal = Proposal::decode(encoded).map_err(io::Error::other)?;
         let (author, command) = decode_command(&proposal.command).map_err(io::Error::other)?;
         let entry = Entry {
@@ -35,6 +38,7 @@ impl DecodedProposal {
         Ok(Self {
             entry,
             request_id: proposal.request_id,
+            wall_ms,
             bytes,
             digest,
         })

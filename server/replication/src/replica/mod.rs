@@ -1,6 +1,6 @@
 //! This member's copy of the replicated state, and everything that reacts to applied entries.
 //!
-//! * `decoded`: what is applied.
+//! * `decoded`: what is applied. `effects`: what it does to the state.
 //! * `proposals`: requests that wait for the outcome of their proposals.
 //! * `applied_index`: readers that wait until an entry is applied.
 //! * `watches`: delivers changes to watchers. `event_size`: the size of these changes.
@@ -14,6 +14,7 @@ mod applied_index;
 mod cluster_clock;
 mod compactions;
 mod decoded;
+mod effects;
 mod event_size;
 mod leases;
 mod log_growth;
@@ -28,22 +29,19 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
+use quorate_audit::{AuditLog, Line};
 use quorate_auth::{Auth, TokenEffect};
 use quorate_core::{
-    Applied, Entry, StateMachine, Version, View,
-    kv::Event,
-    limits::WatchLimits,
-    probe,
-    probe::ProposalStep,
-    values::{Load, NewValues, NotLoaded},
+    Applied, Entry, StateMachine, Version, View, kv::Event, limits::WatchLimits, probe,
+    probe::ProposalStep, values::NewValues,
 };
 use quorate_ids::{Index, Term};
 use quorate_runtime::{clock, task};
 use quorate_storage::{Unreadable, Values};
 
 use self::{
-    applied_index::AppliedIndex, leases::LeaderLeases, log_growth::LogGrowth, proposals::Proposals,
-    watches::Watches,
+    applied_index::AppliedIndex, effects::Effects, leases::LeaderLeases, log_growth::LogGrowth,
+    proposals::Proposals, watches::Watches,
 };
 pub use self::{
     cluster_clock::ClusterClock,
@@ -99,6 +97,10 @@ pub struct Replica {
     pub running_hash: RunningHash,
     /// Whether the cluster version has that hash.
     is_hashed: AtomicBool,
+    /// Whether it has the times of revisions.
+    is_stamped: AtomicBool,
+    /// Gets the changes that this member has proposed.
+    pub audit_log: Option<AuditLog>,
     /// Size of the state. It is stored separately because every write needs it.
     size_bytes: AtomicU64,
     /// The same without the large values.
@@ -111,27 +113,20 @@ pub struct Replica {
     is_compaction_held: AtomicBool,
 }
 
-/// What an entry has done to a state.
-struct Effects {
-    applied: Applied,
-    values: NewValues,
-    has_read_values: bool,
-}
-
-impl Effects {
-    /// Applies the entry.
-    fn of(state: &mut StateMachine, entry: &Entry, load: Load<'_>) -> Result<Self, NotLoaded> {
-        let mut has_read_values = false;
-        let (applied, values) = state.apply_with(entry, &mut |reference| {
-            has_read_values = true;
-            load(reference)
-        })?;
-        Ok(Self {
-            applied,
-            values,
-            has_read_values,
-        })
-    }
+/// What a [`Replica`] needs beside its state.
+pub struct ReplicaOptions {
+    /// Limits of watchers.
+    pub watch_limits: WatchLimits,
+    /// See [`limits::INLINE_COMMAND_KEYS_MAX`](quorate_core::limits::INLINE_COMMAND_KEYS_MAX).
+    pub inline_keys_max: usize,
+    /// Size of the checkpoint that the state is from, or 0.
+    pub checkpoint_bytes: u64,
+    /// See [`Proposals::new`].
+    pub first_request: u64,
+    /// Observes every applied entry.
+    pub observer: Option<Arc<dyn Observer>>,
+    /// See [`Replica::audit_log`].
+    pub audit_log: Option<AuditLog>,
 }
 
 /// Length of the values that these events have written.
@@ -145,19 +140,19 @@ fn put_bytes(events: &[Event]) -> u64 {
 
 impl Replica {
     /// `state` is empty or restored, and has the threshold of `values`.
-    pub fn new(
-        state: StateMachine,
-        values: Values,
-        auth: Auth,
-        watch_limits: WatchLimits,
-        inline_keys_max: usize,
-        checkpoint_bytes: u64,
-        observer: Option<Arc<dyn Observer>>,
-    ) -> Self {
+    pub fn new(state: StateMachine, values: Values, auth: Auth, options: ReplicaOptions) -> Self {
+        let ReplicaOptions {
+            watch_limits,
+            inline_keys_max,
+            checkpoint_bytes,
+            first_request,
+            observer,
+            audit_log,
+        } = options;
         let clock = Arc::new(ClusterClock::new(state.time_ms()));
         let replica = Self {
             values,
-            proposals: Proposals::new(Term(state.applied_term())),
+            proposals: Proposals::new(Term(state.applied_term()), first_request),
             applied_index: AppliedIndex::new(Index(state.applied_index())),
             watches: Arc::new(Watches::new(watch_limits, state.revision())),
             auth,
@@ -166,6 +161,8 @@ impl Replica {
             clock,
             running_hash: RunningHash::default(),
             is_hashed: AtomicBool::new(false),
+            is_stamped: AtomicBool::new(false),
+            audit_log,
             size_bytes: AtomicU64::new(0),
             memory_bytes: AtomicU64::new(0),
             log_growth: LogGrowth::new(checkpoint_bytes, Index(state.applied_index())),
@@ -211,9 +208,9 @@ impl Replica {
         let token_effect = TokenEffect::of(&entry.command);
         let operation = metrics::operation(&entry.command);
         let begun = clock::now();
-        let (applied, was_heavy) = match self.apply_promptly(entry) {
+        let (applied, was_heavy) = match self.apply_promptly(proposal) {
             Some(applied) => (applied, false),
-            None => (Box::pin(self.apply_in_background(entry)).await?, true),
+            None => (Box::pin(self.apply_in_background(proposal)).await?, true),
         };
         let applied = match applied.events.len() > self.inline_keys_max {
             true => Box::pin(self.hash_in_background(proposal, applied)).await,
@@ -241,6 +238,7 @@ impl Replica {
         } else if !applied.events.is_empty() {
             self.watches.publish(applied.revision, &applied.events);
         }
+        self.audit(proposal, &applied);
         let outcome = Outcome {
             revision: applied.revision,
             result: applied.result,
@@ -257,14 +255,32 @@ impl Replica {
         Ok(())
     }
 
+    /// Records a change of keys if this member has proposed it, even if its client is gone.
+    fn audit(&self, proposal: &DecodedProposal, applied: &Applied) {
+        if let Some(log) = &self.audit_log
+            && !applied.events.is_empty()
+            && self.proposals.is_own(proposal.request_id)
+        {
+            let wall_ms = proposal.wall_ms.unwrap_or_else(clock::wall_ms);
+            let client = self.proposals.client(proposal.request_id);
+            log.record(&Line::change(wall_ms, &proposal.entry, applied, client));
+        }
+    }
+
+    /// Returns the wall clock for a proposal of this leader, if all members can apply that.
+    pub fn wall_ms(&self) -> Option<u64> {
+        self.is_stamped.load(Ordering::Relaxed).then(clock::wall_ms)
+    }
+
     /// Applies an entry on this thread, unless that would take too long or wait for the disk.
-    fn apply_promptly(&self, entry: &Entry) -> Option<Applied> {
+    fn apply_promptly(&self, proposal: &DecodedProposal) -> Option<Applied> {
+        let entry = &proposal.entry;
         let mut state = self.state.write().expect("apply does not panic");
         if state.is_expensive(&entry.command, self.inline_keys_max) {
             return None;
         }
         self.observer.iter().for_each(|it| it.applying(entry));
-        let effects = Effects::of(&mut state, entry, &mut self.values.prompt()).ok()?;
+        let effects = Effects::of(&mut state, proposal, &mut self.values.prompt()).ok()?;
         Some(self.complete(entry, effects, &state))
     }
 
@@ -358,6 +374,8 @@ impl Replica {
         }
         let is_hashed = state.cluster_version() >= Some(Version::RUNNING_HASH);
         self.is_hashed.store(is_hashed, Ordering::Relaxed);
+        let is_stamped = state.cluster_version() >= Some(Version::STAMPS);
+        self.is_stamped.store(is_stamped, Ordering::Relaxed);
     }
 
     /// Checks the invariants of all data structures. This reads the whole state, and is meant for

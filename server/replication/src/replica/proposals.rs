@@ -20,7 +20,11 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard},
+    net::SocketAddr,
+    sync::{
+        Mutex, MutexGuard,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 use quorate_core::{Error, Response};
@@ -64,6 +68,8 @@ struct Waiter {
     term: Term,
     /// Whether a snapshot has replaced entries that may include the proposal.
     may_be_skipped: bool,
+    /// The address of the client, for the audit log.
+    client: Option<SocketAddr>,
 }
 
 impl Waiter {
@@ -77,7 +83,12 @@ impl Waiter {
 }
 
 /// Waiting requests by id.
-pub struct Proposals(Mutex<Inner>);
+pub struct Proposals {
+    inner: Mutex<Inner>,
+    first_id: u64,
+    /// Number of ids that were given out.
+    ids: AtomicU64,
+}
 
 struct Inner {
     waiting: BTreeMap<u64, Waiter>,
@@ -86,16 +97,36 @@ struct Inner {
 }
 
 impl Proposals {
-    /// `applied_term` is the term of the last entry in the state.
-    pub fn new(applied_term: Term) -> Self {
-        Self(Mutex::new(Inner {
-            waiting: BTreeMap::new(),
-            applied_term,
-        }))
+    /// `applied_term` is the term of the last entry in the state. `first_id` is the first request id, which must
+    /// differ between runs of a member.
+    pub fn new(applied_term: Term, first_id: u64) -> Self {
+        Self {
+            inner: Mutex::new(Inner {
+                waiting: BTreeMap::new(),
+                applied_term,
+            }),
+            first_id,
+            ids: AtomicU64::new(0),
+        }
+    }
+
+    /// Returns a request id that no other proposal has.
+    pub fn new_id(&self) -> u64 {
+        self.first_id.wrapping_add(self.ids.fetch_add(1, Relaxed))
+    }
+
+    /// Whether a request id is from [`Self::new_id`].
+    pub(super) fn is_own(&self, request_id: u64) -> bool {
+        request_id.wrapping_sub(self.first_id) < self.ids.load(Relaxed)
+    }
+
+    /// The client of a request that waits.
+    pub(super) fn client(&self, request_id: u64) -> Option<SocketAddr> {
+        self.inner().waiting.get(&request_id)?.client
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().expect("no holder of this lock panics")
+        self.inner.lock().expect("no holder of this lock panics")
     }
 
     /// Registers a request before it is proposed to the leader of `term`. It ends with
@@ -105,6 +136,7 @@ impl Proposals {
         request_id: u64,
         term: Term,
         deadline: Instant,
+        client: Option<SocketAddr>,
     ) -> oneshot::Receiver<WaitResult> {
         let (sender, receiver) = oneshot::channel();
         let waiter = Waiter {
@@ -112,6 +144,7 @@ impl Proposals {
             deadline,
             term,
             may_be_skipped: false,
+            client,
         };
         let mut inner = self.inner();
         if term < inner.applied_term {
@@ -227,10 +260,10 @@ mod tests {
 
     #[test]
     fn ends_only_overdue_requests() {
-        let proposals = Proposals::new(Term(1));
+        let proposals = Proposals::new(Term(1), 1);
         let now = Instant::START;
-        let mut late = proposals.wait(1, Term(1), now);
-        let mut early = proposals.wait(2, Term(1), now + LATER);
+        let mut late = proposals.wait(1, Term(1), now, None);
+        let mut early = proposals.wait(2, Term(1), now + LATER, None);
         proposals.end_overdue(now);
         assert_eq!(late.try_recv(), Ok(Err(Lost::Overdue)));
         assert!(early.try_recv().is_err(), "it is still waiting");
@@ -239,26 +272,26 @@ mod tests {
 
     #[test]
     fn an_entry_of_a_newer_term_ends_requests_of_older_terms() {
-        let proposals = Proposals::new(Term(1));
+        let proposals = Proposals::new(Term(1), 1);
         let deadline = Instant::START + LATER;
-        let mut old = proposals.wait(1, Term(2), deadline);
-        let mut new = proposals.wait(2, Term(3), deadline);
+        let mut old = proposals.wait(1, Term(2), deadline, None);
+        let mut new = proposals.wait(2, Term(3), deadline, None);
         proposals.passed(Term(2));
         assert!(old.try_recv().is_err(), "its entry may still follow");
         proposals.applied(2, Term(3), outcome());
         assert_eq!(old.try_recv(), Ok(Err(Lost::Superseded)));
         assert_eq!(new.try_recv(), Ok(Ok(outcome())));
-        let mut stale = proposals.wait(3, Term(2), deadline);
+        let mut stale = proposals.wait(3, Term(2), deadline, None);
         assert_eq!(stale.try_recv(), Ok(Err(Lost::Superseded)));
         assert_eq!(proposals.len(), 0);
     }
 
     #[test]
     fn a_proposal_that_may_be_in_a_snapshot_is_unknown() {
-        let proposals = Proposals::new(Term(1));
+        let proposals = Proposals::new(Term(1), 1);
         let deadline = Instant::START + LATER;
         let [mut older, mut same, mut newer] = [(1, 2), (2, 3), (3, 4)]
-            .map(|(request_id, term)| proposals.wait(request_id, Term(term), deadline));
+            .map(|(request_id, term)| proposals.wait(request_id, Term(term), deadline, None));
         proposals.skipped(Term(3));
         assert_eq!(older.try_recv(), Ok(Err(Lost::Unknown)));
         assert!(same.try_recv().is_err(), "it may come after the snapshot");

@@ -38,7 +38,10 @@ async fn fails_alone(sound: &Member, full: &Member, mounted: &Mounted<'_>) {
     let refused = full.client().put("a", "b").await.expect_err("refused");
     assert_eq!(refused.code(), Code::Unavailable, "{refused}");
 
+    crate::doctor::finds(sound, "failure full-disk").await;
+
     mounted.resize(LOG_MIB + 400);
+    crate::doctor::loses(sound, "full-disk").await;
     acknowledged.insert("k/after".to_owned(), put_is_taken(client).await);
     let applied = sound.serves().await.raft_applied_index;
     full.wait_until_applied(applied).await;

@@ -71,6 +71,7 @@ impl InProcess {
                 observer,
                 traffic: None,
                 audit: None,
+                audit_log: None,
                 on_fatal: Arc::new(|reason| panic!("{reason}")),
             };
             let server = server::start(&config, disk, tuning, hooks).await;

@@ -38,14 +38,7 @@ impl Proxy {
 
     pub(crate) async fn start(to: u16) -> Self {
         let (port, marked) = (Port::free(), Marked::default());
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.number())).await;
-        let (listener, steps) = (listener.expect("the port is reserved"), marked.clone());
-        let accepting = tokio::spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((caller, _)) = listener.accept().await {
-                connections.spawn(forward(caller, to, steps.clone()));
-            }
-        });
+        let accepting = accept(&port, to, marked.clone()).await;
         Self {
             port,
             marked,
@@ -61,6 +54,22 @@ impl Proxy {
     pub(crate) fn refuse(&self) {
         self.accepting.abort();
     }
+
+    /// Accepts connections again, some time after [`Self::refuse`].
+    pub(crate) async fn resume(&mut self, to: u16) {
+        self.accepting = accept(&self.port, to, self.marked.clone()).await;
+    }
+}
+
+async fn accept(port: &Port, to: u16, steps: Marked) -> JoinHandle<()> {
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.number())).await;
+    let listener = listener.expect("the port is reserved");
+    tokio::spawn(async move {
+        let mut connections = JoinSet::new();
+        while let Ok((caller, _)) = listener.accept().await {
+            connections.spawn(forward(caller, to, steps.clone()));
+        }
+    })
 }
 
 impl Cluster {

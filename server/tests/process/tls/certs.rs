@@ -84,6 +84,17 @@ impl Certs {
         stranger.issue("stranger", &of_user);
     }
 
+    /// Creates a certificate for 127.0.0.1 that has expired.
+    pub(super) fn issue_expired_server(&self, name: &str) {
+        let mut server = params(&Client {
+            common_name: None,
+            hosts: &["127.0.0.1"],
+        });
+        server.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        server.not_after = date_time_ymd(2020, 1, 1);
+        self.sign(name, &server);
+    }
+
     /// Creates a certificate that [`Certs::revoke_in`] revokes.
     pub(super) fn issue_revoked(&self, name: &str) {
         let mut revoked = params(&Client {

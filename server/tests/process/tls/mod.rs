@@ -2,6 +2,7 @@
 
 mod addresses;
 mod certs;
+mod expiry;
 mod http_urls;
 pub(crate) mod kinds;
 mod listeners;

@@ -6,19 +6,23 @@ use std::{
     task::{Context, Poll},
 };
 
-use quorate_client::{Client, Credentials, Rpc};
+use quorate_client::{Credentials, Rpc};
 use quorate_net::{GrpcServices, RequestBody};
 use quorate_proto::{MessageCodec, etcdserverpb::*, insight::*};
 use tonic::{
-    Code, Status,
+    Status,
     body::Body,
     codegen::BoxFuture,
     server::{Grpc, NamedService},
 };
 use tower::Service;
 
-use super::{REQUEST_BYTES_MAX, etcd};
-use crate::{connection::Connection, examination::examine};
+use super::REQUEST_BYTES_MAX;
+use crate::{
+    connection::Connection,
+    etcd_insight::{self, or_else},
+    examination::examine,
+};
 
 type Call = http::Request<RequestBody>;
 type Reply = http::Response<Body>;
@@ -86,12 +90,15 @@ async fn answer(connection: &Connection, call: Call) -> Reply {
         };
     }
     methods! {
-        ListRequest => |request| or_else(client, request, etcd::list),
-        HistoryRequest => |request| or_else(client, request, etcd::history),
-        ChangesRequest => |request| or_else(client, request, etcd::changes),
-        LeasesRequest => |request| or_else(client, request, etcd::leases),
+        ListRequest => |request| or_else(client, request, etcd_insight::list),
+        HistoryRequest => |request| or_else(client, request, etcd_insight::history),
+        ChangesRequest => |request| or_else(client, request, etcd_insight::changes),
+        LogRequest => |request| or_else(client, request, etcd_insight::log),
+        FindRequest => |request| or_else(client, request, etcd_insight::find),
+        AccessRequest => |request| or_else(client, request, etcd_insight::access),
+        LeasesRequest => |request| or_else(client, request, etcd_insight::leases),
         OverviewRequest => |request| examine(connection, login.clone(), request.compare_hashes),
-        ; QueuesRequest, SizesRequest, ActivityRequest,
+        ; QueuesRequest, RevisionAtRequest, SizesRequest, ActivityRequest,
         RangeRequest, TxnRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
         MemberListRequest, StatusRequest,
         AuthenticateRequest, AuthStatusRequest, AuthUserGetRequest, AuthUserListRequest,
@@ -111,16 +118,4 @@ where
     let mut grpc = Grpc::new(MessageCodec::<R::Response, R>::default())
         .max_decoding_message_size(REQUEST_BYTES_MAX);
     grpc.unary(service, call).await
-}
-
-/// Makes a call. If the member does not know it, gets the answer from calls that etcd has.
-async fn or_else<'a, R: Rpc, F: Future<Output = Result<R::Response, Status>>>(
-    client: &'a Client,
-    request: R,
-    substitute: fn(&'a Client, R) -> F,
-) -> Result<R::Response, Status> {
-    match client.call(request.clone()).await {
-        Err(status) if status.code() == Code::Unimplemented => substitute(client, request).await,
-        answer => answer,
-    }
 }

@@ -1,6 +1,5 @@
 //! `quorate console`: serves the console on loopback, and passes its calls on to a cluster.
 
-mod etcd;
 mod forward;
 mod guard;
 
@@ -15,10 +14,11 @@ use axum::{
     routing::{any, get},
 };
 use http::header;
+use quorate_client::Credentials;
 use quorate_config::cli::ConsoleCommand;
 use quorate_gateway::Gateway;
 use quorate_net::{Listener, PortSignals, ServeOptions, Services};
-use quorate_proto::etcdserverpb::AuthStatusRequest;
+use quorate_proto::etcdserverpb::StatusRequest;
 use quorate_runtime::task::Workers;
 use serde_json::json;
 
@@ -85,14 +85,22 @@ pub async fn run(command: ConsoleCommand) -> Result {
     Ok(())
 }
 
-/// Reports wrong flags now, and not in the browser. A missing login is no error, because the page has one.
+/// Reports wrong flags now, and not in the browser. A missing login is no error, because the page has one. Nor
+/// is a missing leader.
 async fn check(connection: &Connection) -> Result {
-    match connection.client.call(AuthStatusRequest {}).await {
-        Err(status) if is_silence(&status) => Err(format!(
-            "no member answers: {}; check --endpoints, --cacert, --cert and --key",
-            status.message()
+    let anonymous = connection
+        .client
+        .with(|it| it.credentials = Credentials::None);
+    if let Err(status) = anonymous.call(StatusRequest {}).await
+        && is_silence(&status)
+    {
+        let reason = connection.explain(&status);
+        return Err(format!(
+            "no member answers: {reason}; check --endpoints, --cacert, --cert and --key"
         )
-        .into()),
+        .into());
+    }
+    match connection.client.call(StatusRequest {}).await {
         Err(status) if status.message().contains("authentication failed") => {
             Err(format!("{}; check --user", status.message()).into())
         }

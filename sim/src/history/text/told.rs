@@ -20,6 +20,10 @@ text_form!(Told {
     Supports(version) = "supports {}",
     Adopts(version) = "adopts {}",
     Stores(version) = "stores {}",
+    Appends { term, wall_ms } = "appends term={} wall_ms={}",
+    Stamps { revision, term, wall_ms, actor, sender } = "stamps {} term={} wall_ms={} actor={} sender={}",
+    Unstamped { revision, term } = "leaves {} unstamped term={}",
+    Audits { dropped, revisions } = "audits dropped={} {}",
     Logs { severity, target, text } = "{} {} {}",
 });
 

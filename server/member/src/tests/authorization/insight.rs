@@ -36,6 +36,25 @@ pub(super) fn of_insight() -> Vec<Call> {
             |asker| insight(&asker).changes(asker.ask(ChangesRequest::default()));
         "Insight/Changes key", READ_A,
             |asker| insight(&asker).changes(asker.ask(ChangesRequest { ranges: ranges("a", ""), ..Default::default() }));
+        "Insight/Log everything", Needs::Root, |asker| insight(&asker).log(asker.ask(LogRequest::default()));
+        "Insight/Log key", READ_A,
+            |asker| insight(&asker).log(asker.ask(LogRequest { ranges: ranges("a", ""), ..Default::default() }));
+        "Insight/Find everything", Needs::Root, |asker| insight(&asker).find(asker.ask(FindRequest::default()));
+        "Insight/Find interval", READ_RANGE,
+            |asker| insight(&asker).find(asker.ask(FindRequest { ranges: ranges("a", "d"), ..Default::default() }));
+        "Insight/RevisionAt everything", Needs::Root,
+            |asker| insight(&asker).revision_at(asker.ask(RevisionAtRequest { time_ms: u64::MAX, ..Default::default() }));
+        "Insight/RevisionAt key", READ_A,
+            |asker| insight(&asker).revision_at(asker.ask(RevisionAtRequest { ranges: ranges("a", ""), time_ms: u64::MAX, ..Default::default() }));
+        "Insight/Access", Needs::NoBadToken, |asker| insight(&asker).access(asker.ask(AccessRequest::default()));
+        "Insight/Access itself", Needs::Token,
+            |asker| insight(&asker).access(asker.ask(AccessRequest { user: asker.name.into(), role: asker.name.into(), lists_names: false }));
+        "Insight/Access another user", Needs::Being("none"),
+            |asker| insight(&asker).access(asker.ask(AccessRequest { user: "none".into(), ..Default::default() }));
+        "Insight/Access another's role", Needs::Being("none"),
+            |asker| insight(&asker).access(asker.ask(AccessRequest { role: "none".into(), ..Default::default() }));
+        "Insight/Access names", Needs::Root,
+            |asker| insight(&asker).access(asker.ask(AccessRequest { lists_names: true, ..Default::default() }));
         "Insight/Queues everything", Needs::Root,
             |asker| insight(&asker).queues(asker.ask(QueuesRequest::default()));
         "Insight/Queues interval", READ_RANGE,

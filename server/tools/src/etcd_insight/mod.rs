@@ -1,22 +1,31 @@
 //! Answers calls of the Insight service with those that etcd has.
 
-use std::time::Duration;
+mod changes;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use quorate_api::browse::{self, Keys, Scope, items};
-use quorate_client::{Client, WatchError};
+use quorate_api::browse::{self, Keys, Scope, Search, items};
+use quorate_client::{Client, Rpc};
 use quorate_core::kv::KeyRange as Range;
 use quorate_proto::{etcdserverpb::*, insight::*, mvccpb::KeyValue};
-use quorate_runtime::clock;
 use tonic::{Code, Status};
 
-/// Number of the newest revisions in which changes are searched.
-const REVISIONS_EXAMINED_MAX: i64 = 1000;
+pub(crate) use self::changes::{changes, log};
 
-/// How long a watch may need for these, and how often it is asked whether it has sent them all.
-const WATCH_TIMEOUT: Duration = Duration::from_secs(5);
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
+/// Number of keys that a search reads at once.
+const SEARCHED_KEYS: i64 = 500;
+
+/// Makes a call. If the member does not know it, gets the answer from calls that etcd has.
+pub(crate) async fn or_else<'a, R: Rpc, F: Future<Output = Result<R::Response, Status>>>(
+    client: &'a Client,
+    request: R,
+    substitute: fn(&'a Client, R) -> F,
+) -> Result<R::Response, Status> {
+    match client.call(request.clone()).await {
+        Err(status) if status.code() == Code::Unimplemented => substitute(client, request).await,
+        answer => answer,
+    }
+}
 
 fn read(range: &Range, revision: i64) -> RangeRequest {
     RangeRequest {
@@ -35,6 +44,8 @@ fn version(kv: KeyValue, has_value: bool) -> Version {
         revision: kv.mod_revision,
         version: kv.version,
         lease: kv.lease,
+        stamp: None,
+        preview: None,
     }
 }
 
@@ -77,7 +88,7 @@ impl Keys for Remote<'_> {
     }
 }
 
-pub(super) async fn list(client: &Client, request: ListRequest) -> Result<ListResponse, Status> {
+pub(crate) async fn list(client: &Client, request: ListRequest) -> Result<ListResponse, Status> {
     let scope = Scope::new(&request.prefix, &request.ranges)?;
     let header = header(client, scope.ranges().next()).await?;
     let revision = if request.revision > 0 {
@@ -93,7 +104,7 @@ pub(super) async fn list(client: &Client, request: ListRequest) -> Result<ListRe
 }
 
 /// Reads the key just before each of its versions. This finds nothing before the key was last created.
-pub(super) async fn history(
+pub(crate) async fn history(
     client: &Client,
     request: HistoryRequest,
 ) -> Result<HistoryResponse, Status> {
@@ -119,93 +130,76 @@ pub(super) async fn history(
     }
 }
 
-pub(super) async fn changes(
-    client: &Client,
-    request: ChangesRequest,
-) -> Result<ChangesResponse, Status> {
-    let scope = Scope::new(&request.prefix, &request.ranges)?;
-    let header = header(client, scope.ranges().next()).await?;
-    let wanted = request.after.max(0).saturating_add(1);
-    let first = wanted.max(header.revision - REVISIONS_EXAMINED_MAX);
-    let mut response = ChangesResponse {
-        header: Some(header),
-        is_partial: first > wanted,
-        ..ChangesResponse::default()
-    };
-    let limit = items(request.limit);
-    for range in scope.ranges().filter(|_| first <= header.revision) {
-        let watched = watch(
-            client,
-            &range,
-            first..=header.revision,
-            limit,
-            &mut response,
-        );
-        let silent = |_| Status::unavailable("etcd has not sent the latest changes in time");
-        clock::timeout(WATCH_TIMEOUT, watched)
-            .await
-            .map_err(silent)??;
-    }
-    response.changes.reverse();
-    Ok(response)
-}
-
-/// Adds the changes of a range, and keeps the newest ones, oldest first.
-async fn watch(
-    client: &Client,
-    range: &Range,
-    revisions: std::ops::RangeInclusive<i64>,
-    limit: usize,
-    response: &mut ChangesResponse,
-) -> Result<(), Status> {
-    let RangeRequest { key, range_end, .. } = read(range, 0);
-    let (mut create, last) = (
-        WatchCreateRequest {
-            key,
-            range_end,
-            ..Default::default()
-        },
-        *revisions.end(),
+/// etcd cannot search, so this reads the values.
+pub(crate) async fn find(client: &Client, request: FindRequest) -> Result<FindResponse, Status> {
+    let (scope, search) = (
+        Scope::new(&request.prefix, &request.ranges)?,
+        Search::new(&request),
     );
-    create.start_revision = *revisions.start();
-    let mut watch = client.watch(create.clone()).await;
-    loop {
-        let next = match &mut watch {
-            Ok(watch) => {
-                watch.request_progress();
-                clock::timeout(PROGRESS_INTERVAL, watch.next()).await
-            }
-            Err(error) => Ok(Err(error.clone())),
+    let mut response = FindResponse::default();
+    for range in scope.within(&Range::From(request.from.clone())) {
+        let page = RangeRequest {
+            limit: SEARCHED_KEYS + 1,
+            keys_only: !search.reads_values,
+            ..read(&range, request.revision)
         };
-        match next {
-            Err(_) => {}
-            Ok(Err(WatchError::Failed(status))) => return Err(status),
-            Ok(Err(WatchError::Compacted(revision))) => {
-                (create.start_revision, response.is_partial) = (revision, true);
-                watch = client.watch(create.clone()).await;
+        let page = client.call(page).await?;
+        response.header = page.header;
+        for kv in page.kvs {
+            if response.examined == SEARCHED_KEYS as u64
+                || response.matches.len() == items(request.limit)
+            {
+                response.next = kv.key;
+                return Ok(response);
             }
-            Ok(Ok(received)) => {
-                let pairs: Vec<KeyValue> =
-                    received.events.into_iter().filter_map(|it| it.kv).collect();
-                let progress = received.header.map_or(0, |it| it.revision);
-                let reached = pairs.last().map_or(progress, |it| it.mod_revision);
-                for kv in pairs.into_iter().filter(|it| it.mod_revision <= last) {
-                    response.count += 1;
-                    response.changes.push(version(kv, true));
-                }
-                response.changes.sort_by_key(|it| it.revision);
-                response
-                    .changes
-                    .drain(..response.changes.len().saturating_sub(limit));
-                if reached >= last {
-                    return Ok(());
-                }
+            response.examined += 1;
+            if let Some(preview) = search.examine(&kv.key, &kv.value) {
+                response.matches.push(Version {
+                    preview,
+                    ..version(kv, search.reads_values)
+                });
             }
         }
     }
+    Ok(response)
 }
 
-pub(super) async fn leases(
+/// etcd tells of users and roles only while it has a leader.
+pub(crate) async fn access(
+    client: &Client,
+    request: AccessRequest,
+) -> Result<AccessResponse, Status> {
+    let mut response = AccessResponse::default();
+    let led = client.with(|options| (options.requires_leader, options.retries) = (true, false));
+    match led.call(AuthStatusRequest {}).await {
+        Ok(status) => response.has_authentication = status.enabled,
+        Err(status) if status.message().ends_with("no leader") => response.is_outdated = true,
+        // Older versions tell this only to root.
+        Err(status) if status.code() == Code::PermissionDenied => {
+            response.has_authentication = true
+        }
+        Err(status) => return Err(status),
+    }
+    if !request.user.is_empty() {
+        response.roles_of_user = led
+            .call(AuthUserGetRequest { name: request.user })
+            .await?
+            .roles;
+    }
+    if !request.role.is_empty() {
+        response.permissions = led
+            .call(AuthRoleGetRequest { role: request.role })
+            .await?
+            .perm;
+    }
+    if request.lists_names {
+        response.users = led.call(AuthUserListRequest {}).await?.users;
+        response.roles = led.call(AuthRoleListRequest {}).await?.roles;
+    }
+    Ok(response)
+}
+
+pub(crate) async fn leases(
     client: &Client,
     request: LeasesRequest,
 ) -> Result<LeasesResponse, Status> {

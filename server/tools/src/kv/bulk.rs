@@ -1,0 +1,111 @@
+//! `del`, `cp`, `mv` and `revert`.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use quorate_config::cli::{ChangeFlags, CopyKeys};
+use quorate_proto::etcdserverpb::LeaseTimeToLiveRequest;
+
+use super::{
+    Kv,
+    change::{Change, Content},
+    plan::Plan,
+    remark,
+    store::{Selection, State},
+};
+use crate::{Result, text::unescape};
+
+/// Returns the changes that make one state equal to another. They may have no effect.
+pub(super) fn difference(from: &State, to: &State) -> Vec<Change> {
+    let keys: BTreeSet<&Bytes> = from.keys.keys().chain(to.keys.keys()).collect();
+    let change = |key| Change::new(key, from.keys.get(key), to.keys.get(key).map(Content::of));
+    keys.into_iter().map(change).collect()
+}
+
+impl Kv {
+    pub(super) async fn delete(&self, name: Bytes, mut flags: ChangeFlags) -> Result {
+        let selection = explicit(name, flags)?;
+        let now = self.existing(&selection).await?;
+        if matches!(selection, Selection::Key(_)) {
+            (flags.yes, flags.brief) = (true, true);
+        }
+        let steps = difference(&now, &State::default())
+            .into_iter()
+            .map(|it| vec![it]);
+        let plan = Plan::new(steps, (selection, now.keys.len()), true);
+        self.carry_out(&plan, flags).await
+    }
+
+    pub(super) async fn copy(&self, command: CopyKeys, moves: bool) -> Result {
+        let mut flags = command.flags;
+        let from = explicit(unescape(&command.from)?, flags)?;
+        let to = explicit(unescape(&command.to)?, flags)?;
+        let source = self.existing(&from).await?;
+        match (&from, &to) {
+            (Selection::Key(from), Selection::Key(to)) if from != to => {}
+            (Selection::Prefix(from), Selection::Prefix(to))
+                if !from.starts_with(to) && !to.starts_with(from) => {}
+            (Selection::Key(_), Selection::Prefix(_))
+            | (Selection::Prefix(_), Selection::Key(_)) => {
+                return Err("give two keys, or two prefixes that end with /".into());
+            }
+            _ => return Err("source and destination overlap; go by way of a third prefix".into()),
+        }
+        let target = self.store.read(&to, source.revision).await?;
+        let steps = source.keys.iter().map(|(key, kv)| {
+            let new = [to.name(), &key[from.name().len()..]].concat().into();
+            let put = Change::new(&new, target.keys.get(&new), Some(Content::of(kv)));
+            let delete = moves.then(|| Change::new(key, Some(kv), None));
+            [put].into_iter().chain(delete).collect()
+        });
+        flags.yes |= matches!(to, Selection::Key(_)) && !moves && target.keys.is_empty();
+        let plan = Plan::new(steps, (to.clone(), target.keys.len()), command.leased);
+        self.carry_out(&plan, flags).await
+    }
+
+    pub(super) async fn revert(
+        &self,
+        name: Bytes,
+        to: String,
+        leased: bool,
+        flags: ChangeFlags,
+    ) -> Result {
+        let selection = explicit(name, flags)?;
+        let revision = self.store.resolve(&selection, Some(&to)).await?;
+        let then = self.store.read(&selection, revision).await?;
+        let now = self.store.read(&selection, 0).await?;
+        if then.keys.is_empty() && now.keys.is_empty() {
+            return Err(self.store.missing(&selection).await.into());
+        }
+        if to != revision.to_string() {
+            remark(format!(
+                "Going back to revision {revision}. To repeat this exactly, give --to {revision}."
+            ));
+        }
+        let steps = difference(&now, &then).into_iter().map(|it| vec![it]);
+        let mut plan = Plan::new(steps, (selection, now.keys.len()), leased);
+        for id in plan.new_leases() {
+            let request = LeaseTimeToLiveRequest { id, keys: false };
+            if self.store.client.call(request).await?.ttl < 0 {
+                plan.leave_out(id);
+            }
+        }
+        self.carry_out(&plan, flags).await
+    }
+
+    async fn existing(&self, selection: &Selection) -> Result<State> {
+        let now = self.store.read(selection, 0).await?;
+        match now.keys.is_empty() {
+            true => Err(self.store.missing(selection).await.into()),
+            false => Ok(now),
+        }
+    }
+}
+
+/// Refuses an empty name without `--prefix`, which may be a variable that a script has not set.
+pub(super) fn explicit(name: Bytes, flags: ChangeFlags) -> Result<Selection> {
+    match name.is_empty() && !flags.prefix {
+        true => Err("the key is empty; to mean all keys, add --prefix".into()),
+        false => Ok(Selection::new(name, flags.prefix)),
+    }
+}

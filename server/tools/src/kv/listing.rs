@@ -1,0 +1,184 @@
+//! `ls` and `find`.
+
+use std::{os::unix::ffi::OsStringExt as _, process::ExitCode};
+
+use bytes::Bytes;
+use quorate_config::cli::FindCommand;
+use quorate_doctor::units::{bytes, counted};
+use quorate_proto::insight::{Entry, FindRequest, ListRequest, Version};
+use serde_json::{Value, json};
+
+use super::{
+    Kv, remark,
+    show::{self, print},
+    store::Selection,
+};
+use crate::{
+    Result,
+    etcd_insight::{self, or_else},
+    text::{escape, table, unescape},
+};
+
+/// Number of keys that one call returns.
+const PAGE_KEYS: u32 = 1000;
+
+impl Kv {
+    pub(super) async fn list(
+        &self,
+        prefix: Bytes,
+        is_recursive: bool,
+        at: Option<String>,
+    ) -> Result {
+        let selection = Selection::Prefix(prefix.clone());
+        let revision = match self.store.resolve(&selection, at.as_deref()).await? {
+            0 => self.store.revision(&selection).await?,
+            revision => revision,
+        };
+        let entries = match is_recursive {
+            true => self.keys(prefix, revision).await?,
+            false => self.entries(prefix, revision).await?,
+        };
+        if self.screen.is_json() {
+            let entry = |it: &Entry| match &it.key {
+                Some(key) => show::version_json(key),
+                None => json!({"folder": escape(&it.folder), "keys": it.count}),
+            };
+            let entries: Value = entries.iter().map(entry).collect();
+            return print(format!(
+                "{:#}\n",
+                json!({"revision": revision, "entries": entries})
+            ));
+        }
+        match entries.is_empty() {
+            true => remark("There are no such keys. Add one with: quorate kv put KEY VALUE"),
+            false => table(
+                ["KEY", "SIZE", "REVISION", "TIME", "AUTHOR"],
+                entries.iter().map(row),
+            ),
+        }
+        Ok(())
+    }
+
+    async fn entries(&self, prefix: Bytes, revision: i64) -> Result<Vec<Entry>> {
+        let mut request = ListRequest {
+            prefix,
+            revision,
+            limit: PAGE_KEYS,
+            ..ListRequest::default()
+        };
+        let mut entries = Vec::new();
+        loop {
+            let page = or_else(&self.store.client, request.clone(), etcd_insight::list).await?;
+            entries.extend(page.entries);
+            if page.next.is_empty() {
+                return Ok(entries);
+            }
+            request.from = page.next;
+        }
+    }
+
+    async fn keys(&self, prefix: Bytes, revision: i64) -> Result<Vec<Entry>> {
+        let request = FindRequest {
+            prefix,
+            revision,
+            names_only: true,
+            ..FindRequest::default()
+        };
+        let mut entries = Vec::new();
+        let add = |key| {
+            let key = Some(key);
+            entries.push(Entry {
+                key,
+                ..Entry::default()
+            });
+            Ok(())
+        };
+        self.search(request, add).await?;
+        Ok(entries)
+    }
+
+    async fn search(
+        &self,
+        mut request: FindRequest,
+        mut found: impl FnMut(Version) -> Result,
+    ) -> Result {
+        request.limit = PAGE_KEYS;
+        loop {
+            let page = or_else(&self.store.client, request.clone(), etcd_insight::find).await?;
+            page.matches.into_iter().try_for_each(&mut found)?;
+            if page.next.is_empty() {
+                return Ok(());
+            }
+            request.from = page.next;
+        }
+    }
+
+    pub(super) async fn find(&self, command: FindCommand) -> Result<ExitCode> {
+        let prefix = unescape(&command.name)?;
+        let request = FindRequest {
+            revision: self
+                .store
+                .revision(&Selection::Prefix(prefix.clone()))
+                .await?,
+            prefix,
+            text: command.text.into_vec().into(),
+            ignore_case: command.ignore_case,
+            names_only: command.names,
+            ..FindRequest::default()
+        };
+        let (mut matches, mut has_found) = (Vec::new(), false);
+        let show = |found: Version| {
+            has_found = true;
+            let preview = found.preview.as_ref().map(|it| match it.is_secret {
+                true => show::SECRET.to_owned(),
+                false => show::line(&it.text) + if it.is_cut { "…" } else { "" },
+            });
+            if self.screen.is_json() {
+                let mut fields = show::version_json(&found);
+                fields["preview"] = preview.into();
+                matches.push(fields);
+                return Ok(());
+            }
+            let preview = preview.map_or(String::new(), |it| format!(": {it}"));
+            print(format!(
+                "{}{preview}\n",
+                self.screen.bold(&escape(&found.key))
+            ))
+        };
+        self.search(request, show).await?;
+        match self.screen.is_json() {
+            true => print(format!("{:#}\n", json!({ "matches": matches })))?,
+            false if !has_found => remark("No key has this text."),
+            false => {}
+        }
+        Ok(if has_found {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::FAILURE
+        })
+    }
+}
+
+fn row(entry: &Entry) -> [String; 5] {
+    let Some(key) = &entry.key else {
+        let none = String::new;
+        return [
+            escape(&entry.folder),
+            counted(entry.count, "key"),
+            none(),
+            none(),
+            none(),
+        ];
+    };
+    let lease = match key.lease {
+        0 => String::new(),
+        id => format!(", with lease {id:x}"),
+    };
+    [
+        escape(&key.key),
+        key.value_bytes.map_or("-".to_owned(), bytes),
+        key.revision.to_string(),
+        show::time(key.stamp.as_ref()),
+        show::author(key.stamp.as_ref()) + &lease,
+    ]
+}

@@ -1,0 +1,117 @@
+//! `quorate kv`: reads, changes, reviews and reverts keys (docs/configuration.md).
+
+mod bulk;
+mod change;
+mod files;
+mod history;
+mod listing;
+mod moment;
+mod plan;
+mod show;
+mod single;
+mod store;
+mod transfer;
+
+use std::{io, process::ExitCode};
+
+use quorate_config::cli::{KvAction, KvCommand};
+use tonic::{Code, Status};
+
+use self::{show::Screen, store::Store};
+use super::{
+    Result,
+    connection::Connection,
+    examination::is_silence,
+    text::{escape, unescape},
+};
+
+/// What all subcommands use.
+struct Kv {
+    store: Store,
+    screen: Screen,
+}
+
+/// Runs `quorate kv`.
+pub async fn run(command: KvCommand) -> Result<ExitCode> {
+    let connection = Connection::new(&command.connection).await?;
+    let kv = Kv {
+        store: Store::new(connection.client.clone(), command.serializable),
+        screen: Screen::new(command.output, command.show_secrets),
+    };
+    match kv.act(command.action).await {
+        Err(error) if error.is::<show::Unread>() => Ok(ExitCode::SUCCESS),
+        Err(error) => Err(match error.downcast_ref::<Status>() {
+            Some(status) => explain(&Status::new(status.code(), connection.explain(status))).into(),
+            None => error,
+        }),
+        ended => ended,
+    }
+}
+
+impl Kv {
+    async fn act(&self, action: KvAction) -> Result<ExitCode> {
+        match action {
+            KvAction::Get { name, at } => self.get(unescape(&name)?, at).await,
+            KvAction::Put { name, value } => self.put(unescape(&name)?, value).await,
+            KvAction::Del { name, flags } => self.delete(unescape(&name)?, flags).await,
+            KvAction::Ls {
+                name,
+                recursive,
+                at,
+            } => self.list(unescape(&name)?, recursive, at).await,
+            KvAction::Watch { name } => self.watch(unescape(&name)?).await,
+            KvAction::Edit { name } => self.edit(unescape(&name)?).await,
+            KvAction::Log(command) => self.log(command).await,
+            KvAction::Diff {
+                name,
+                since,
+                until,
+                brief,
+            } => self.diff(unescape(&name)?, since, until, brief).await,
+            KvAction::Export(command) => self.export(command).await,
+            KvAction::Import(command) => self.import(command).await,
+            KvAction::Cp(command) => self.copy(command, false).await,
+            KvAction::Mv(command) => self.copy(command, true).await,
+            KvAction::Revert {
+                name,
+                to,
+                leased,
+                flags,
+            } => self.revert(unescape(&name)?, to, leased, flags).await,
+            KvAction::Find(command) => return self.find(command).await,
+        }?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Returns the error of a call with the next step.
+fn explain(status: &Status) -> String {
+    let reason = status.message().trim_start_matches("etcdserver: ");
+    let reason = reason.trim_start_matches("mvcc: ");
+    let next_step = match status.code() {
+        _ if reason.contains("has expired") => "replace that certificate",
+        _ if is_silence(status) => {
+            "check --endpoints, or run `quorate doctor`; --serializable reads without a leader"
+        }
+        Code::PermissionDenied => "name keys that this user's roles cover, or give another --user",
+        _ if reason.starts_with("user name is empty") => "log in with --user",
+        _ if reason.starts_with("authentication failed") => "check --user",
+        _ if reason.ends_with("has been compacted") => {
+            "choose a later one; `quorate kv log` shows what is kept"
+        }
+        _ if reason.ends_with("is a future revision") => "a time needs a colon, as in 14:05",
+        _ if reason.starts_with("too many operations") => "give the --max-txn-ops of the members",
+        _ if reason.contains("too large") || reason.contains("larger than max") => {
+            "see --max-request-bytes of the members"
+        }
+        _ if reason.contains("space exceeded") => "run `quorate doctor`",
+        _ => return escape(reason.as_bytes()),
+    };
+    format!("{}; {next_step}", escape(reason.as_bytes()))
+}
+
+/// Prints a remark that is not part of the result.
+fn remark(text: impl std::fmt::Display) {
+    use io::Write as _;
+    let _ = writeln!(io::stderr(), "{text}");
+}

@@ -1,0 +1,294 @@
+//! Differences, times and authors, as text and as JSON.
+
+use std::{
+    env,
+    io::{self, IsTerminal as _, Write as _},
+    time::Duration,
+};
+
+use chrono::{DateTime, SecondsFormat};
+use quorate_api::browse::is_secret;
+use quorate_config::cli::Output;
+use quorate_doctor::units::{bytes, counted};
+use quorate_proto::insight::{Stamp, Version};
+use serde_json::{Value, json};
+use similar::{ChangeTag, TextDiff};
+
+use super::{
+    change::{Change, Content},
+    files::value_json,
+    moment::local,
+};
+use crate::{Result, text::escape};
+
+pub(super) const SECRET: &str = "(a Secret of Kubernetes)";
+const UNKNOWN: &str = "unknown";
+
+/// Unchanged lines around a change.
+const CONTEXT_LINES: usize = 3;
+
+/// After this time, a difference is accepted that is not the shortest one.
+const DIFF_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Codes of a terminal.
+const BOLD: u8 = 1;
+const RED: u8 = 31;
+const GREEN: u8 = 32;
+const YELLOW: u8 = 33;
+const CYAN: u8 = 36;
+
+/// Nobody reads the output any more, as after `| head`.
+#[derive(Debug, thiserror::Error)]
+#[error("standard output is closed")]
+pub(super) struct Unread;
+
+/// Prints a result. A command that changes keys must not end at an error, and uses [`crate::say`].
+pub(super) fn print(output: impl AsRef<[u8]>) -> Result {
+    let mut out = io::stdout();
+    match out.write_all(output.as_ref()).and_then(|()| out.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Unread.into()),
+        written => Ok(written?),
+    }
+}
+
+/// How the user wants to see results.
+pub(super) struct Screen {
+    output: Output,
+    shows_secrets: bool,
+    has_colours: bool,
+}
+
+impl Screen {
+    pub(super) fn new(output: Output, shows_secrets: bool) -> Self {
+        let wants_colours = env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
+        Self {
+            output,
+            shows_secrets,
+            has_colours: wants_colours && io::stdout().is_terminal(),
+        }
+    }
+
+    pub(super) fn is_json(&self) -> bool {
+        self.output == Output::Json
+    }
+
+    fn paint(&self, code: u8, text: &str) -> String {
+        match self.has_colours {
+            true => format!("\x1b[{code}m{text}\x1b[0m"),
+            false => text.to_owned(),
+        }
+    }
+
+    pub(super) fn bold(&self, text: &str) -> String {
+        self.paint(BOLD, text)
+    }
+
+    /// The line that begins a revision.
+    pub(super) fn heading(&self, revision: i64, stamp: Option<&Stamp>) -> String {
+        let number = self.paint(YELLOW, &format!("revision {revision}"));
+        match stamp {
+            Some(_) => format!("{number}  {}  {}\n", time(stamp), author(stamp)),
+            None => format!("{number}  time and author {UNKNOWN}\n"),
+        }
+    }
+
+    /// The line that begins a change. `leases` are those before and after it.
+    pub(super) fn name(&self, action: &str, key: &[u8], leases: [i64; 2]) -> String {
+        let lease = match leases {
+            [0, 0] => String::new(),
+            [id, 0] if action == "deleted" => format!("  (had lease {id:x})"),
+            [id, 0] => format!("  (loses lease {id:x}, and will not expire)"),
+            [old, id] if old == 0 || old == id => format!("  (expires with lease {id:x})"),
+            [old, id] => format!("  (expires with lease {id:x} instead of {old:x})"),
+        };
+        format!("{action}  {}{lease}\n", self.bold(&escape(key)))
+    }
+
+    /// Returns the lines that show changes.
+    pub(super) fn changes<'a>(
+        &self,
+        changes: impl IntoIterator<Item = &'a Change>,
+        is_brief: bool,
+    ) -> String {
+        let mut text = String::new();
+        for change in changes {
+            text.push_str(&self.name(change.action(), &change.key, change.leases()));
+            if !is_brief {
+                let lines = self.values(change).into_iter();
+                text.extend(lines.map(|it| format!("  {it}\n")));
+            }
+        }
+        text
+    }
+
+    fn is_masked(&self, change: &Change) -> bool {
+        let mut contents = change.before.iter().chain(&change.after);
+        !self.shows_secrets && contents.any(|it| is_secret(&change.key, &it.value))
+    }
+
+    fn values(&self, change: &Change) -> Vec<String> {
+        let [old, new] =
+            [&change.before, &change.after].map(|it| it.as_ref().map(|it| &it.value[..]));
+        if old == new {
+            return vec!["(the same value)".to_owned()];
+        }
+        if self.is_masked(change) {
+            return vec![format!("{SECRET}; --show-secrets shows it")];
+        }
+        let text = |value: Option<_>| {
+            str::from_utf8(value.unwrap_or_default())
+                .ok()
+                .filter(|it| !it.contains('\0'))
+        };
+        let Some((old_text, new_text)) = text(old).zip(text(new)) else {
+            let sizes = [old, new]
+                .into_iter()
+                .flatten()
+                .map(|it| bytes(it.len() as u64));
+            return vec![format!(
+                "(binary, {})",
+                sizes.collect::<Vec<_>>().join(" before, now ")
+            )];
+        };
+        let mut lines = self.lines(old_text, new_text);
+        if old.zip(new).is_some() && old_text.ends_with('\n') != new_text.ends_with('\n') {
+            let verb = if new_text.ends_with('\n') {
+                "added"
+            } else {
+                "removed"
+            };
+            lines.push(format!("(the newline at the end is {verb})"));
+        }
+        lines
+    }
+
+    fn lines(&self, old: &str, new: &str) -> Vec<String> {
+        let [old, new] = [old, new].map(|it| it.split_terminator('\n').collect::<Vec<_>>());
+        let diff = TextDiff::configure()
+            .timeout(DIFF_TIMEOUT)
+            .diff_slices(&old, &new);
+        let mut lines = Vec::new();
+        for group in diff.grouped_ops(CONTEXT_LINES) {
+            if let Some(first) = group
+                .first()
+                .map(|it| it.new_range().start)
+                .filter(|it| *it > 0 || !lines.is_empty())
+            {
+                lines.push(self.paint(CYAN, &format!("@@ line {} @@", first + 1)));
+            }
+            for change in group.iter().flat_map(|it| diff.iter_changes(it)) {
+                let text = line(change.value().as_bytes());
+                lines.push(match change.tag() {
+                    ChangeTag::Equal => format!("  {text}"),
+                    ChangeTag::Delete => self.paint(RED, &format!("- {text}")),
+                    ChangeTag::Insert => self.paint(GREEN, &format!("+ {text}")),
+                });
+            }
+        }
+        lines
+    }
+
+    pub(super) fn change_json(&self, change: &Change) -> Value {
+        let is_masked = self.is_masked(change);
+        let content = |it: &Content| match is_masked {
+            true => json!({"secret": true, "lease": lease_json(it.lease)}),
+            false => json!({"value": value_json(&it.value), "lease": lease_json(it.lease)}),
+        };
+        json!({
+            "key": escape(&change.key),
+            "action": change.action(),
+            "before": change.before.as_ref().map(content),
+            "after": change.after.as_ref().map(content),
+        })
+    }
+}
+
+/// Counts changes, in a sentence.
+pub(super) fn summary<'a>(changes: impl Iterator<Item = &'a Change> + Clone) -> String {
+    let part = |action| {
+        let count = changes.clone().filter(|it| it.action() == action).count();
+        (count > 0).then(|| format!("{count} {action}"))
+    };
+    let parts: Vec<String> = ["created", "changed", "deleted"]
+        .into_iter()
+        .filter_map(part)
+        .collect();
+    match changes.clone().count() {
+        0 => "No key changes.".to_owned(),
+        count => format!("{}: {}.", counted(count as u64, "key"), parts.join(", ")),
+    }
+}
+
+/// Returns a line of a value. Unlike in keys, tabs and backslashes stay as they are.
+pub(super) fn line(text: &[u8]) -> String {
+    let mut line = String::new();
+    for part in text.split_inclusive(|it| b"\t\\".contains(it)) {
+        match part {
+            [plain @ .., kept @ (b'\t' | b'\\')] => {
+                line.extend([escape(plain), char::from(*kept).into()])
+            }
+            _ => line.push_str(&escape(part)),
+        }
+    }
+    line
+}
+
+/// Returns a key as an argument for a shell.
+pub(super) fn quoted(key: &[u8]) -> String {
+    let text = match key {
+        [b'-', rest @ ..] => format!("\\x2d{}", escape(rest)),
+        _ => escape(key),
+    };
+    match !text.is_empty()
+        && text
+            .chars()
+            .all(|it| it.is_alphanumeric() || "/._-:@".contains(it))
+    {
+        true => text,
+        false => format!("'{}'", text.replace('\'', "\\x27")),
+    }
+}
+
+pub(super) fn time(stamp: Option<&Stamp>) -> String {
+    let time = stamp.and_then(|it| local(it.time_ms));
+    time.map_or(UNKNOWN.to_owned(), |it| {
+        it.format("%Y-%m-%d %H:%M:%S %z").to_string()
+    })
+}
+
+/// Parentheses distinguish what is no user.
+pub(super) fn author(stamp: Option<&Stamp>) -> String {
+    match stamp {
+        None => UNKNOWN.to_owned(),
+        Some(stamp) if stamp.is_expiry => "(lease expired)".to_owned(),
+        Some(stamp) if stamp.user.is_empty() => "(anonymous)".to_owned(),
+        Some(stamp) => escape(stamp.user.as_bytes()),
+    }
+}
+
+/// Adds the fields `time`, `user` and `expired` to an object. They are null if they are not known.
+pub(super) fn with_stamp(mut fields: Value, stamp: Option<&Stamp>) -> Value {
+    let time = stamp.and_then(|it| DateTime::from_timestamp_millis(it.time_ms.try_into().ok()?));
+    fields["time"] = time
+        .map(|it| it.to_rfc3339_opts(SecondsFormat::Millis, true))
+        .into();
+    fields["user"] = stamp.map(|it| escape(it.user.as_bytes())).into();
+    fields["expired"] = stamp.map(|it| it.is_expiry).into();
+    fields
+}
+
+/// In hex, as `etcdctl` takes it.
+pub(super) fn lease_json(id: i64) -> Value {
+    (id != 0).then(|| format!("{id:x}")).into()
+}
+
+pub(super) fn version_json(version: &Version) -> Value {
+    let fields = json!({
+        "key": escape(&version.key),
+        "revision": version.revision,
+        "version": version.version,
+        "bytes": version.value_bytes,
+        "lease": lease_json(version.lease),
+    });
+    with_stamp(fields, version.stamp.as_ref())
+}

@@ -1,0 +1,167 @@
+//! Reads of keys, now and in the past.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorate_client::{Client, prefix_range};
+use quorate_proto::{
+    etcdserverpb::RangeRequest,
+    insight::{KeyRange, RevisionAtRequest},
+    mvccpb::KeyValue,
+};
+use tonic::{Code, Status};
+
+use super::{moment::Moment, show::quoted};
+use crate::Result;
+
+/// Number of keys that one call reads.
+const PAGE_KEYS: i64 = 500;
+
+/// The keys that a command is about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Selection {
+    Key(Bytes),
+    Prefix(Bytes),
+}
+
+impl Selection {
+    /// A name that ends with a slash is a prefix, and so is the empty one.
+    pub(super) fn new(name: Bytes, is_prefix: bool) -> Self {
+        match is_prefix || name.last().is_none_or(|it| *it == b'/') {
+            true => Self::Prefix(name),
+            false => Self::Key(name),
+        }
+    }
+
+    pub(super) fn name(&self) -> &Bytes {
+        let (Self::Key(name) | Self::Prefix(name)) = self;
+        name
+    }
+
+    pub(super) fn range(&self) -> KeyRange {
+        let (key, range_end) = match self {
+            Self::Key(key) => (key.clone(), Bytes::new()),
+            Self::Prefix(prefix) => prefix_range(prefix),
+        };
+        KeyRange { key, range_end }
+    }
+
+    /// The arguments of a command that select these keys.
+    pub(super) fn arguments(&self) -> String {
+        match Self::new(self.name().clone(), false) == *self && !self.name().is_empty() {
+            true => quoted(self.name()),
+            false => format!("{} --prefix", quoted(self.name())),
+        }
+    }
+}
+
+/// Keys at one revision.
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) keys: BTreeMap<Bytes, KeyValue>,
+    pub(super) revision: i64,
+}
+
+pub(super) struct Store {
+    pub(super) client: Client,
+    is_serializable: bool,
+}
+
+impl Store {
+    pub(super) fn new(client: Client, is_serializable: bool) -> Self {
+        Self {
+            client,
+            is_serializable,
+        }
+    }
+
+    fn request(&self, selection: &Selection, revision: i64) -> RangeRequest {
+        let KeyRange { key, range_end } = selection.range();
+        RangeRequest {
+            key,
+            range_end,
+            revision,
+            serializable: self.is_serializable,
+            ..RangeRequest::default()
+        }
+    }
+
+    /// Reads keys at a revision; 0 means the current one.
+    pub(super) async fn read(&self, selection: &Selection, revision: i64) -> Result<State, Status> {
+        let mut request = RangeRequest {
+            limit: PAGE_KEYS,
+            ..self.request(selection, revision)
+        };
+        let mut keys = BTreeMap::new();
+        loop {
+            let page = self.client.call(request.clone()).await?;
+            if request.revision == 0 {
+                request.revision = page.header.unwrap_or_default().revision;
+            }
+            keys.extend(page.kvs.into_iter().map(|kv| (kv.key.clone(), kv)));
+            match keys.last_key_value().filter(|_| page.more) {
+                Some((last, _)) => request.key = [last, &b"\0"[..]].concat().into(),
+                None => break,
+            }
+        }
+        let revision = request.revision;
+        Ok(State { keys, revision })
+    }
+
+    pub(super) async fn get(&self, key: &Bytes, revision: i64) -> Result<Option<KeyValue>, Status> {
+        let request = self.request(&Selection::Key(key.clone()), revision);
+        Ok(self.client.call(request).await?.kvs.pop())
+    }
+
+    /// Returns the current revision. The calls of the service Insight do not wait for the leader, so call this first.
+    pub(super) async fn revision(&self, selection: &Selection) -> Result<i64, Status> {
+        let request = RangeRequest {
+            count_only: true,
+            ..self.request(&Selection::Key(selection.range().key), 0)
+        };
+        let response = self.client.call(request).await?;
+        Ok(response.header.unwrap_or_default().revision)
+    }
+
+    /// Returns the revision that a user has named, or 0 for the present.
+    pub(super) async fn resolve(&self, selection: &Selection, when: Option<&str>) -> Result<i64> {
+        let time_ms = match when.map(Moment::parse).transpose()? {
+            None => return Ok(0),
+            Some(Moment::Revision(revision)) => return Ok(revision),
+            Some(Moment::Time { time_ms }) => time_ms,
+        };
+        self.revision(selection).await?;
+        let request = RevisionAtRequest {
+            prefix: Bytes::new(),
+            ranges: vec![selection.range()],
+            time_ms,
+        };
+        match self.client.call(request).await {
+            Err(status) if status.code() == Code::Unimplemented => Err(NO_TIMES.into()),
+            answer => Ok(answer?.revision),
+        }
+    }
+
+    /// Returns the error for a selection without keys. It may be a prefix that lacks its slash.
+    pub(super) async fn missing(&self, selection: &Selection) -> String {
+        let name = quoted(selection.name());
+        let Selection::Key(key) = selection else {
+            return format!("no key begins with {name}; `quorate kv ls` lists the keys");
+        };
+        let folder = Selection::Prefix([key, &b"/"[..]].concat().into());
+        let request = RangeRequest {
+            count_only: true,
+            ..self.request(&folder, 0)
+        };
+        match self.client.call(request).await.is_ok_and(|it| it.count > 0) {
+            true => format!(
+                "there is no key {name}, but a prefix {}",
+                folder.arguments()
+            ),
+            false => format!("there is no key {name}; `quorate kv ls` lists the keys"),
+        }
+    }
+}
+
+pub(super) const NO_TIMES: &str =
+    "etcd and earlier releases keep no times and authors; give a revision of `quorate kv log`";

@@ -1,0 +1,192 @@
+//! `import` and `export`.
+
+use std::{io, path::Path};
+
+use bytes::Bytes;
+use quorate_config::cli::{ExportKeys, ImportKeys, KeysFormat};
+use quorate_doctor::units::counted;
+use serde_json::json;
+
+use super::{
+    Kv,
+    change::{Change, Content},
+    files::{self, Entries, directory::Directory},
+    plan::{Plan, confirm, has_terminal},
+    remark,
+    show::{quoted, summary},
+    store::Selection,
+};
+use crate::{Result, at, say, text::unescape};
+
+impl Kv {
+    pub(super) async fn import(&self, command: ImportKeys) -> Result {
+        let (flags, name) = (command.flags, unescape(&command.name)?);
+        if command.prune {
+            super::bulk::explicit(name.clone(), flags)?;
+        }
+        let prefix = prefix(name, flags.prefix)?;
+        let entries = match command.path.is_dir() {
+            true => {
+                let directory = Directory::read(&command.path)?;
+                if directory.hidden > 0 {
+                    let names = counted(directory.hidden, "name");
+                    remark(format!("Ignored: {names} beginning with a dot."));
+                }
+                directory.entries
+            }
+            false => files::read(&command.path, command.drop_flags).map_err(at(&command.path))?,
+        };
+        if entries.is_empty() && command.prune {
+            return Err(
+                "there is no key to import; to delete all keys, use `quorate kv del`".into(),
+            );
+        }
+        let mut now = self.store.read(&prefix, 0).await?.keys;
+        let (count, mut steps) = (now.len(), Vec::new());
+        for (name, value) in entries {
+            let key: Bytes = [prefix.name(), &name[..]].concat().into();
+            if key.is_empty() {
+                return Err("a key has no name; give a prefix".into());
+            }
+            let before = now.remove(&key);
+            let lease = before.as_ref().map_or(0, |it| it.lease);
+            steps.push(vec![Change::new(
+                &key,
+                before.as_ref(),
+                Some(Content { value, lease }),
+            )]);
+        }
+        let pruned = now.iter().filter(|_| command.prune);
+        steps.extend(pruned.map(|(key, kv)| vec![Change::new(key, Some(kv), None)]));
+        let plan = Plan::new(steps, (prefix, count), command.leased);
+        self.carry_out(&plan, flags).await
+    }
+
+    pub(super) async fn export(&self, command: ExportKeys) -> Result {
+        let prefix = prefix(unescape(&command.name)?, command.prefix)?;
+        let path = command.path.as_deref().filter(|it| *it != Path::new("-"));
+        let format = command.format.map_or_else(|| self.format_of(path), Ok)?;
+        let revision = self.store.resolve(&prefix, command.at.as_deref()).await?;
+        let state = self.store.read(&prefix, revision).await?;
+        if state.keys.is_empty() {
+            return Err(self.store.missing(&prefix).await.into());
+        }
+        let (mut entries, mut skipped) = (Entries::new(), Entries::new());
+        for (key, kv) in state.keys {
+            let kind = if command.leased || kv.lease == 0 {
+                &mut entries
+            } else {
+                &mut skipped
+            };
+            kind.insert(key.slice(prefix.name().len()..), kv.value);
+        }
+        if entries.is_empty() {
+            return Err("all these keys have a lease; --leased exports them".into());
+        }
+        match (format, path) {
+            (KeysFormat::Directory, Some(path)) => {
+                self.update_directory(path, entries.clone(), &skipped, &command)?
+            }
+            (KeysFormat::Directory, None) => return Err("give the path of the directory".into()),
+            _ if command.dry_run => {}
+            (_, Some(path)) => files::replace(path, files::encode(&entries, format)?.as_bytes())
+                .map_err(at(path))?,
+            (_, None) => io::Write::write_all(
+                &mut io::stdout(),
+                files::encode(&entries, format)?.as_bytes(),
+            )?,
+        }
+        let (keys, skipped) = (entries.len(), skipped.len());
+        if self.screen.is_json() && path.is_some() {
+            say(json!({"keys": keys, "skipped": skipped, "revision": state.revision}));
+            return Ok(());
+        }
+        let verb = if command.dry_run {
+            "Would export"
+        } else {
+            "Exported"
+        };
+        remark(format!(
+            "{verb} {} at revision {}.",
+            counted(keys as u64, "key"),
+            state.revision
+        ));
+        if skipped > 0 {
+            remark(format!(
+                "Skipped: {} with a lease; --leased includes them.",
+                counted(skipped as u64, "key")
+            ));
+        }
+        Ok(())
+    }
+
+    fn format_of(&self, path: Option<&Path>) -> Result<KeysFormat> {
+        let Some(path) = path else {
+            return Ok(if self.screen.is_json() {
+                KeysFormat::Json
+            } else {
+                KeysFormat::Yaml
+            });
+        };
+        if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+            return Ok(KeysFormat::Directory);
+        }
+        let advice = "end it with .json, .yaml or /, or give --format";
+        Ok(files::format_of(path).ok_or(advice).map_err(at(path))?)
+    }
+
+    /// Asks before it changes files that exist. Those of `skipped` keys stay as they are.
+    fn update_directory(
+        &self,
+        path: &Path,
+        mut entries: Entries,
+        skipped: &Entries,
+        command: &ExportKeys,
+    ) -> Result {
+        let directory = Directory::read_or_empty(path)?;
+        let (old, content) = (&directory.entries, |value: &Bytes| Content {
+            value: value.clone(),
+            lease: 0,
+        });
+        let kept = old.iter().filter(|(key, _)| skipped.contains_key(*key));
+        entries.extend(kept.map(|(key, value)| (key.clone(), value.clone())));
+        let stale: Vec<&Bytes> = old.keys().filter(|it| !entries.contains_key(*it)).collect();
+        if let Some(first) = stale.first().filter(|_| !command.prune) {
+            let (files, first) = (counted(stale.len() as u64, "file"), quoted(first));
+            let reason = format!(
+                "it has {files} without a key, such as {first}; give another directory, or --prune to remove them"
+            );
+            return Err(at(path)(reason).into());
+        }
+        let changes = entries.keys().chain(stale).map(|key| Change {
+            key: key.clone(),
+            seen: 0,
+            before: old.get(key).map(content),
+            after: entries.get(key).map(content),
+        });
+        let changes: Vec<Change> = changes.filter(Change::has_effect).collect();
+        let overwrites = changes.iter().any(|it| it.before.is_some());
+        if overwrites || command.dry_run {
+            remark(self.screen.changes(changes.iter(), false) + &summary(changes.iter()));
+        }
+        if command.dry_run {
+            return Ok(());
+        }
+        if overwrites && !command.yes && has_terminal() {
+            confirm()?;
+        }
+        directory.update(&entries)
+    }
+}
+
+/// Without a slash, the prefix would run into the names, and match those of its neighbours.
+fn prefix(name: Bytes, is_prefix: bool) -> Result<Selection> {
+    match Selection::new(name, is_prefix) {
+        Selection::Key(name) => Err(format!(
+            "{} does not end with /; add that, or --prefix",
+            quoted(&name)
+        )
+        .into()),
+        prefix => Ok(prefix),
+    }
+}
