@@ -9,7 +9,7 @@ from pathlib import Path
 import kubernetes
 from support import Store, address, browser, cluster, prefix
 
-FLAGS = ("--backup-to={directory}/backups", "--backup-interval=30s", "--warning-unary-request-duration=40ms")
+FLAGS = ("--backup-to={directory}/backups", "--backup-interval=30s", "--warning-unary-request-duration=40ms", "--cors=http://localhost:2379")
 DATABASE = {
     "host": "db-1.internal",
     "port": 5432,
@@ -80,6 +80,13 @@ def take(page, url, directory, running):
     for name in ["config/", "services/"]:
         page.get_by_role("row").filter(has_text=name).first.get_by_role("button").click()
     save("keys")
+    save("search", address("search", text="db-2"))
+    shop = Store(url)
+    shop.token = shop.call("auth/authenticate", name="shop", password="shop")["token"]
+    shop.put_all([("/config/shop/database", json.dumps(DATABASE | {"port": 0})), ("/config/shop/debug", "true")])
+    save("revisions", address("history", prefix="/config/"))
+    page.get_by_role("button", name="Revert to before").first.click()
+    save("revert")
     page.emulate_media(color_scheme="dark")
     save("activity", address("activity"))
     save("history", address("key", key="/config/shop/database", show="changes"))

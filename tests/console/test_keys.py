@@ -9,11 +9,11 @@ class Browsing(Case):
         self.open("keys")
         self.shows("The store is empty")
         self.store.put_all([("/a/1", ""), ("/a/2", ""), ("/a/b/3", ""), ("/z", "12345")])
-        expect(self.row("a/")).to_have_text("a/3")
+        expect(self.row("a/")).to_have_text("a/3 keys")
         self.row("a/").get_by_role("button").click()
-        expect(self.row("b/")).to_have_text("b/1")
+        expect(self.row("b/")).to_have_text("b/1 key")
         self.store.delete("/a/1")
-        expect(self.row("a/")).to_have_text("a/2")
+        expect(self.row("a/")).to_have_text("a/2 keys")
         self.follow("z")
         self.shows("12345", within="Value")
         self.store.put("/z", "later")
@@ -154,7 +154,7 @@ class Editing(Case):
         self.assertTrue(self.store.get("k").endswith(b"theirs"))
 
     def test_an_edit_keeps_bytes_that_are_no_text(self):
-        for number, value in enumerate([b"a\r\nb", bytes(range(256)), "\ufeffa".encode()]):
+        for number, value in enumerate([b"a\r\nb", b"a\r\nb\n", bytes(range(256)), "\ufeffa".encode()]):
             self.store.put(f"k{number}", value)
             self.open("key", key=f"k{number}")
             self.shows(f"k{number}")
@@ -169,7 +169,7 @@ class Editing(Case):
         self.press("Edit")
         self.type("Value", '{"a": 1')
         self.confirm("Save")
-        self.shows("no longer valid JSON")
+        self.shows("not valid JSON")
         self.assertEqual(self.store.get("k"), b'{"a": 1}')
         self.confirm("Save")
         self.holds("k", b'{"a": 1')
@@ -192,8 +192,9 @@ class Editing(Case):
         self.store.call("lease/revoke", ID=lease)
         self.store.put("/p/7", "newer")
         self.press("Undo")
+        self.shows("73 keys: 73 created", "Skipped: 1 key with a lease", "This needs 2 transactions")
         self.confirm("Restore")
-        self.shows("Restored 73 keys; 1 existed; 1 had a lease that has ended.")
+        self.shows("Changed 73 keys")
         self.assertEqual([self.store.get(key) for key in ["/p/7", "/p/69", "/p0"]], [b"newer", b"69", b"stays"])
 
 

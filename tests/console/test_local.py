@@ -7,7 +7,7 @@ import urllib.parse
 from playwright.sync_api import expect
 from runner import clients
 from runner.cluster import CERTS
-from support import SERVER, Case, prefix, process
+from support import SERVER, Case, eventually, prefix, process
 
 TLS = ["--cacert", CERTS / "ca.crt", "--cert", CERTS / "client.crt", "--key", CERTS / "client.key"]
 
@@ -27,6 +27,20 @@ class Local(Case):
         answer = connection.getresponse()
         self.assertIsNone(answer.getheader("Access-Control-Allow-Origin"))
         return answer.status
+
+
+class WithoutLeader(Local):
+    members = 3
+
+    def test_it_starts_and_shows_keys(self):
+        self.store.put("kept", "")
+        for member in [1, 2]:
+            self.cluster.processes[member].kill()
+        eventually("no leader", lambda: "leader" not in self.store.call("maintenance/status"))
+        self.serve("--endpoints", self.cluster.client_urls[0])
+        self.shows("no contact with a leader", "The cluster has no leader")
+        self.open("keys")
+        self.shows("kept")
 
 
 class Quorate(Local):

@@ -5,9 +5,9 @@ use axum::{
     Router,
     extract::Path,
     response::{IntoResponse as _, Redirect, Response},
-    routing::get,
+    routing::{any, get},
 };
-use http::{HeaderName, StatusCode, header};
+use http::{HeaderMap, HeaderName, StatusCode, header};
 
 /// The path of the console.
 pub const PATH: &str = "/console/";
@@ -32,6 +32,7 @@ const HEADERS: [(HeaderName, &str); 6] = [
 ];
 
 const INDEX: &str = "index.html";
+const NOT_FOUND: &str = "404 page not found\n";
 
 macro_rules! files {
     ($($name:literal),* $(,)?) => {
@@ -45,6 +46,7 @@ const FILES: &[(&str, &str)] = files![
     "index.html",
     "lib/api.js",
     "lib/bytes.js",
+    "lib/changes.js",
     "lib/chart.js",
     "lib/dialog.js",
     "lib/dom.js",
@@ -52,18 +54,24 @@ const FILES: &[(&str, &str)] = files![
     "lib/page.js",
     "lib/route.js",
     "lib/session.js",
+    "lib/stamp.js",
     "lib/ui.js",
     "lib/wire.js",
     "logo.svg",
     "style.css",
     "values/diff.js",
+    "values/editor.js",
     "values/kinds.js",
     "values/kubernetes.js",
+    "values/lease.js",
+    "values/secret.js",
     "values/tree.js",
     "values/value.js",
+    "values/yaml.js",
     "views/access.js",
     "views/activity.js",
     "views/edit.js",
+    "views/history.js",
     "views/key.js",
     "views/keys.js",
     "views/leases.js",
@@ -72,13 +80,17 @@ const FILES: &[(&str, &str)] = files![
     "views/overview.js",
     "views/path.js",
     "views/prefix.js",
+    "views/review.js",
+    "views/search.js",
     "views/services.js",
+    "views/transfer.js",
 ];
 
 /// Returns the routes of the console.
 pub fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
     // All addresses are relative, so that a proxy can serve the port below a path.
     Router::new()
+        .route("/", any(root))
         .route(
             PATH.trim_end_matches('/'),
             get(async || Redirect::temporary(&PATH[1..])),
@@ -90,9 +102,19 @@ pub fn pages<S: Clone + Send + Sync + 'static>() -> Router<S> {
         )
 }
 
+/// Leads a browser to the console. Other clients get the answer of etcd.
+async fn root(headers: HeaderMap) -> Response {
+    let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
+    if accepted.is_some_and(|it| it.starts_with("text/html")) {
+        return Redirect::temporary(&PATH[1..]).into_response();
+    }
+    let headers = [(header::X_CONTENT_TYPE_OPTIONS, "nosniff")];
+    (StatusCode::NOT_FOUND, headers, NOT_FOUND).into_response()
+}
+
 fn file(name: &str) -> Response {
     let Some((_, content)) = FILES.iter().find(|(known, _)| *known == name) else {
-        return (StatusCode::NOT_FOUND, HEADERS, "404 page not found\n").into_response();
+        return (StatusCode::NOT_FOUND, HEADERS, NOT_FOUND).into_response();
     };
     let kind = match name.rsplit('.').next() {
         Some("js") => "text/javascript; charset=utf-8",

@@ -1,5 +1,6 @@
 // The frame of the console. It shows the view that the address names.
 
+import * as api from "./lib/api.js";
 import { toasts } from "./lib/dialog.js";
 import { fill, h, update } from "./lib/dom.js";
 import { Page } from "./lib/page.js";
@@ -9,18 +10,21 @@ import { button, empty, explain, failure, icon, linkButton, nameText } from "./l
 import { CallError, CODE, hasCode } from "./lib/wire.js";
 import { access } from "./views/access.js";
 import { activity } from "./views/activity.js";
+import { history } from "./views/history.js";
 import { key } from "./views/key.js";
 import { keys } from "./views/keys.js";
 import { leases } from "./views/leases.js";
 import { locks } from "./views/locks.js";
 import { login } from "./views/login.js";
 import { overview } from "./views/overview.js";
+import { search } from "./views/search.js";
 import { services } from "./views/services.js";
 
 /** @type {[Parameters<typeof icon>[0], string][]} */
 const MENU = [
   ["overview", "Overview"],
   ["keys", "Keys"],
+  ["history", "History"],
   ["services", "Services"],
   ["leases", "Leases"],
   ["locks", "Locks and elections"],
@@ -28,7 +32,9 @@ const MENU = [
   ["access", "Users and roles"],
 ];
 
-const VIEWS = new Map(Object.entries({ overview, keys, key, services, leases, locks, activity, access }));
+const VIEWS = new Map(
+  Object.entries({ overview, keys, key, search, history, services, leases, locks, activity, access }),
+);
 
 /** Pause before a view is tried again whose server has not answered. */
 const RETRY_MS = 1000;
@@ -36,11 +42,15 @@ const RETRY_MS = 1000;
 /** A view that takes longer than this is shown as loading. */
 const PATIENCE_MS = 300;
 
+/** How often the member is asked whether it has a leader. */
+const CONTACT_MS = 2000;
+
 const menu = h("nav", { "aria-label": "Views" });
 const account = h("div", { class: "account" });
 const warning = h("div", { role: "status" });
+const banner = h("div", { role: "status" });
 const content = h("div");
-const main = h("main", { tabindex: -1 }, warning, content);
+const main = h("main", { tabindex: -1 }, banner, warning, content);
 
 let current = new AbortController();
 
@@ -50,7 +60,7 @@ async function show() {
   const { signal } = current;
   takeAccessToken();
   const route = new Route(location.hash);
-  showMenu(route.view === "key" ? "keys" : route.view);
+  showMenu(["key", "search"].includes(route.view) ? "keys" : route.view);
   /** @type {import("./lib/page.js").Frame} */
   const frame = {
     warn: (error) => signal.aborted || warn(error),
@@ -58,7 +68,7 @@ async function show() {
   };
   const slow = setTimeout(() => signal.aborted || content.setAttribute("aria-busy", "true"), PATIENCE_MS);
   try {
-    const session = await openSession();
+    const session = await openSession(await checkContact());
     const root = h("div", { class: "view" });
     const view = VIEWS.get(route.view);
     if (view) await view(new Page(route, session, root, signal, frame));
@@ -71,6 +81,27 @@ async function show() {
   } finally {
     clearTimeout(slow);
   }
+}
+
+/** Shows a banner while the member has no leader. */
+async function checkContact() {
+  const found = await api.access({});
+  const text =
+    " It shows what it last knew: values and holders of locks may have changed. Logins, changes and leases need a leader.";
+  const notice = h(
+    "div",
+    { class: "notice warning" },
+    h("strong", {}, "This member has no contact with a leader."),
+    text,
+  );
+  update(banner, found.is_outdated && notice);
+  return found;
+}
+
+async function followContact() {
+  // The views report errors.
+  if (!document.hidden) await checkContact().catch(() => null);
+  setTimeout(followContact, CONTACT_MS);
 }
 
 /** @param {HTMLElement} view */
@@ -212,3 +243,4 @@ addEventListener("hashchange", () => {
 addEventListener("login", (event) => event instanceof CustomEvent && fail(event.detail, current.signal));
 addEventListener("keydown", shortcut);
 void show();
+setTimeout(followContact, CONTACT_MS);

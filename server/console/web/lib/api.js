@@ -32,7 +32,18 @@ const wireScope = (scope) => ({ prefix: btoa(scope.prefix), ranges: scope.ranges
 const range = (json) => ({ key: bytes(Object(json).key), end: bytes(Object(json).range_end) });
 
 const header = message({ member_id: id, revision: number, raft_term: number });
-const version = message({ key: bytes, revision: number, version: number, value_bytes: optional(number), lease: id });
+const stamp = message({ time_ms: number, user: text, is_expiry: flag });
+const preview = message({ text: bytes, is_cut: flag, is_secret: flag });
+const version = message({
+  key: bytes,
+  revision: number,
+  version: number,
+  value_bytes: optional(number),
+  lease: id,
+  stamp: optional(stamp),
+  preview: optional(preview),
+});
+const revision = message({ revision: number, stamp: optional(stamp), changes: list(version), count: number });
 const pair = message({
   key: bytes,
   value: bytes,
@@ -44,6 +55,9 @@ const pair = message({
 const pairs = message({ header, kvs: list(pair), more: flag, count: number });
 /** @typedef {ReturnType<typeof version>} Version */
 /** @typedef {ReturnType<typeof pair>} Pair */
+/** @typedef {ReturnType<typeof stamp>} Stamp */
+/** @typedef {ReturnType<typeof preview>} Preview */
+/** @typedef {ReturnType<typeof revision>} Revision */
 
 // Reads are serializable, so that the console shows what a member has even without a leader.
 
@@ -71,7 +85,6 @@ export const txn = (request) =>
         message({
           response_range: pairs,
           response_delete_range: message({ deleted: number }),
-          response_txn: message({ succeeded: flag }),
         }),
       ),
     }),
@@ -84,7 +97,7 @@ export const txn = (request) =>
 export const listKeys = (scope, page) =>
   call(
     "quorate/list",
-    { ...wireScope(scope), ...page, from: btoa(page.from) },
+    { ...wireScope(scope), ...page, from: btoa(page.from), previews: true },
     message({
       header,
       entries: list(message({ key: optional(version), folder: bytes, count: number })),
@@ -116,6 +129,36 @@ export const changes = (scope, after, limit) =>
     { ...wireScope(scope), after, limit },
     message({ header, changes: list(version), count: number, is_partial: flag }),
   );
+
+/**
+ * @param {Scope} scope
+ * @param {{before: number, limit: number, changes_limit: number}} page
+ */
+export const log = (scope, page) =>
+  call(
+    "quorate/log",
+    { ...wireScope(scope), ...page },
+    message({ header, revisions: list(revision), next: number, compact_revision: number }),
+  );
+
+/**
+ * @param {Scope} scope
+ * @param {Bytes} wanted
+ * @param {{from: Bytes, revision: number, limit: number}} page
+ */
+export const find = (scope, wanted, page) =>
+  call(
+    "quorate/find",
+    { ...wireScope(scope), ...page, from: btoa(page.from), text: btoa(wanted), ignore_case: true },
+    message({ matches: list(version), next: bytes, examined: number }),
+  );
+
+/**
+ * @param {Scope} scope
+ * @param {number} time_ms
+ */
+export const revisionAt = async (scope, time_ms) =>
+  (await call("quorate/revision", { ...wireScope(scope), time_ms }, message({ revision: number }))).revision;
 
 /**
  * @param {Scope} scope
@@ -270,8 +313,29 @@ export async function members() {
   });
 }
 
-export const hasAuthentication = async () =>
-  (await call("auth/status", {}, message({ enabled: flag })).catch(ifDenied({ enabled: true }))).enabled;
+/** @param {unknown} json */
+const permission = (json) => {
+  const kind = text(Object(json).permType);
+  return { range: range(json), reads: kind !== "WRITE", writes: kind.endsWith("WRITE") };
+};
+
+/**
+ * Unlike the calls below auth/, this needs no leader.
+ * @param {{user?: string, role?: string, lists_names?: boolean}} request
+ */
+export const access = (request) =>
+  call(
+    "quorate/access",
+    request,
+    message({
+      has_authentication: flag,
+      is_outdated: flag,
+      roles_of_user: list(text),
+      permissions: list(permission),
+      users: list(text),
+      roles: list(text),
+    }),
+  );
 
 /**
  * @param {string} name
@@ -280,12 +344,8 @@ export const hasAuthentication = async () =>
 export const authenticate = async (name, password) =>
   (await call("auth/authenticate", { name, password }, message({ token: text }))).token;
 
-export const users = async () => (await call("auth/user/list", {}, message({ users: list(text) }))).users;
-
-export const roles = async () => (await call("auth/role/list", {}, message({ roles: list(text) }))).roles;
-
-/** @param {string} name */
-export const rolesOf = async (name) => (await call("auth/user/get", { name }, message({ roles: list(text) }))).roles;
+/** @param {string} user */
+export const rolesOf = async (user) => (await access({ user })).roles_of_user;
 
 /** @typedef {{role: string, range: Range, reads: boolean, writes: boolean}} Permission */
 
@@ -296,10 +356,5 @@ export const rolesOf = async (name) => (await call("auth/user/get", { name }, me
 export async function permissionsOf(role) {
   // This role needs no permissions, and need not exist.
   if (role === "root") return [{ role, range: { key: "\0", end: "\0" }, reads: true, writes: true }];
-  /** @param {unknown} json */
-  const permission = (json) => {
-    const kind = text(Object(json).permType);
-    return { role, range: range(json), reads: kind !== "WRITE", writes: kind.endsWith("WRITE") };
-  };
-  return (await call("auth/role/get", { role }, message({ perm: list(permission) }))).perm;
+  return (await access({ role })).permissions.map((it) => ({ role, ...it }));
 }

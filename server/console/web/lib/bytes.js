@@ -20,9 +20,13 @@ export function toArray(bytes) {
  * @param {string} text
  * @returns {Bytes}
  */
-export function encode(text) {
-  return Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join("");
-}
+export const encode = (text) => fromArray(new TextEncoder().encode(text));
+
+/**
+ * @param {Uint8Array} array
+ * @returns {Bytes}
+ */
+export const fromArray = (array) => Array.from(array, (byte) => String.fromCharCode(byte)).join("");
 
 /**
  * Returns `null` if the bytes are not UTF-8.

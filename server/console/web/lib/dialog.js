@@ -57,6 +57,27 @@ export class Dialog {
     this.element.showModal();
   }
 
+  /**
+   * Makes the first Escape ask, while there is a draft.
+   * @param {() => boolean} hasDraft
+   */
+  protect(hasDraft) {
+    let hasAsked = false;
+    this.form.addEventListener("input", () => {
+      hasAsked = false;
+    });
+    /** @param {Event} event */
+    const ask = (event) => {
+      const isHeld = event instanceof KeyboardEvent && event.repeat;
+      if (!hasDraft() || (hasAsked && !isHeld)) return;
+      event.preventDefault();
+      hasAsked = true;
+      this.say("Discard your changes?", "Press Escape again to discard them, or go on editing.");
+    };
+    this.element.addEventListener("keydown", (event) => event.key === "Escape" && ask(event));
+    this.element.addEventListener("cancel", ask);
+  }
+
   /** @param {unknown} error */
   #fail(error) {
     if (error instanceof CallError && error.needsLogin) dispatchEvent(new CustomEvent("login", { detail: error }));

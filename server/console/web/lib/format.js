@@ -45,3 +45,10 @@ export function parseId(text) {
   const [, sign = "", digits] = /^(-?)([0-9a-f]{1,16})$/i.exec(text.trim()) ?? [];
   return digits ? sign + BigInt(`0x${digits}`) : null;
 }
+
+/**
+ * Returns a time in the zone of the browser, as 2026-01-31T14:05:00.
+ * @param {Date} date
+ */
+export const localTime = (date) =>
+  new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);

@@ -37,6 +37,11 @@ export class Session {
     return this.permissions?.some((it) => it.writes && contains(it.range, key)) ?? true;
   }
 
+  /** @param {Bytes} key */
+  mayRead(key) {
+    return this.permissions?.some((it) => it.reads && contains(it.range, key)) ?? true;
+  }
+
   get mayWriteAny() {
     return this.permissions?.some((it) => it.writes) ?? true;
   }
@@ -50,11 +55,16 @@ export function takeAccessToken() {
   history.replaceState(null, "", "#/overview");
 }
 
-/** Fails with an error that needs a login if there is no user. */
-export async function openSession() {
-  if (!(await api.hasAuthentication())) return new Session("", null);
+/**
+ * Fails with an error that needs a login if there is no user.
+ * @param {{has_authentication: boolean, is_outdated: boolean}} access
+ */
+export async function openSession(access) {
+  if (!access.has_authentication) return new Session("", null);
   const user = sessionStorage.getItem("user") ?? (await userOfFlags());
   if (!user) {
+    // Without a leader, the member could not confirm its refusal.
+    if (access.is_outdated && !localStorage.getItem("access")) throw new CallError(0, "user name is empty");
     // This succeeds if `quorate console` has a token without a name.
     await api.members();
     return new Session("", null);

@@ -15,6 +15,7 @@ const KEY_BYTES_MAX = 400;
 const ICONS = {
   overview: "M3 3h6v6H3zM11 3h6v4h-6zM11 9h6v8h-6zM3 11h6v6H3z",
   keys: "M3 4h14M7 10h10M7 16h10M4 7v9h.1M4 10h.1",
+  history: "M3.5 10a6.5 6.5 0 1 0 2-4.7L3 7.5M3 3.5v4h4M10 6.5V10l2.5 1.5",
   services: "M3 3.5h14v5H3zM3 11.5h14v5H3zM6 6h.1M6 14h.1",
   leases: "M10 4a6.5 6.5 0 1 0 .01 0M10 7v3.5l2.5 1.5M8 1.5h4",
   locks: "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3",
@@ -80,6 +81,26 @@ export const quiet = (...content) => h("span", { class: "quiet" }, ...content);
  * @param {"good" | "warning" | "bad" | "accent" | "plain"} tone
  */
 export const badge = (text, tone) => h("span", { class: `badge ${tone}` }, text);
+
+/** @param {string} kind "created", "changed" or "deleted" */
+export const changeBadge = (kind) =>
+  kind === "deleted"
+    ? badge("Deleted", "bad")
+    : kind === "created"
+      ? badge("Created", "good")
+      : badge("Changed", "plain");
+
+/** @param {number} version That of a key after a change. */
+export const versionBadge = (version) => changeBadge(["deleted", "created"][version] ?? "changed");
+
+/** @param {import("./api.js").Preview | null} preview */
+export function previewText(preview) {
+  if (!preview) return "";
+  if (preview.is_secret) return badge("Secret", "warning");
+  const text = preview.text.replace(/[ \t\r\n]+/g, " ");
+  const isBinary = segments(text, "").some((it) => it.isEscape);
+  return isBinary ? quiet("binary") : h("bdi", { class: "key preview" }, marked(text, ""), preview.is_cut && "…");
+}
 
 /**
  * @param {string} label

@@ -3,6 +3,7 @@
 import { h } from "../lib/dom.js";
 import { counted } from "../lib/format.js";
 import { empty, footer } from "../lib/ui.js";
+import { masked } from "./secret.js";
 import { LINE_BYTES_MAX, LINES_MAX, line, Value } from "./value.js";
 
 /** @typedef {import("../lib/bytes.js").Bytes} Bytes */
@@ -15,12 +16,22 @@ const CONTEXT = 3;
 const PAIRS_MAX = 4_000_000;
 
 /**
+ * @param {Bytes} key
  * @param {Bytes | null} before `null` if the key did not exist.
  * @param {Bytes | null} after
  * @param {string} wanted A format.
  */
-export function difference(before, after, wanted) {
-  if (before === after) return [empty("The value has not changed")];
+export function difference(key, before, after, wanted) {
+  if (before === after) return [empty("The value is the same")];
+  return masked(key, [before, after], () => changedLines(before, after, wanted));
+}
+
+/**
+ * @param {Bytes | null} before
+ * @param {Bytes | null} after
+ * @param {string} wanted
+ */
+function changedLines(before, after, wanted) {
   const [old, now] = [before, after].map((it) => (it === null ? null : new Value(it)));
   const values = [now, old].filter((it) => it !== null && it !== undefined);
   const common = (values[0]?.formats ?? []).filter((format) => values.every((it) => it.formats.includes(format)));

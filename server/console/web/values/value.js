@@ -25,9 +25,12 @@ export class Value {
     this.bytes = bytes;
     this.tree = kubernetes?.tree ?? parse(text ?? "");
     this.kind = kubernetes?.kind ?? kindOf(this.tree);
+    /** Whether there are several lines, which all end with CRLF. */
+    this.isCrlf = bytes.includes("\r\n") && !/(?<!\r)\n/.test(bytes);
+    const plain = this.isCrlf ? text?.replaceAll("\r\n", "\n") : text;
     /** A text field would change other values: it drops carriage returns, and hides control characters. */
-    this.isText = text !== null && !/[^\P{Cc}\n\t]/u.test(text);
-    const isYaml = this.isText && /^(?:---\n|#.*\n)*(?:- )?[\w.-]+:(?: .*)?\n./.test(bytes);
+    this.isText = typeof plain === "string" && !/[^\P{Cc}\n\t]/u.test(plain);
+    const isYaml = this.isText && /^(?:---\n|#.*\n)*(?:- )?[\w.-]+:(?: .*)?\n./.test(plain ?? "");
     /** @type {Format[]} The best one first. */
     this.formats = this.isText || /^[\t\n\r -~]*$/.test(bytes) ? ["text", "hex"] : ["hex", "text"];
     if (kubernetes) this.formats.unshift("yaml", "json");

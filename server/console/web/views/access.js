@@ -30,11 +30,9 @@ const PAGE_NAMES = 25;
 
 /** @param {import("../lib/page.js").Page} page */
 export async function access({ route, session, root }) {
-  const [isEnabled, users, roles] = await Promise.all([
-    api.hasAuthentication(),
-    session.isRoot ? api.users() : [session.user],
-    session.isRoot ? api.roles() : api.rolesOf(session.user),
-  ]);
+  const found = await api.access(session.isRoot ? { lists_names: true } : { user: session.user });
+  const [users, roles] = session.isRoot ? [found.users, found.roles] : [[session.user], found.roles_of_user];
+  const isEnabled = found.has_authentication;
   const [userTable, roleTable, answer] = await Promise.all([
     paged(route, "users", users, ["User", "Roles"], async (name) => {
       const granted = await api.rolesOf(name);

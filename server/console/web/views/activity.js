@@ -5,8 +5,8 @@ import { reporting } from "../lib/dialog.js";
 import { fill, h, update } from "../lib/dom.js";
 import { counted, latency, number, size } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
+import { authorText, timeText } from "../lib/stamp.js";
 import {
-  badge,
   bar,
   button,
   card,
@@ -20,6 +20,7 @@ import {
   quiet,
   rangeText,
   table,
+  versionBadge,
 } from "../lib/ui.js";
 import { CODE, hasCode } from "../lib/wire.js";
 
@@ -78,19 +79,17 @@ async function feed(page, prefix) {
     // Behind a load balancer, the next member may be behind this one.
     [after, at] = [Math.max(after, found.header.revision), performance.now()];
     const rows = shown.map((it) => [
-      it.version === 0
-        ? badge("Deleted", "bad")
-        : it.version === 1
-          ? badge("Created", "good")
-          : badge("Changed", "plain"),
+      versionBadge(it.version),
       h("a", { href: address("key", { key: it.key, revision: it.revision, show: "changes" }) }, keyText(it.key)),
       it.value_bytes === null ? "" : size(it.value_bytes),
       number(it.revision),
+      timeText(it.stamp),
+      authorText(it.stamp),
     ]);
     update(
       content,
       rows.length
-        ? table(["Change", "Key", ">Size", ">Revision"], rows)
+        ? table(["Change", "Key", ">Size", ">Revision", "Time", "Author"], rows)
         : empty("No recent changes", "New ones appear here as they happen."),
     );
   });

@@ -3,9 +3,10 @@
 import * as api from "../lib/api.js";
 import { show, toArray } from "../lib/bytes.js";
 import { reporting } from "../lib/dialog.js";
-import { fill, h, update } from "../lib/dom.js";
+import { download, fill, h, update } from "../lib/dom.js";
 import { number, size } from "../lib/format.js";
 import { address } from "../lib/route.js";
+import { authorText, timeText } from "../lib/stamp.js";
 import {
   badge,
   button,
@@ -18,9 +19,12 @@ import {
   nameText,
   quiet,
   table,
+  versionBadge,
 } from "../lib/ui.js";
 import { CODE, hasCode } from "../lib/wire.js";
 import { difference } from "../values/diff.js";
+import { leaseChange } from "../values/lease.js";
+import { masked } from "../values/secret.js";
 import { Value } from "../values/value.js";
 import { edit, revert } from "./edit.js";
 import { breadcrumbs, pastNotice } from "./path.js";
@@ -176,14 +180,14 @@ async function valueCard({ route }, shown) {
       { class: "tabs", "aria-label": "Format" },
       value.formats.map((format) => tab(LABELS[format], format === value.format(wanted), { format })),
     ),
-    button("Download", () => download(name, value.bytes)),
+    button("Download", () => download(show(name).split("/").at(-1) || "value", toArray(value.bytes))),
   ];
   if (!isDifference)
     return card(
       "Value",
       tabs,
       value.kind && h("div", { class: "caption" }, badge("Kubernetes", "accent"), nameText(value.kind)),
-      value.render(value.format(wanted)),
+      masked(name, [value.bytes], () => value.render(value.format(wanted))),
     );
   const before = base ? await readable(name, base) : await previous(name, shown);
   if (before === undefined) return card("Value", tabs, empty("The earlier version has been compacted"));
@@ -195,18 +199,9 @@ async function valueCard({ route }, shown) {
     "Value",
     tabs,
     h("div", { class: "caption quiet" }, caption),
-    difference(before?.value ?? null, pair?.value ?? null, wanted),
+    pair && before && before.lease !== pair.lease && h("div", { class: "caption" }, leaseChange(before, pair)),
+    difference(name, before?.value ?? null, pair?.value ?? null, wanted),
   );
-}
-
-/**
- * @param {string} name
- * @param {string} bytes
- */
-function download(name, bytes) {
-  const href = URL.createObjectURL(new Blob([toArray(bytes)], { type: "application/octet-stream" }));
-  h("a", { href, download: show(name).split("/").at(-1) || "value" }).click();
-  URL.revokeObjectURL(href);
 }
 
 /**
@@ -218,19 +213,17 @@ function historyTable({ route }, { versions, more, compact_revision }, selected)
   const rows = versions.map((it) => {
     // The oldest version can be read only at the compact revision.
     const revision = Math.max(it.revision, compact_revision);
+    const link = h(
+      "a",
+      { href: route.with({ revision, base: 0 }), "aria-current": it.revision === selected && "true" },
+      number(it.revision),
+    );
+    const compare = it.revision !== selected && h("a", { href: route.with({ base: revision }) }, "Compare");
+    const kind = it.version > 1 ? quiet(`Version ${number(it.version)}`) : versionBadge(it.version);
     return [
-      h(
-        "a",
-        { href: route.with({ revision, base: 0 }), "aria-current": it.revision === selected && "true" },
-        number(it.revision),
-      ),
-      it.version === 0
-        ? badge("Deleted", "bad")
-        : it.version === 1
-          ? badge("Created", "good")
-          : quiet(`Version ${number(it.version)}`),
-      it.value_bytes === null ? "" : size(it.value_bytes),
-      it.revision !== selected && h("a", { href: route.with({ base: revision }) }, "Compare"),
+      [link, h("div", {}, compare)],
+      [kind, h("div", {}, it.value_bytes === null ? "" : size(it.value_bytes))],
+      [timeText(it.stamp), h("div", {}, authorText(it.stamp))],
     ];
   });
   const pages = [
@@ -239,7 +232,7 @@ function historyTable({ route }, { versions, more, compact_revision }, selected)
   ];
   const end = !more && compact_revision > 0 && `The history before revision ${number(compact_revision)} is compacted.`;
   return [
-    rows.length ? table(["Revision", "Change", ">Size", ""], rows) : empty("No versions"),
+    rows.length ? table(["Revision", "Change", "Time and author"], rows) : empty("No versions"),
     (pages.some(Boolean) || end) && footer(pages, end),
   ];
 }

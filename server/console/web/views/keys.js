@@ -6,6 +6,7 @@ import { reporting } from "../lib/dialog.js";
 import { fill, h, update } from "../lib/dom.js";
 import { counted, number, size } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
+import { authorText, timeText } from "../lib/stamp.js";
 import {
   button,
   code,
@@ -17,12 +18,15 @@ import {
   leaseLink,
   linkButton,
   prefixSearch,
+  previewText,
   quiet,
   table,
 } from "../lib/ui.js";
 import { edit } from "./edit.js";
-import { breadcrumbs, pastNotice, revisionChoice } from "./path.js";
-import { deletePrefix, restorePrefix } from "./prefix.js";
+import { breadcrumbs, pastNotice, revisionChoice, textSearch } from "./path.js";
+import { deletePrefix } from "./prefix.js";
+import { revertPrefix } from "./review.js";
+import { exportPrefix, importPrefix } from "./transfer.js";
 
 /** @typedef {import("../lib/bytes.js").Bytes} Bytes */
 /** @typedef {import("../lib/dom.js").Child} Child */
@@ -41,15 +45,21 @@ const OPENED_DEPTH_MAX = 4;
 export async function keys(page) {
   const { route, session } = page;
   const [prefix, revision] = [route.bytes("prefix"), route.number("revision")];
-  const tree = new Tree(page);
+  const [tree, isFolder] = [new Tree(page), prefix === "" || prefix.endsWith("/")];
   const actions = revision
     ? [
         button(
           "Restore deleted keys",
-          reporting(() => restorePrefix(session, prefix, revision)),
+          reporting(() => revertPrefix(session, prefix, revision, true)),
+        ),
+        button(
+          "Revert to this revision",
+          reporting(() => revertPrefix(session, prefix, revision)),
+          "primary",
         ),
       ]
     : [
+        isFolder && button("Import", () => importPrefix(session, prefix)),
         prefix !== "" &&
           button(
             "Delete prefix",
@@ -62,7 +72,12 @@ export async function keys(page) {
     heading(
       breadcrumbs(prefix, revision),
       tree.summary,
-      linkButton("Changes", address("activity", { prefix })),
+      linkButton("History", address("history", { prefix })),
+      isFolder &&
+        button(
+          "Export",
+          reporting(() => exportPrefix(session, prefix, revision)),
+        ),
       session.mayWriteAny && actions,
     ),
     pastNotice(route),
@@ -70,7 +85,8 @@ export async function keys(page) {
       "div",
       { class: "toolbar" },
       prefixSearch(prefix, (it) => go(address("keys", { prefix: it, revision }))),
-      revisionChoice(route),
+      textSearch(route),
+      revisionChoice(page),
     ),
     tree.element,
   );
@@ -119,7 +135,7 @@ class Tree {
       listing.next && linkButton("Next page", route.with({ from: listing.next })),
     ];
     const content = rows.length
-      ? table(["Name", ">Keys", ">Size", ">Version", ">Revision", "Lease"], rows)
+      ? table(["Name", "Value", ">Size", ">Revision", "Changed", "Author", "Lease"], rows)
       : this.#nothing();
     update(this.element, content, pages.some(Boolean) && footer(pages));
   }
@@ -129,7 +145,7 @@ class Tree {
       return empty("No keys that you may read", "See ", h("a", { href: address("access") }, "your permissions"), ".");
     if (this.prefix || this.past)
       return empty("No key has this prefix", "The search compares the start of keys, including a leading /.");
-    return empty("The store is empty", "Choose New key, or run ", code("etcdctl put greeting hello"), ".");
+    return empty("The store is empty", "Choose New key, or run ", code("quorate kv put greeting hello"), ".");
   }
 
   /**
@@ -160,10 +176,11 @@ class Tree {
         return [
           [
             name(h("span", { class: "toggle" }), link),
-            "",
+            previewText(key.preview),
             bytes,
-            number(key.version),
             number(key.revision),
+            timeText(key.stamp),
+            authorText(key.stamp),
             leaseLink(key.lease),
           ],
         ];
@@ -183,7 +200,7 @@ class Tree {
         icon("folder"),
         keyText(path.slice(folder.length)),
       );
-      const row = [name(toggle, link), number(count), "", "", "", ""];
+      const row = [name(toggle, link), quiet(counted(count, "key")), "", "", "", "", ""];
       if (!isOpen) return [row];
       const inner = await api.listKeys(this.page.session.scope(path), { from: "", revision, limit: FOLDER_ENTRIES });
       return [row, ...(await this.#rows(inner, path, depth + 1))];
@@ -191,7 +208,7 @@ class Tree {
     const rows = (await Promise.all(all)).flat();
     const more = h("a", { class: "more", href: address("keys", { prefix: folder, revision }) }, "Show all");
     return depth > 0 && listing.next
-      ? [...rows, [name(h("span", { class: "toggle" }), more), "", "", "", "", ""]]
+      ? [...rows, [name(h("span", { class: "toggle" }), more), "", "", "", "", "", ""]]
       : rows;
   }
 

@@ -1,7 +1,10 @@
-// What the views of keys have in common: the way to a key, and the choice of a revision.
+// What the views of keys have in common: the way to a key, the search, and the choice of a revision.
 
+import * as api from "../lib/api.js";
+import { decode, encode } from "../lib/bytes.js";
+import { reporting } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { number } from "../lib/format.js";
+import { localTime, number } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
 import { form, keyText } from "../lib/ui.js";
 
@@ -25,7 +28,40 @@ export function breadcrumbs(path, revision) {
 }
 
 /** @param {import("../lib/route.js").Route} route */
-export function revisionChoice(route) {
+export function textSearch(route) {
+  const label = "Text in names and values";
+  const input = h("input", {
+    type: "search",
+    id: "text",
+    required: true,
+    placeholder: "Text",
+    "aria-label": label,
+    value: decode(route.bytes("text")) ?? "",
+  });
+  const [prefix, revision] = [route.bytes("prefix"), route.number("revision")];
+  return form(
+    () => go(address("search", { prefix, revision, text: encode(input.value) })),
+    input,
+    h("button", { class: "button" }, "Find"),
+  );
+}
+
+/**
+ * @param {string} text From a field for a local time.
+ * @returns {number} Milliseconds since 1970.
+ */
+function pastTime(text) {
+  const time = new Date(text).getTime();
+  const shown = [0, 30, 60].map((minutes) => localTime(new Date(time + minutes * 60_000)));
+  if (!shown[0]?.startsWith(text) || new Set(shown).size < shown.length)
+    throw new Error("This time zone skips or repeats that time. Choose a revision in History.");
+  if (time > Date.now() || time < 0) throw new Error("Choose a time between 1970 and now.");
+  return time;
+}
+
+/** @param {import("../lib/page.js").Page} page */
+export function revisionChoice({ route, session }) {
+  const time = h("input", { type: "datetime-local", id: "time", step: 1, "aria-label": "Time" });
   const input = h("input", {
     type: "number",
     id: "revision",
@@ -34,8 +70,13 @@ export function revisionChoice(route) {
     "aria-label": "Revision",
     value: route.number("revision") || "",
   });
+  time.addEventListener("input", () => Object.assign(input, { value: "" }));
+  input.addEventListener("input", () => Object.assign(time, { value: "" }));
+  // With all keys as its scope, the revision is also right for other folders.
+  const chosen = () => (time.value ? api.revisionAt(session.scope(""), pastTime(time.value)) : Number(input.value));
   return form(
-    () => go(route.with({ revision: Number(input.value), from: "" })),
+    reporting(async () => go(route.with({ revision: await chosen(), from: "" }))),
+    time,
     input,
     h("button", { class: "button" }, "Go back in time"),
   );
