@@ -1,5 +1,6 @@
 //! Where the log is written (docs/etcd/server.md §2).
 
+mod following;
 mod rotation;
 
 use std::{
@@ -14,6 +15,7 @@ use percent_encoding::percent_decode_str;
 use quorate_config::cli::Options;
 use tracing_subscriber::fmt::MakeWriter;
 
+use following::FollowedFile;
 use rotation::{RotatingFile, Rotation};
 
 /// Value of `--log-outputs` that cannot be combined with others.
@@ -117,7 +119,10 @@ impl LogOutputs {
     /// # Errors
     /// [`LogError::Open`].
     pub(crate) fn open(&self) -> Result<Outputs, LogError> {
-        let outputs = self.log.iter().map(|it| it.open(LOG_MODE));
+        let outputs = self
+            .log
+            .iter()
+            .map(|it| it.open(|path, rotation| open_file(path, rotation, LOG_MODE)));
         Ok(Outputs(Mutex::new(outputs.collect::<Result<_, _>>()?)))
     }
 
@@ -126,8 +131,10 @@ impl LogOutputs {
     /// # Errors
     /// [`LogError::Open`].
     pub(crate) fn open_audit_log(&self) -> Result<Option<Writer>, LogError> {
-        let audit = self.audit.as_ref();
-        audit.map(|it| it.open(AUDIT_MODE)).transpose()
+        let follow = |path: &Path, rotation: Option<&Rotation>| {
+            Ok(Box::new(FollowedFile::open(path, rotation, AUDIT_MODE)?) as Writer)
+        };
+        self.audit.as_ref().map(|it| it.open(follow)).transpose()
     }
 }
 
@@ -139,12 +146,15 @@ impl Output {
         }
     }
 
-    fn open(&self, mode: u32) -> Result<Writer, LogError> {
+    fn open(
+        &self,
+        file: impl Fn(&Path, Option<&Rotation>) -> io::Result<Writer>,
+    ) -> Result<Writer, LogError> {
         match self {
             Self::Stderr => Ok(Box::new(io::stderr())),
             Self::Stdout => Ok(Box::new(io::stdout())),
             Self::File(path, rotation) => {
-                open_file(path, rotation.as_ref(), mode).map_err(|error| LogError::Open {
+                file(path, rotation.as_ref()).map_err(|error| LogError::Open {
                     path: path.clone(),
                     error,
                 })

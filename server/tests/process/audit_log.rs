@@ -125,6 +125,25 @@ fn it_rotates_and_loses_no_line() {
 }
 
 #[test]
+fn a_file_that_was_removed_is_created_again() {
+    run(async |directory| {
+        let file = directory.join("audit.log");
+        let mut cluster = start(&directory, &file, &[]).await;
+        fs::remove_file(&file).expect("it is there");
+        cluster.members[0]
+            .client()
+            .put("k", "")
+            .await
+            .expect("written");
+        cluster.members[0].stop().await;
+        assert_eq!(
+            lines(&fs::read_to_string(&file).expect("a file")).count(),
+            1
+        );
+    });
+}
+
+#[test]
 fn a_file_that_hangs_or_is_full_stops_no_write() {
     run(async |directory| {
         let cluster = start(&directory, Path::new("/dev/full"), &[]).await;

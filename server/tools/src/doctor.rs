@@ -77,6 +77,10 @@ fn not_examined(status: &Status) -> Finding {
             "The endpoint is a URL of --listen-client-http-urls.",
             "Give an https URL of --listen-client-urls, with --cacert, --cert and --key.",
         ),
+        _ if status.message().contains("authentication failed") => (
+            "The name or the password is wrong.",
+            "Correct --user and --password.",
+        ),
         Code::Unimplemented => (
             "The endpoint is not a client port.",
             "Give a URL of --listen-client-urls, which usually has the port 2379.",

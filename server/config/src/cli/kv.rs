@@ -26,7 +26,7 @@ pub struct KvCommand {
         default_value = "text"
     )]
     pub output: Output,
-    /// Read what one member has, even without a leader; it may be out of date
+    /// Read what one member has, which may be out of date; needs no leader, unless a password is used
     #[arg(long)]
     pub serializable: bool,
     /// Show Secrets of Kubernetes in differences

@@ -32,7 +32,7 @@ fn a_user_finds_who_has_changed_what_and_goes_back_in_time() {
             cluster.members[0].client(),
             Kv::new(&cluster.members[0], &directory),
         );
-        let setup = "user add al secret\nrole add al\nuser grant-role al al\nrole grant-permission al readwrite app/..app0";
+        let setup = "user add al secret\nrole add al\nuser grant-role al al\nrole grant-permission al readwrite app/..app0\nrole grant-permission al read one";
         crate::grpc::send(client, setup).await.expect("a user");
         eventually("the cluster version", LIMIT, async || {
             cluster.members[0]
@@ -72,7 +72,12 @@ fn a_user_finds_who_has_changed_what_and_goes_back_in_time() {
                 [2, "", false]
             ])
         );
-        al.refuses("log", "permission denied").await;
+        for line in ["log", "watch oth/"] {
+            al.refuses(line, "permission denied; name keys").await;
+        }
+        for line in ["log one", "ls one"] {
+            al.ok(line).await;
+        }
         anybody.refuses("log app/", "log in with --user").await;
         al.says(
             "log app/ --author al -p",

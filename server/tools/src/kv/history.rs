@@ -87,7 +87,7 @@ impl Kv {
 
     async fn log_request(&self, command: &LogCommand) -> Result<LogRequest> {
         let prefix = unescape(&command.name)?;
-        let selection = Selection::Prefix(prefix.clone());
+        let selection = self.store.readable(&prefix).await?;
         let after = match self
             .store
             .resolve(&selection, command.since.as_deref())
@@ -112,7 +112,7 @@ impl Kv {
             last => last,
         };
         Ok(LogRequest {
-            prefix,
+            ranges: vec![selection.range()],
             after,
             before: last.saturating_add(1),
             changes_limit: if command.patch || self.screen.is_json() {
@@ -189,7 +189,7 @@ impl Kv {
         until: Option<String>,
         is_brief: bool,
     ) -> Result {
-        let selection = Selection::Prefix(prefix);
+        let selection = self.store.readable(&prefix).await?;
         let since = self.store.resolve(&selection, Some(&since)).await?;
         let until = self.store.resolve(&selection, until.as_deref()).await?;
         let from = self.store.read(&selection, since).await?;
@@ -217,7 +217,8 @@ impl Kv {
     }
 
     pub(super) async fn watch(&self, prefix: Bytes) -> Result {
-        let KeyRange { key, range_end } = Selection::Prefix(prefix.clone()).range();
+        let selection = self.store.readable(&prefix).await?;
+        let KeyRange { key, range_end } = selection.range();
         let request = WatchCreateRequest {
             key,
             range_end,
@@ -242,16 +243,16 @@ impl Kv {
             let events = watch.next().await.map_err(failed)?.events;
             for events in events.chunk_by(|one, other| revision_of(one) == revision_of(other)) {
                 let revision = revision_of(&events[0]);
-                let stamp = self.stamp(&prefix, revision).await;
+                let stamp = self.stamp(&selection, revision).await;
                 self.print_events(revision, stamp.as_ref(), events)?;
             }
         }
     }
 
     /// etcd does not know this call, and a watch must not end because it fails.
-    async fn stamp(&self, prefix: &Bytes, revision: i64) -> Option<Stamp> {
+    async fn stamp(&self, selection: &Selection, revision: i64) -> Option<Stamp> {
         let request = LogRequest {
-            prefix: prefix.clone(),
+            ranges: vec![selection.range()],
             after: revision - 1,
             before: revision + 1,
             changes_limit: 1,

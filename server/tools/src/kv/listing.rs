@@ -29,14 +29,14 @@ impl Kv {
         is_recursive: bool,
         at: Option<String>,
     ) -> Result {
-        let selection = Selection::Prefix(prefix.clone());
+        let selection = self.store.readable(&prefix).await?;
         let revision = match self.store.resolve(&selection, at.as_deref()).await? {
             0 => self.store.revision(&selection).await?,
             revision => revision,
         };
         let entries = match is_recursive {
-            true => self.keys(prefix, revision).await?,
-            false => self.entries(prefix, revision).await?,
+            true => self.keys(&selection, revision).await?,
+            false => self.entries(&selection, revision).await?,
         };
         if self.screen.is_json() {
             let entry = |it: &Entry| match &it.key {
@@ -59,9 +59,10 @@ impl Kv {
         Ok(())
     }
 
-    async fn entries(&self, prefix: Bytes, revision: i64) -> Result<Vec<Entry>> {
+    async fn entries(&self, selection: &Selection, revision: i64) -> Result<Vec<Entry>> {
         let mut request = ListRequest {
-            prefix,
+            prefix: selection.name().clone(),
+            ranges: vec![selection.range()],
             revision,
             limit: PAGE_KEYS,
             ..ListRequest::default()
@@ -77,9 +78,9 @@ impl Kv {
         }
     }
 
-    async fn keys(&self, prefix: Bytes, revision: i64) -> Result<Vec<Entry>> {
+    async fn keys(&self, selection: &Selection, revision: i64) -> Result<Vec<Entry>> {
         let request = FindRequest {
-            prefix,
+            ranges: vec![selection.range()],
             revision,
             names_only: true,
             ..FindRequest::default()
@@ -114,13 +115,10 @@ impl Kv {
     }
 
     pub(super) async fn find(&self, command: FindCommand) -> Result<ExitCode> {
-        let prefix = unescape(&command.name)?;
+        let selection = self.store.readable(&unescape(&command.name)?).await?;
         let request = FindRequest {
-            revision: self
-                .store
-                .revision(&Selection::Prefix(prefix.clone()))
-                .await?,
-            prefix,
+            revision: self.store.revision(&selection).await?,
+            ranges: vec![selection.range()],
             text: command.text.into_vec().into(),
             ignore_case: command.ignore_case,
             names_only: command.names,

@@ -15,7 +15,7 @@ mod transfer;
 use std::{io, process::ExitCode};
 
 use quorate_config::cli::{KvAction, KvCommand};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use self::{show::Screen, store::Store};
 use super::{
@@ -86,14 +86,16 @@ impl Kv {
 
 /// Returns the error of a call with the next step.
 fn explain(status: &Status) -> String {
-    let reason = status.message().trim_start_matches("etcdserver: ");
+    // The refusal of a watch has a longer beginning.
+    let reason = status
+        .message()
+        .rsplit("etcdserver: ")
+        .next()
+        .unwrap_or_default();
     let reason = reason.trim_start_matches("mvcc: ");
-    let next_step = match status.code() {
+    let next_step = match reason {
         _ if reason.contains("has expired") => "replace that certificate",
-        _ if is_silence(status) => {
-            "check --endpoints, or run `quorate doctor`; --serializable reads without a leader"
-        }
-        Code::PermissionDenied => "name keys that this user's roles cover, or give another --user",
+        "permission denied" => "name keys that this user's roles cover, or give another --user",
         _ if reason.starts_with("user name is empty") => "log in with --user",
         _ if reason.starts_with("authentication failed") => "check --user",
         _ if reason.ends_with("has been compacted") => {
@@ -105,6 +107,10 @@ fn explain(status: &Status) -> String {
             "see --max-request-bytes of the members"
         }
         _ if reason.contains("space exceeded") => "run `quorate doctor`",
+        _ if is_silence(status) => {
+            "check --endpoints, or run `quorate doctor`. Without a leader, only reads with --serializable work, \
+             and no login with a password"
+        }
         _ => return escape(reason.as_bytes()),
     };
     format!("{}; {next_step}", escape(reason.as_bytes()))

@@ -93,6 +93,14 @@ impl Plan {
         self.steps.iter().flatten().filter(|it| it.has_effect())
     }
 
+    /// The command that takes the target back.
+    fn revert(&self, revision: i64) -> String {
+        format!(
+            "quorate kv revert {} --to {revision}",
+            self.target.0.arguments()
+        )
+    }
+
     /// What the user must know before the changes are made.
     fn notes(&self, transactions: usize) -> Vec<String> {
         let keys = |count: usize| counted(count as u64, "key");
@@ -145,7 +153,7 @@ impl Kv {
         }
         let revisions = match (goes_on, part_size) {
             (false, _) => Vec::new(),
-            (true, None) => self.in_batches(&batches).await?,
+            (true, None) => self.in_batches(plan, &batches).await?,
             (true, Some(size)) => {
                 vec![(self.at_once(plan, size).await).map_err(|it| failed(&it, 0, 1))?]
             }
@@ -173,16 +181,24 @@ impl Kv {
         match revisions.first().zip(revisions.last()) {
             None if is_dry && transactions > 0 => say("Nothing was changed, because of --dry-run."),
             None => {}
-            Some((first, last)) if plan.is_revertible => say(format!(
-                "Done at revision {last}. To go back to the state before: quorate kv revert {} --to {}",
-                plan.target.0.arguments(),
-                first - 1
-            )),
+            Some((first, last)) if plan.is_revertible && transactions == 1 => {
+                let revert = plan.revert(first - 1);
+                say(format!(
+                    "Done at revision {last}. To go back to the state before: {revert}"
+                ));
+            }
             Some((_, last)) => say(format!("Done at revision {last}.")),
         }
     }
 
-    async fn in_batches(&self, batches: &[&[Step]]) -> Result<Vec<i64>> {
+    async fn in_batches(&self, plan: &Plan, batches: &[&[Step]]) -> Result<Vec<i64>> {
+        if batches.len() > 1 && plan.is_revertible {
+            let before = self.store.revision(&plan.target.0).await?;
+            remark(format!(
+                "Beginning. To go back to the state before, also after an interruption: {}",
+                plan.revert(before)
+            ));
+        }
         let mut revisions = Vec::new();
         for batch in batches {
             let made = self.transact(guarded(batch)).await;
@@ -232,7 +248,7 @@ fn failed(failure: &Failure, done: usize, all: usize) -> String {
     };
     match failure {
         Failure::Conflict => format!(
-            "somebody else has changed these keys meanwhile; {state}; see `quorate kv log`, and run this again"
+            "somebody else has changed these keys meanwhile; {state}; see `quorate kv log KEY`, and run this again"
         ),
         Failure::Call(status) if is_silence(status) || status.code() == Code::Unknown => format!(
             "{}; transaction {} of {all} may still take effect; run this again to see what is left",

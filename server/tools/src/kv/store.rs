@@ -123,6 +123,23 @@ impl Store {
         Ok(response.header.unwrap_or_default().revision)
     }
 
+    /// Selects the keys that begin with a name. For a user who may not read all of them, selects only that key.
+    pub(super) async fn readable(&self, name: &Bytes) -> Result<Selection, Status> {
+        let all = Selection::Prefix(name.clone());
+        let narrow = Selection::new(name.clone(), false);
+        if narrow == all {
+            return Ok(all);
+        }
+        let request = RangeRequest {
+            count_only: true,
+            ..self.request(&all, 0)
+        };
+        match self.client.call(request).await {
+            Err(status) if status.code() == Code::PermissionDenied => Ok(narrow),
+            counted => counted.map(|_| all),
+        }
+    }
+
     /// Returns the revision that a user has named, or 0 for the present.
     pub(super) async fn resolve(&self, selection: &Selection, when: Option<&str>) -> Result<i64> {
         let time_ms = match when.map(Moment::parse).transpose()? {

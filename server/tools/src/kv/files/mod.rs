@@ -128,25 +128,30 @@ fn decode(content: &[u8], format: Option<KeysFormat>, drops_flags: bool) -> Resu
     let text = text.ok_or("the file is not in UTF-8; convert it")?;
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     // The messages of the parsers may quote the file.
-    let failed = |error: &dyn fmt::Display| line(error.to_string().as_bytes());
+    let failed = |kind: &str, error: &dyn fmt::Display| {
+        format!(
+            "cannot read it as {kind}: {}",
+            line(error.to_string().as_bytes())
+        )
+    };
     let Document(entries) = match (text.trim_start().chars().next(), format) {
         (None, _) => return Err("the file is empty".into()),
         (Some('['), None | Some(KeysFormat::Json)) => {
             return from_consul(
-                serde_json::from_str(text).map_err(|it| failed(&it))?,
+                serde_json::from_str(text).map_err(|it| failed("an export of Consul", &it))?,
                 drops_flags,
             );
         }
         (Some('{'), None) | (_, Some(KeysFormat::Json)) => {
-            serde_json::from_str(text).map_err(|it| failed(&it))?
+            serde_json::from_str(text).map_err(|it| failed("JSON", &it))?
         }
         _ => {
             // The parser would take this tag's Base64 as the value, but refuses tags that it does not know.
             if text.contains("!!binary") {
                 yaml_serde::from_str::<Document>(&text.replace("!!binary", "!binary"))
-                    .map_err(|it| failed(&it))?;
+                    .map_err(|it| failed("YAML", &it))?;
             }
-            yaml_serde::from_str(text).map_err(|it| failed(&it))?
+            yaml_serde::from_str(text).map_err(|it| failed("YAML", &it))?
         }
     };
     Ok(entries)
