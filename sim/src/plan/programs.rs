@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Focus, Plan, Span, Stream, Target, mix};
+use super::{Fault, Focus, Plan, Span, Stream, Target, TimedFault, mix};
 
 /// Maximum number of nodes.
 const NODES_MAX: usize = 64;
@@ -147,7 +147,29 @@ impl Plan {
                 down_ms: stream.magnitude(10, 3_000),
                 checked: false,
             });
+        } else if stream.chance(40) {
+            self.add_missed_compaction(stream);
         }
+    }
+
+    /// Lets a running member get a snapshot whose history is compacted, so that its name server misses events.
+    fn add_missed_compaction(&mut self, stream: &mut Stream) {
+        let (at_ms, for_ms) = (self.schedule.run_ms / 3, stream.between(3_000, 5_000));
+        let isolation = Fault::Isolate {
+            target: Target::Follower,
+            clients: false,
+            until_behind: false,
+            for_ms,
+        };
+        let compaction = Fault::Compact { keep: 0 };
+        let faults = [(at_ms, isolation), (at_ms + for_ms / 2, compaction)];
+        let schedule = &mut self.schedule.faults;
+        schedule.extend(faults.map(|(at_ms, fault)| TimedFault { at_ms, fault }));
+        schedule.sort_by_key(|timed| timed.at_ms);
+        (
+            self.knobs.snapshot_entries,
+            self.knobs.snapshot_keep_entries,
+        ) = (10, 0);
     }
 
     pub(super) fn add_recipes(&mut self) {
