@@ -32,6 +32,8 @@ class Objects(Case):
         for (_, folder, fields), real in zip(kubernetes.OBJECTS, created, strict=True):
             with self.subTest(folder):
                 self.open("key", key=f"/registry/{folder}/web", format="json")
+                if real["kind"] == "Secret":
+                    self.press("Show the Secret")
                 self.shows(f"Kubernetes{real['apiVersion']} {real['kind']}", within="Value")
                 shown = json.loads("".join(self.page.locator("pre > div").all_text_contents()))
                 self.assert_matches(shown, real, {"metadata": {"name": "", "labels": {}}, **fields}, real["kind"])
