@@ -122,7 +122,8 @@ async fn compact(member: &Member) {
         revision,
         physical: true,
     };
-    member.client().call(compaction).await.expect("compaction");
+    let client = member.client().with_timeout(LIMIT);
+    client.call(compaction).await.expect("compaction");
 }
 
 #[test]
