@@ -76,7 +76,7 @@ impl View {
     /// Finds the revision that was current at a time. Reads the stamps of all readable revisions.
     pub fn revision_at(&self, wall_ms: u64) -> RevisionAt {
         let oldest = self.compact_revision().max(1);
-        // The newest revision so far, if it was written by then. Revision 1 is the empty store.
+        // The last revision seen, unless it is later than the requested time. Revision 1 is the empty store.
         let mut reached = (oldest == 1).then_some(1);
         let (mut candidates, mut has_unreadable, mut clock_ms) = (Vec::new(), false, 0_u64);
         let mut stamps = self.store.stamps.from(oldest).peekable();

@@ -50,7 +50,7 @@ pub struct Restore {
     /// The stamps that were read. Their versions are counted at the end.
     stamps: Stamps,
     stamp_decoder: Decoder,
-    /// The main revision of each version, if there are stamps.
+    /// The revision that wrote each version. Only collected if the checkpoint has stamps.
     revisions: Vec<i64>,
     threshold: Option<usize>,
     new_values: NewValues,

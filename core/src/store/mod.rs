@@ -203,7 +203,7 @@ impl Store {
         self.log.from(revision + 1)
     }
 
-    /// Iterates over the versions of some main revisions, which must not be below the compact revision.
+    /// Iterates over the versions that these revisions wrote. The range must not begin below the compact revision.
     pub(crate) fn changes_in(&self, mains: Range<i64>) -> impl DoubleEndedIterator<Item = &Record> {
         self.log.between(mains)
     }

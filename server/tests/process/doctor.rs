@@ -96,7 +96,7 @@ pub(crate) async fn loses(member: &Member, check: &str) {
     loses_with(|| doctor(&member.client_url(), &[]), check).await;
 }
 
-/// Waits until there are no other findings than these.
+/// Waits until the doctor reports only findings that are in `allowed`.
 pub(crate) async fn has_only(command: impl Fn() -> Command, allowed: &[&str]) {
     let is_allowed = |it: &String| allowed.contains(&it.as_str());
     let look = async || {

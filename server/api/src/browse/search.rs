@@ -126,7 +126,7 @@ pub(crate) fn find(
     Ok(response)
 }
 
-/// Gives each version the beginning of its value. Skips values that are long or cannot be read.
+/// Sets the preview of each version to the beginning of its value. Skips values that are long or unreadable.
 pub(crate) fn add_previews<'a>(
     view: &View,
     versions: impl Iterator<Item = &'a mut Version>,

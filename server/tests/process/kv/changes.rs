@@ -167,7 +167,7 @@ fn an_edit_overwrites_no_other_change_and_keeps_the_draft() {
     });
 }
 
-/// The question of a command is the time in which others can change its keys.
+/// While a command waits for confirmation, another client changes one of its keys.
 #[test]
 fn a_change_during_the_question_is_a_conflict() {
     with_both(async |kv, member| {
