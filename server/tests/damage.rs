@@ -113,8 +113,11 @@ fn pairs(view: &View) -> Vec<KeyValue> {
 }
 
 /// Puts short and long values, and deletes some keys.
-async fn fill(node: &Node, writes: usize) -> States {
-    while node.with_state(|state| state.cluster_version()) != Some(Version::LATEST) {
+async fn fill(node: &Node, directory: &Path, writes: usize) -> States {
+    // A new member copies its vote after up to a second. Until then, only a later segment makes up for a damaged one.
+    let vote_copy = directory.join("member/vote");
+    let is_latest = || node.with_state(|state| state.cluster_version()) == Some(Version::LATEST);
+    while !(is_latest() && vote_copy.exists()) {
         clock::sleep(Duration::from_millis(5)).await;
     }
     let mut keys = BTreeMap::new();
@@ -201,7 +204,9 @@ fn prepare(writes: usize) -> (PathBuf, PathBuf, States) {
     let name = format!("damage-{writes}-{}", std::process::id());
     let scratch = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let intact = scratch.join("intact");
-    let states = with_member(&intact, async |server| fill(server.node(), writes).await);
+    let states = with_member(&intact, async |server| {
+        fill(server.node(), &intact, writes).await
+    });
     let states = states.expect("the member starts");
     assert!(check_salvage(&intact, &states));
     (scratch, intact, states)
