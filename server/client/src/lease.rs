@@ -8,10 +8,13 @@ use quorate_proto::etcdserverpb::{
 use quorate_runtime::clock::{self, Elapsed, Instant};
 use tonic::{Code, Status};
 
-use crate::{Client, stream::Resumable};
+use crate::{Client, retry::is_fault_of_member, stream::Resumable};
 
 /// How often a lease is renewed during its time to live.
 const RENEWALS_PER_TTL: u32 = 3;
+
+/// How long a revocation waits for the first member. It doubles for each further one, in case all are slow.
+const REVOKE_PATIENCE: Duration = Duration::from_secs(1);
 
 /// Keeps a lease alive, through another member if the current one fails. For a single renewal, or a
 /// stream that is not resumed, pass a `LeaseKeepAliveRequest` to [`Client::call`].
@@ -56,14 +59,28 @@ impl Client {
         renewals
     }
 
-    /// Revokes a lease, which deletes its keys. It is no error if the lease is gone already.
+    /// Revokes a lease, which deletes its keys. It is no error if the lease is gone already. If a member does not answer
+    /// soon, the next one is asked.
     ///
     /// # Errors
     /// See [`Client::call`].
     pub async fn revoke(&self, lease: i64) -> Result<(), Status> {
-        match self.call(LeaseRevokeRequest { id: lease }).await {
-            Err(status) if status.code() != Code::NotFound => Err(status),
-            _ => Ok(()),
+        let (options, deadline) = (&self.options, self.deadline());
+        let has_others =
+            options.retries && options.endpoint.is_none() && self.endpoints.count() > 1;
+        let mut patience = match has_others {
+            true => REVOKE_PATIENCE.min(options.timeout / 2),
+            false => Duration::MAX,
+        };
+        loop {
+            let left = deadline - clock::now();
+            let client = self.with(|options| options.timeout = left.min(patience));
+            match client.call(LeaseRevokeRequest { id: lease }).await {
+                Err(status) if is_fault_of_member(&status) && patience < left => {}
+                Err(status) if status.code() != Code::NotFound => return Err(status),
+                _ => return Ok(()),
+            }
+            patience = patience.saturating_mul(2);
         }
     }
 }

@@ -97,7 +97,9 @@ impl Queue {
 
     /// Returns `None` if the new lease has ended already.
     async fn join(&self, value: &[u8]) -> Result<Option<Place>, Status> {
-        let session = persist(|| self.client.session(self.ttl)).await?;
+        let session = persist(|| self.client.session(self.ttl))
+            .await?
+            .single_use();
         let key = Bytes::from(
             [
                 &self.prefix[..],

@@ -2,7 +2,10 @@
 
 use std::{
     fmt,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -14,11 +17,14 @@ use quorate_runtime::{
 };
 use tonic::{Code, Status};
 
-use crate::{Client, LeaseKeepAlive};
+use crate::{
+    Client, LeaseKeepAlive,
+    retry::{PERSIST_PAUSE, is_temporary, persist},
+};
 
 /// A lease that is kept alive in the background. Its keys are deleted soon after this process ends, or
 /// loses contact with the cluster. Dropping a session that is alive revokes the lease in the
-/// background.
+/// background. The lease of one that has ended is left for [`Client::resume_session`].
 ///
 /// ```
 /// # #[tokio::main(flavor = "current_thread")]
@@ -54,6 +60,8 @@ struct State {
     alive_until: Mutex<Instant>,
     ended: Signal,
     dropped: Signal,
+    /// Whether the lease is revoked when the session is dropped, even if it has ended.
+    is_single_use: AtomicBool,
 }
 
 impl Client {
@@ -88,6 +96,7 @@ impl Client {
             alive_until: Mutex::new(asked_at + ttl),
             ended: Signal::new(),
             dropped: Signal::new(),
+            is_single_use: AtomicBool::new(false),
         });
         let client = self.clone();
         let session = Session {
@@ -97,9 +106,13 @@ impl Client {
         };
         let renewals = client.keep_granted_alive(lease, asked_at, ttl);
         task::spawn_for_request(async move {
-            state.dropped.unless_raised(state.renew(renewals)).await;
-            if state.is_alive() {
-                // If this fails, the lease expires.
+            let renewing = state.renew(&client, renewals);
+            state.dropped.unless_raised(renewing).await;
+            state.dropped.raised().await;
+            // If this fails, the lease expires.
+            if state.is_single_use.load(Relaxed) {
+                let _ = clock::timeout(ttl, persist(|| client.revoke(lease))).await;
+            } else if state.is_alive() {
                 let _ = client.revoke(lease).await;
             }
         });
@@ -132,7 +145,14 @@ impl Session {
         let revoked = self.client.revoke(self.lease).await;
         // Only now, so that the lease is revoked in the background if this future is dropped.
         self.state.ended.raise();
+        self.state.is_single_use.store(false, Relaxed);
         revoked
+    }
+
+    /// For a lease that nobody will resume, and whose keys keep others waiting.
+    pub(crate) fn single_use(self) -> Self {
+        self.state.is_single_use.store(true, Relaxed);
+        self
     }
 }
 
@@ -153,11 +173,27 @@ impl State {
         !self.ended.is_raised() && clock::now() < *self.alive_until()
     }
 
-    async fn renew(&self, mut renewals: LeaseKeepAlive) {
-        while renewals.renewed().await.is_ok()
-            && let Some(until) = renewals.alive_until()
-        {
-            *self.alive_until() = until;
+    /// As in etcd's Go client, only the end of the lease or of its time ends the session.
+    async fn renew(&self, client: &Client, mut renewals: LeaseKeepAlive) {
+        loop {
+            match renewals.renewed().await {
+                Ok(_) => {
+                    let until = renewals.alive_until();
+                    *self.alive_until() = until.expect("it was renewed");
+                }
+                Err(status) if status.code() == Code::NotFound || !self.is_alive() => break,
+                Err(status) => {
+                    // Another member may be less busy.
+                    if is_temporary(&status) {
+                        client.endpoints.leave(client.endpoint());
+                    }
+                    let until = *self.alive_until();
+                    clock::sleep_until(until.min(clock::now() + PERSIST_PAUSE)).await;
+                    if !self.is_alive() {
+                        break;
+                    }
+                }
+            }
         }
         self.ended.raise();
     }

@@ -232,6 +232,87 @@ fn lease_is_kept_alive_although_its_member_stops() {
 }
 
 #[test]
+fn a_session_outlasts_renewals_that_are_refused() {
+    run(async |cluster| {
+        let (client, name) = (patient_client(cluster), "root".to_owned());
+        let set_password = async |client: &Client, password: &str| {
+            let request = AuthUserChangePasswordRequest {
+                name: name.clone(),
+                password: password.into(),
+                ..Default::default()
+            };
+            client.call(request).await.expect("changed");
+        };
+        let as_root =
+            |it| client.with(|options| options.credentials = Credentials::password("root", it));
+        add_root(&client).await;
+        let (holder, noted) = observed(&as_root("pw"));
+        let session = holder
+            .session(Duration::from_secs(12))
+            .await
+            .expect("a session");
+        set_password(&as_root("pw"), "other").await;
+        let sees = async |attempt: &str| {
+            while !noted
+                .0
+                .lock()
+                .expect("not poisoned")
+                .iter()
+                .any(|it| it.ends_with(attempt))
+            {
+                assert!(session.is_alive());
+                clock::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        sees("Authenticate InvalidArgument").await;
+        set_password(&as_root("other"), "pw").await;
+        noted.0.lock().expect("not poisoned").fill(String::new());
+        sees("LeaseKeepAlive Ok").await;
+    });
+}
+
+#[test]
+fn after_an_outage_a_dropped_guard_revokes_its_lease_and_a_session_does_not() {
+    run(async |cluster| {
+        let ttl = Duration::from_secs(5);
+        let (client, noted) = observed(&patient_client(cluster));
+        let guard = client.mutex("lock", ttl).lock().await.expect("the lock");
+        let session = client.session(ttl).await.expect("a session");
+        (0..3).for_each(|member| cluster.kill(member));
+        tokio::join!(guard.lost(), session.ended());
+        let revocations = || {
+            let noted = noted.0.lock().expect("not poisoned");
+            noted.iter().filter(|it| it.contains("LeaseRevoke")).count()
+        };
+        drop(session);
+        // Its task runs on this thread.
+        for _ in 0..100 {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(revocations(), 0);
+        drop(guard);
+        while revocations() == 0 {
+            clock::sleep(Duration::from_millis(10)).await;
+        }
+    });
+}
+
+/// Adds the user `root` with the password `pw`, and enables authentication.
+async fn add_root(client: &Client) {
+    let (name, password) = ("root".to_owned(), "pw".to_owned());
+    let user = AuthUserAddRequest {
+        name: name.clone(),
+        password,
+        ..Default::default()
+    };
+    client.call(user).await.expect("a user");
+    let (user, role) = (name.clone(), name);
+    let grant = AuthUserGrantRoleRequest { user, role };
+    client.call(grant).await.expect("granted");
+    client.call(AuthEnableRequest {}).await.expect("enabled");
+}
+
+#[test]
 fn client_with_a_password_renews_its_token() {
     run(async |cluster| {
         let client = patient_client(cluster);
@@ -246,17 +327,7 @@ fn client_with_a_password_renews_its_token() {
             ["0 Authenticate FailedPrecondition", "0 Put Ok"]
         );
 
-        let (name, password) = ("root".to_owned(), "pw".to_owned());
-        let user = AuthUserAddRequest {
-            name: name.clone(),
-            password,
-            ..Default::default()
-        };
-        client.call(user).await.expect("a user");
-        let (user, role) = (name.clone(), name);
-        let grant = AuthUserGrantRoleRequest { user, role };
-        client.call(grant).await.expect("granted");
-        client.call(AuthEnableRequest {}).await.expect("enabled");
+        add_root(&client).await;
         noted.take();
         root.put("a", "2").await.expect("put");
         let renewed = ["0 Put InvalidArgument", "0 Authenticate Ok", "0 Put Ok"];
