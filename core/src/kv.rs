@@ -64,6 +64,16 @@ impl KeyRange {
         }
     }
 
+    /// Returns the set of all keys that begin with `prefix`.
+    pub fn with_prefix(prefix: &[u8]) -> Self {
+        let start = Bytes::copy_from_slice(if prefix.is_empty() { OPEN_END } else { prefix });
+        let Some(last) = prefix.iter().rposition(|byte| *byte < u8::MAX) else {
+            return Self::From(start);
+        };
+        let end = [&prefix[..last], &[prefix[last] + 1]].concat().into();
+        Self::Range { start, end }
+    }
+
     /// Returns the part of the set after `key`, which must be in the set.
     #[must_use]
     pub fn behind(&self, key: &[u8]) -> Self {

@@ -133,6 +133,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: values on the disk are damaged or cannot be read. Check the disk."
+      - alert: QuorateDiscoveryIsStale
+        expr: quorate_dns_staleness_seconds{job=~".*etcd.*"} > 15 or quorate_consul_staleness_seconds{job=~".*etcd.*"} > 15
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: its list of services may be {{ $value }} s old. Repair its network, or stop it."
       - alert: QuorateBackupsFail
         expr: increase(quorate_backup_failures_total{job=~".*etcd.*"}[30m]) > 0
         for: 5m

@@ -114,7 +114,7 @@ fn pairs(view: &View) -> Vec<KeyValue> {
 
 /// Puts short and long values, and deletes some keys.
 async fn fill(node: &Node, directory: &Path, writes: usize) -> States {
-    // A new member copies its vote after up to a second. Until then, only a later segment makes up for a damaged one.
+    // A new member copies its vote a moment later. Until then, only a later segment makes up for a damaged one.
     let vote_copy = directory.join("member/vote");
     let is_latest = || node.with_state(|state| state.cluster_version()) == Some(Version::LATEST);
     while !(is_latest() && vote_copy.exists()) {

@@ -2,83 +2,17 @@
 
 import functools
 import http.client
-import http.server
-import os
 import re
-import shutil
 import signal
-import subprocess
-import tempfile
-import threading
-import time
-import unittest
-from pathlib import Path
 
+from fixture import SERVER, Fixture, conda, unless_unavailable
 from runner import clients
-from runner.cluster import Cluster, free_ports
+from runner.cluster import free_ports
 
-SERVER = clients.server_binary(os.environ["QUORATE"])
-SECONDS = 40
 HAPROXY = ["haproxy", "liblua5.3-0", "libopentracing-c-wrapper0", "libopentracing1"]
 
 
-def unless_unavailable(test):
-    @functools.wraps(test)
-    def run(self):
-        try:
-            clients.need("dig")
-            test(self)
-        except clients.Unavailable as reason:
-            print(f"\nskipped: {test.__name__}: {reason}", flush=True)
-            self.skipTest(str(reason))
-
-    return run
-
-
-class Backend(http.server.BaseHTTPRequestHandler):
-    """Answers with its port."""
-
-    def do_GET(self):
-        self.send_response(503 if self.path == "/health" and self.server.is_ill else 200)
-        self.end_headers()
-        self.wfile.write(str(self.server.server_port).encode())
-
-    def log_message(self, *_):
-        pass
-
-
-class Discovery(unittest.TestCase):
-    def setUp(self):
-        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        flags = ("--listen-dns=127.0.0.1:0", "--dns-zones=zone.test,10.in-addr.arpa")
-        self.cluster = self.enterContext(Cluster(SERVER, 3, self.directory, flags))
-        logs = [(self.directory / f"m{number}.log").read_text() for number in (1, 2, 3)]
-        self.ports = [re.search(r'serving DNS.*?127.0.0.1:(\d+)', log)[1] for log in logs]
-        endpoints = ",".join(self.cluster.client_urls)
-        self.environment = {**os.environ, "ETCDCTL_ENDPOINTS": endpoints, "ETCD_ENDPOINTS": endpoints}
-
-    def start(self, *command):
-        log = self.enterContext(open(self.directory / f"{Path(command[0]).name}.out", "a"))
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=self.environment)
-        self.addCleanup(lambda: (process.kill(), process.wait()))
-        return process
-
-    def register(self, name, address, *flags):
-        return self.start(SERVER, "register", name, "--address", address, "--interval=100ms", *flags)
-
-    def becomes(self, look, expected):
-        deadline = time.monotonic() + SECONDS
-        while (found := look()) != expected and time.monotonic() < deadline:
-            time.sleep(0.05)
-        self.assertEqual(found, expected)
-
-    def dig(self, question, port=None):
-        command = ["dig", "-r", "@127.0.0.1", "-p", port or self.ports[0], "+tries=1", *question.split()]
-        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout
-
-    def answers(self, question, port=None):
-        return sorted(self.dig(f"+short {question}", port).splitlines())
-
+class Discovery(Fixture):
     @unless_unavailable
     def test_dig(self):
         self.register("web", "10.0.0.7:8080", "--tag=blue", "--weight=3")
@@ -108,11 +42,7 @@ class Discovery(unittest.TestCase):
 
     @unless_unavailable
     def test_zones_are_answered_as_by_coredns(self):
-        try:
-            coredns = clients.output([clients.TREE / "ci/lib/conda-program", "coredns", "coredns=1.8.4"])
-        except subprocess.CalledProcessError as error:
-            raise clients.Unavailable(error.stdout.strip()) from None
-        etcdctl = clients.etcdctl_35().command[-1]
+        coredns = conda("coredns", "1.8.4")
         for key, value in {
             "test/zone/www/1a2b": '{"host":"10.1.0.1","ttl":60,"targetstrip":1}',
             "test/zone/www/3c4d": '{"host":"10.1.0.2","targetstrip":1}',
@@ -121,36 +51,30 @@ class Discovery(unittest.TestCase):
             "test/zone/alias": '{"host":"www.zone.test"}',
             "test/zone/db/1": '{"host":"10.1.0.3","port":5432,"priority":20}',
             "test/zone/mail": '{"host":"www.zone.test","mail":true}',
+            "test/zone/dns/apex/1": '{"host":"10.1.0.9"}',
+            "test/zone/dns/ns/1": '{"host":"10.1.0.53"}',
+            "test/zone/app/1": '{"host":"www.zone.test","targetstrip":1}',
+            "test/zone/app/www/2": '{"host":"app.zone.test","targetstrip":1}',
             "arpa/in-addr/10/1/0/1": '{"host":"www.zone.test."}',
         }.items():
-            clients.output([etcdctl, "put", f"/skydns/{key}", value], self.environment)
+            self.put(f"/skydns/{key}", value)
         port, file = str(free_ports(1)[0]), self.directory / "Corefile"
         plugin = f"etcd zone.test 10.in-addr.arpa {{\nendpoint {self.cluster.client_urls[0]}\n}}"
         file.write_text(f".:{port} {{\nbind 127.0.0.1\n{plugin}\n}}\n")
         self.start(coredns, "-conf", file)
         self.becomes(lambda: self.answers("db.zone.test", port), ["10.1.0.3"])
         names = ["A www", "AAAA www", "A 1a2b.www", "A alias", "CNAME alias", "SRV db", "MX mail"]
-        for question in [f"{name}.zone.test" for name in names] + ["-x 10.1.0.1"]:
+        names += ["A app", "A www.app", "A ns.dns"]
+        for question in [f"{name}.zone.test" for name in names] + ["-x 10.1.0.1", "A zone.test", "MX zone.test"]:
             expected = self.answers(question, port)
             self.assertTrue(expected, question)
             self.becomes(functools.partial(self.answers, question), expected)
         # This version of CoreDNS does not serve a key without a host.
         self.assertEqual(self.answers("TXT a-www.zone.test"), [r'"\"heritage=external-dns\""'])
 
-    def backend(self):
-        server = self.enterContext(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Backend))
-        server.is_ill = False
-        threading.Thread(target=server.serve_forever).start()
-        self.addCleanup(server.shutdown)
-        server.agent = self.register("web", f"127.0.0.1:{server.server_port}", "--check=/health", "--ttl=3s")
-        return server
-
     def start_haproxy(self):
         """Uses the configuration of the manual, with addresses on loopback. Returns the port."""
-        if not (program := shutil.which("haproxy")):
-            root = clients.debian("bookworm", "haproxy", HAPROXY)
-            program = root / "usr/sbin/haproxy"
-            self.environment["LD_LIBRARY_PATH"] = str(next(root.glob("usr/lib/*/liblua*")).parent)
+        program = self.debian("haproxy", HAPROXY)
         text = re.search("(?s)```haproxy\n(.*?)```", (clients.TREE / "docs/service-discovery.md").read_text())[1]
         ports, (port,) = iter(self.ports), free_ports(1)
         text = re.sub(r"(nameserver \S+ (tcp@)?)\S+", lambda it: f"{it[1]}127.0.0.1:{next(ports)}", text)

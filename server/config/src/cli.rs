@@ -26,18 +26,20 @@ mod parse;
 mod reference;
 mod restore;
 mod services;
+mod services_file;
 mod show;
 mod subcommand;
 mod tls;
 mod unneeded;
 mod values;
+mod verbatim;
 mod yaml;
 
 pub use backup::{BackupCommand, BackupFlags, RestoreBackup};
 pub use connection::{ConnectionFlags, ConsoleCommand, DoctorCommand, Output};
 pub use dev::DevCommand;
 pub use discovery::DiscoveryFlags;
-pub use dns::DnsFlags;
+pub use dns::{ConsulFlags, DnsFlags};
 pub use duration::GoDuration;
 pub use error::UsageError;
 pub use export::ExportCommand;
@@ -240,6 +242,9 @@ pub struct Options {
     /// Flags of the name server.
     #[command(flatten)]
     pub dns: DnsFlags,
+    /// Consul's API
+    #[command(flatten)]
+    pub consul: ConsulFlags,
 
     /// Additional URLs for metrics and health checks, which need no client certificate with http
     #[arg(long, value_name = "URLS", help_heading = HTTP, value_parser = UrlList::parse)]

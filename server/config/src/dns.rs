@@ -1,14 +1,17 @@
-//! Settings of the name server.
+//! Settings of the name server, and of Consul's API.
 
-use std::{fmt::Display, net::SocketAddr, str::FromStr};
+use std::{fmt::Display, net::SocketAddr, str::FromStr, time::Duration};
 
-use quorate_dns::Settings;
+use quorate_dns::{Datacenter, Prefix, Settings};
 
-use super::ConfigError;
-use crate::cli::DnsFlags;
+use super::{ConfigError, Listen};
+use crate::cli::{ConsulFlags, DnsFlags};
 
 /// Maximum of `--dns-ttl`.
 const TTL_S_MAX: u32 = 86_400;
+
+/// Minimum of `--dns-max-stale`. A member asks its leader only once a second.
+const STALENESS_MIN: Duration = Duration::from_secs(3);
 
 /// Where and how DNS queries are answered.
 #[derive(Clone, Debug)]
@@ -19,6 +22,37 @@ pub struct DnsConfig {
     pub settings: Settings,
     /// Whose permissions apply while authentication is enabled.
     pub user: Option<String>,
+    /// After this time without a leader, no query is answered.
+    pub staleness_max: Option<Duration>,
+}
+
+/// Where and how Consul's API is served.
+#[derive(Clone, Debug)]
+pub struct ConsulConfig {
+    /// At least one listener, with the TLS settings of the clients.
+    pub listen: Vec<Listen>,
+    /// The only data centre.
+    pub datacenter: Datacenter,
+    /// The prefix of the registrations.
+    pub services: Prefix,
+    /// The prefix of the keys at `/v1/kv/`, if any are served.
+    pub keys: Option<Prefix>,
+    /// Whose permissions apply while authentication is enabled.
+    pub user: Option<String>,
+}
+
+impl ConsulConfig {
+    /// Returns `None` if the API is not served.
+    pub(super) fn new(flags: ConsulFlags, dns: &DnsFlags, listen: Vec<Listen>) -> Option<Self> {
+        (!listen.is_empty()).then(|| Self {
+            listen,
+            datacenter: dns.datacenter.clone(),
+            services: dns.services_prefix.clone(),
+            // Only the empty text is no prefix.
+            keys: flags.consul_kv_prefix.and_then(|it| it.parse().ok()),
+            user: flags.consul_user.filter(|it| !it.is_empty()),
+        })
+    }
 }
 
 impl DnsConfig {
@@ -38,6 +72,7 @@ impl DnsConfig {
         let ttl_s = ttl_s.filter(|it| *it <= TTL_S_MAX && flags.dns_ttl.0.subsec_nanos() == 0);
         let settings = Settings {
             domain: flags.dns_domain,
+            datacenter: flags.datacenter,
             services: flags.services_prefix,
             zones: list(flags.dns_zones).map_err(|reason| wrong("dns-zones", &reason))?,
             skydns: flags.dns_zones_prefix,
@@ -61,11 +96,17 @@ impl DnsConfig {
                 "it overlaps with --services-prefix; choose another",
             ));
         }
+        let staleness_max = flags.dns_max_stale.map(|it| it.0);
+        if staleness_max.is_some_and(|it| it < STALENESS_MIN) {
+            let reason = format!("give at least {STALENESS_MIN:?}, or omit the flag for no limit");
+            return Err(wrong("dns-max-stale", &reason));
+        }
         let user = flags.dns_user.filter(|it| !it.is_empty());
         Ok((!listen.is_empty()).then_some(Self {
             listen,
             settings,
             user,
+            staleness_max,
         }))
     }
 }
@@ -91,6 +132,11 @@ mod tests {
             ("--dns-zones=Quorate.", "one is --dns-domain"),
             ("--dns-zones=a --services-prefix=/", "overlaps"),
             ("--dns-ttl=500ms", "whole seconds"),
+            ("--dns-max-stale=0s", "at least 3s"),
+            ("--datacenter=Service", "another meaning"),
+            ("--listen-consul=8500", "listen-consul"),
+            ("--listen-consul=127.0.0.1:2379", "listen-consul"),
+            ("--listen-consul=https://127.0.0.1:8501", "--cert-file"),
         ] {
             let error = Config::from_flags(flags.split(' '))
                 .expect_err(flags)

@@ -32,7 +32,7 @@ pub use access::AccessConfig;
 pub use backup::BackupConfig;
 pub use cluster::{ClusterError, Initial, InitialCluster, InitialMember, JoinConfig};
 pub use discovery::{Discovery, Registry, RegistryFlagsError, SrvService};
-pub use dns::DnsConfig;
+pub use dns::{ConsulConfig, DnsConfig};
 pub use port::{Listen, PortConfig, PortTlsError};
 pub use reporting::{LogFormat, LogLevel, SlowRequestLimits, TraceConfig};
 pub use retention::{Retention, RetentionError};
@@ -136,6 +136,8 @@ pub struct Config {
     pub backup: Option<BackupConfig>,
     /// The name server. `None` disables it.
     pub dns: Option<DnsConfig>,
+    /// Consul's API, if it is served.
+    pub consul: Option<ConsulConfig>,
     /// Whether the JSON gateway is served.
     pub has_gateway: bool,
     /// Whether the console is wanted. It is served only together with the gateway.
@@ -269,6 +271,13 @@ fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
     Ok(())
 }
 
+fn join(options: &Options) -> Option<JoinConfig> {
+    options.join.clone().map(|urls| JoinConfig {
+        urls: urls.0,
+        replaced: options.replace.clone(),
+    })
+}
+
 impl Config {
     /// Validates the flags and derives the settings that depend on several of them.
     pub fn new(options: Options) -> Result<Self, ConfigError> {
@@ -279,10 +288,7 @@ impl Config {
         let (data_dir, mode) = (options.data_dir(), options.auto_compaction_mode);
         let initial = initial(&options, &urls)?;
         check_join(&options, &initial)?;
-        let join = options.join.clone().map(|urls| JoinConfig {
-            urls: urls.0,
-            replaced: options.replace.clone(),
-        });
+        let join = join(&options);
         let has_gateway = options.enable_grpc_gateway;
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
         Ok(Self {
@@ -335,6 +341,7 @@ impl Config {
             locks_memory: options.memory_mlock,
             traces,
             backup: BackupConfig::new(options.backup)?,
+            consul: ConsulConfig::new(options.consul, &options.dns, ports.consul),
             dns: DnsConfig::new(options.dns)?,
             has_gateway,
             wants_console: options.enable_console,

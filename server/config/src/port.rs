@@ -93,6 +93,7 @@ pub(super) struct Ports {
     pub(super) clients: PortConfig,
     pub(super) peers: PortConfig,
     pub(super) metrics: Vec<Listen>,
+    pub(super) consul: Vec<Listen>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -131,8 +132,8 @@ impl Ports {
             let mut urls = urls.iter().map(|listen| &listen.url);
             urls.find(|url| url.is_tls()).cloned()
         };
-        let (client_tls_url, metrics_tls_url) =
-            (tls_url(client_urls), tls_url(&urls.listen_metrics));
+        let client_tls_url = tls_url(client_urls).or_else(|| tls_url(&urls.listen_consul));
+        let metrics_tls_url = tls_url(&urls.listen_metrics);
         let uses_tls = client_tls_url.is_some() || metrics_tls_url.is_some();
         match (client_tls_url, metrics_tls_url) {
             _ if clients.has_certificate() => {}
@@ -148,6 +149,7 @@ impl Ports {
         warn_of_trust(flags, &mut warnings);
         warn_of_public_ports(client_urls, peer_urls, &mut warnings);
         warn_of_plain_urls(&clients, client_urls, &mut warnings);
+        warn_of_plain_urls(&clients, &urls.listen_consul, &mut warnings);
         warn_of_plain_urls(&peers, peer_urls, &mut warnings);
         check_for_duplicate_addresses(urls)?;
         let is_guarded = guards_clients(&clients, client_urls, has_gateway, &mut warnings);
@@ -158,6 +160,7 @@ impl Ports {
                 tls: uses_tls.then_some(clients),
             },
             metrics: listeners(urls, &urls.listen_metrics, false),
+            consul: listeners(urls, &urls.listen_consul, false),
             peers: PortConfig {
                 listen: listeners(urls, peer_urls, false),
                 tls: dials_tls.then_some(peers),
@@ -403,6 +406,7 @@ fn check_for_duplicate_addresses(urls: &Urls) -> Result<(), ConfigError> {
         ("listen-client-urls", &urls.listen_client),
         ("listen-peer-urls", &urls.listen_peer),
         ("listen-metrics-urls", &urls.listen_metrics),
+        ("listen-consul", &urls.listen_consul),
     ];
     let of_flag = |(flag, urls)| iter::zip(iter::repeat(flag), urls);
     for (flag, listen) in flags.into_iter().flat_map(of_flag) {

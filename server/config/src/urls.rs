@@ -21,6 +21,7 @@ pub(super) struct Urls {
     pub(super) listen_client: Vec<ListenUrl>,
     pub(super) listen_peer: Vec<ListenUrl>,
     pub(super) listen_metrics: Vec<ListenUrl>,
+    pub(super) listen_consul: Vec<ListenUrl>,
     pub(super) advertise_client: Vec<Url>,
     pub(super) advertise_peer: Vec<Url>,
     pub(super) peer_local_addr: Option<IpAddr>,
@@ -69,6 +70,10 @@ impl Urls {
                 "listen-metrics-urls",
                 given(&options.listen_metrics_urls).unwrap_or_default(),
             )?,
+            listen_consul: listen_urls(
+                "listen-consul",
+                given(&options.consul.listen_consul).unwrap_or_default(),
+            )?,
             advertise_client: advertised(
                 "advertise-client-urls",
                 or_default(advertise_client_given, DEFAULT_CLIENT_URL),
@@ -83,7 +88,12 @@ impl Urls {
         let Some(own) = addr.tcp().filter(|it| self.may_overlap && it.port() != 0) else {
             return false;
         };
-        let all = [&self.listen_client, &self.listen_peer, &self.listen_metrics];
+        let all = [
+            &self.listen_client,
+            &self.listen_peer,
+            &self.listen_metrics,
+            &self.listen_consul,
+        ];
         let mut others = all.into_iter().flatten().filter_map(|it| it.addr.tcp());
         others.any(|other| {
             let has_wildcard = own.ip().is_unspecified() || other.ip().is_unspecified();

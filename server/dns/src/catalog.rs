@@ -7,13 +7,15 @@ use std::{
 
 use hickory_proto::rr::Name;
 
-use crate::{Domain, Instance, Malformed, Prefix, records::Entry, skydns};
+use crate::{Datacenter, Domain, Instance, Malformed, Prefix, records::Entry, skydns};
 
 /// Which keys are served under which names.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The zone of the services.
     pub domain: Domain,
+    /// The label that their names may have before the domain.
+    pub datacenter: Datacenter,
     /// The prefix of their registrations.
     pub services: Prefix,
     /// The zones with records of SkyDNS.
@@ -29,6 +31,10 @@ impl Settings {
     pub fn prefixes(&self) -> impl Iterator<Item = &Prefix> {
         let skydns = (!self.zones.is_empty()).then_some(&self.skydns);
         [&self.services].into_iter().chain(skydns)
+    }
+
+    pub(crate) fn all_zones(&self) -> impl Iterator<Item = &Domain> {
+        self.zones.iter().chain([&self.domain])
     }
 }
 

@@ -6,9 +6,9 @@ use hickory_proto::{
 };
 use rand::{SeedableRng as _, rngs::SmallRng};
 
-use crate::{Access, Catalog, Settings, Transport};
+use crate::{Access, Catalog, Context, Settings, Transport};
 
-const KEYS: &str = r#"/services/web/1 {"Op":0,"Addr":"10.0.0.1:80","Metadata":{"tags":["Blue"],"weight":5}}
+const KEYS: &str = r#"/services/web/1 {"Op":0,"Addr":"10.0.0.1:80","Metadata":{"tags":["Blue","v1.2","a=b"],"weight":5}}
 /services/Web/2 {"Op":0,"Addr":"10.0.0.1:81","Metadata":{"weight":0.5,"tags":null}}
 /services/web/3 {"addr":"[fd00::3]:80","Metadata":"anything"}
 /services/.failing/web/4 {"Addr":"10.0.0.4:80","Output":"refused"}
@@ -18,7 +18,15 @@ const KEYS: &str = r#"/services/web/1 {"Op":0,"Addr":"10.0.0.1:80","Metadata":{"
 /skydns/test/zone/wwwx {"host":"10.1.0.3"}
 /skydns/test/zone/alias {"host":"web.service.quorate"}
 /skydns/test/zone/dangling {"host":"none.zone.test"}
-/skydns/test/zone/loop {"host":"loop.zone.test"}
+/skydns/test/zone/loop {"host":"pool.zone.test"}
+/skydns/test/zone/pool {"host":"loop.zone.test"}
+/skydns/test/zone/self {"host":"self.zone.test"}
+/skydns/test/zone/app/x1 {"host":"lb.example.org","targetstrip":1}
+/skydns/test/zone/app/www/x2 {"host":"app.zone.test","targetstrip":1}
+/skydns/test/zone/app/api/x3 {"host":"10.1.0.4","targetstrip":1}
+/skydns/test/zone/plain {"host":"lb.example.org"}
+/skydns/test/zone/plain/www {"host":"plain.zone.test"}
+/skydns/test/zone/_tcp/_db/1 {"host":"db.example.org","port":5432}
 /skydns/test/zone/mail {"host":"mx.example.org","mail":true,"priority":5}
 /skydns/test/zone/dns/apex {"host":"10.1.0.9"}
 /skydns/arpa/in-addr/10/1/0/1 {"host":"www.zone.test."}
@@ -28,8 +36,13 @@ pub(crate) fn catalog() -> Catalog {
     let zone = |name: &str| name.parse().expect("a domain");
     let mut catalog = Catalog::new(Settings {
         domain: zone("quorate"),
+        datacenter: "dc1".parse().expect("a label"),
         services: "/services".parse().expect("a prefix"),
-        zones: vec![zone("zone.test"), zone("10.in-addr.arpa.")],
+        zones: vec![
+            zone("zone.test"),
+            zone("10.in-addr.arpa."),
+            zone("deep.far.zone.test"),
+        ],
         skydns: "/skydns/".parse().expect("a prefix"),
         ttl_s: 2,
     });
@@ -47,6 +60,15 @@ pub(crate) fn query(name: &str, kind: RecordType) -> Message {
     query
 }
 
+pub(crate) fn context(transport: Transport, access: Access<'_>) -> Context<'_> {
+    Context {
+        transport,
+        access,
+        may_be_behind: false,
+        name_servers: &|| vec![[10, 0, 0, 53].into()],
+    }
+}
+
 /// Uses the input as a query, as a key and as a value.
 ///
 /// # Panics
@@ -62,7 +84,7 @@ pub fn dns(input: &[u8]) {
     }
     respond(&catalog, input);
     for name in ["web.service.quorate", "www.zone.test"] {
-        for kind in [RecordType::SRV, RecordType::TXT] {
+        for kind in [RecordType::SRV, RecordType::TXT, RecordType::CNAME] {
             assert!(respond(
                 &catalog,
                 &query(name, kind).to_vec().expect("a query")
@@ -74,8 +96,8 @@ pub fn dns(input: &[u8]) {
 /// Returns whether there is a response.
 pub(crate) fn respond(catalog: &Catalog, query: &[u8]) -> bool {
     let random = &mut SmallRng::seed_from_u64(0);
-    let Some(response) = catalog.respond(query, Transport::Udp, Access::Keys(&|_| true), random)
-    else {
+    let context = context(Transport::Udp, Access::Keys(&|_| true));
+    let Some(response) = catalog.respond(query, context, random) else {
         return false;
     };
     let [query, parsed] =

@@ -1,6 +1,6 @@
 //! The value of a registration, in the format of etcd's Go package `naming/endpoints`.
 
-use std::{fmt, net::IpAddr, str::FromStr};
+use std::{collections::BTreeMap, fmt, net::IpAddr, str::FromStr};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,6 +24,8 @@ pub struct Instance {
     pub address: Address,
     /// Each tag selects a subset of the instances.
     pub tags: Vec<String>,
+    /// Further facts for clients, by name.
+    pub meta: BTreeMap<String, String>,
     /// Its share of the requests, relative to the other instances.
     pub weight: u16,
 }
@@ -53,6 +55,7 @@ struct Stored {
 #[serde(default)]
 struct Metadata {
     tags: Value,
+    meta: Value,
     weight: Value,
 }
 
@@ -70,6 +73,12 @@ impl Metadata {
                 .collect(),
             _ => Vec::new(),
         }
+    }
+
+    fn meta(&self) -> BTreeMap<String, String> {
+        let fields = self.meta.as_object().into_iter().flatten();
+        let texts = fields.filter_map(|(name, value)| Some((name.clone(), value.as_str()?.into())));
+        texts.collect()
     }
 
     fn weight(&self) -> Option<u16> {
@@ -101,6 +110,7 @@ impl Instance {
         let instance = Self {
             address: stored.addr.parse()?,
             tags: metadata.tags(),
+            meta: metadata.meta(),
             weight: metadata.weight().unwrap_or(DEFAULT_WEIGHT),
         };
         Ok((instance, stored.output))
@@ -113,6 +123,9 @@ impl Instance {
         if !self.tags.is_empty() {
             metadata["tags"] = json!(self.tags);
         }
+        if !self.meta.is_empty() {
+            metadata["meta"] = json!(self.meta);
+        }
         if self.weight != DEFAULT_WEIGHT {
             metadata["weight"] = json!(self.weight);
         }
@@ -124,6 +137,21 @@ impl Instance {
             value["Output"] = json!(output);
         }
         value.to_string()
+    }
+}
+
+impl Address {
+    /// The IP address, without brackets, or the host name.
+    pub fn host(&self) -> String {
+        match &self.host {
+            Host::Ip(ip) => ip.to_string(),
+            Host::Name(name) => name.to_ascii().trim_end_matches('.').to_owned(),
+        }
+    }
+
+    /// The port.
+    pub fn port(&self) -> u16 {
+        self.port
     }
 }
 
@@ -154,11 +182,9 @@ impl FromStr for Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let port = self.port;
-        match &self.host {
-            Host::Ip(IpAddr::V4(ip)) => write!(f, "{ip}:{port}"),
-            Host::Ip(IpAddr::V6(ip)) => write!(f, "[{ip}]:{port}"),
-            Host::Name(name) => write!(f, "{}:{port}", name.to_ascii().trim_end_matches('.')),
+        match self.host {
+            Host::Ip(IpAddr::V6(ip)) => write!(f, "[{ip}]:{}", self.port),
+            _ => write!(f, "{}:{}", self.host(), self.port),
         }
     }
 }

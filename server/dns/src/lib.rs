@@ -10,6 +10,7 @@ mod lookup;
 mod message;
 mod names;
 mod records;
+mod services;
 mod skydns;
 #[cfg(test)]
 mod tests;
@@ -18,8 +19,9 @@ pub use catalog::{Catalog, Settings};
 pub use instance::{Address, DEFAULT_WEIGHT, Health, Instance};
 pub use json::VALUE_BYTES_MAX;
 pub use keys::{InstanceKey, Prefix};
-pub use message::{Access, Code, Response, Transport};
+pub use message::{Access, Code, Context, Response, Transport};
 pub use names::{Domain, Label};
+pub use services::Datacenter;
 
 /// Why a key, a value or a name cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -11,7 +11,8 @@ use rand::Rng;
 use crate::{
     Catalog, Code, Domain,
     catalog::Entries,
-    records::{self, ADDRESSES, Entry, NAME_SERVER, RecordSet},
+    records::{self, Entry, NAME_SERVER, RecordSet},
+    services::ServiceName,
 };
 
 /// Maximum number of aliases that are followed.
@@ -29,6 +30,7 @@ const ANY: [RecordType; 5] = {
 pub(crate) struct Lookup<'a> {
     pub(crate) catalog: &'a Catalog,
     pub(crate) may_read: &'a dyn Fn(&[u8]) -> bool,
+    pub(crate) name_servers: &'a dyn Fn() -> Vec<IpAddr>,
     /// More records than this are not needed.
     pub(crate) limit: usize,
     pub(crate) random: &'a mut dyn Rng,
@@ -38,7 +40,7 @@ pub(crate) struct Lookup<'a> {
 enum Node<'a> {
     /// There are none if the name exists only because of those below it.
     Entries(Vec<&'a Entry>),
-    Address(IpAddr),
+    Addresses(Vec<IpAddr>),
 }
 
 impl<'a> Lookup<'a> {
@@ -54,7 +56,7 @@ impl<'a> Lookup<'a> {
                     Code::NoError
                 };
             };
-            let Some(mut node) = self.find(zone, &name) else {
+            let Some(mut node) = self.find(zone, &name, kind) else {
                 response.add_authority(self.authority(zone));
                 return Code::NoSuchName;
             };
@@ -83,8 +85,7 @@ impl<'a> Lookup<'a> {
 
     /// Returns the innermost zone that contains a name.
     fn zone_of(&self, name: &Name) -> Option<&'a Domain> {
-        let settings = &self.catalog.settings;
-        let zones = settings.zones.iter().chain([&settings.domain]);
+        let zones = self.catalog.settings.all_zones();
         zones
             .filter(|zone| zone.0.zone_of(name))
             .max_by_key(|zone| zone.0.len())
@@ -94,54 +95,72 @@ impl<'a> Lookup<'a> {
         records::start_of_authority(zone, self.catalog.revision, self.catalog.settings.ttl_s)
     }
 
-    fn find(&self, zone: &Domain, name: &Name) -> Option<Node<'a>> {
+    fn find(&self, zone: &Domain, name: &Name, kind: RecordType) -> Option<Node<'a>> {
         let depth = name.iter().len() - zone.0.iter().len();
-        if *zone == self.catalog.settings.domain {
+        let found = if *zone == self.catalog.settings.domain {
             let name = name.to_lowercase();
-            return self.find_service(&name.iter().take(depth).collect::<Vec<_>>());
+            self.find_service(&name.iter().take(depth).collect::<Vec<_>>())
+        } else if depth == 0 {
+            Some(Node::Entries(self.find_apex(zone, kind)))
+        } else {
+            existing(self.find_records(name))
+        };
+        found.or_else(|| self.find_implied(zone, name))
+    }
+
+    /// The names that exist without a key: that of the name server, and all above an existing one. Resolvers take
+    /// NXDOMAIN to mean that there is nothing below a name either (RFC 8020).
+    fn find_implied(&self, zone: &Domain, name: &Name) -> Option<Node<'a>> {
+        let server = zone.below(&NAME_SERVER);
+        if *name == server {
+            return Some(Node::Addresses((self.name_servers)()));
         }
-        if depth > 0 {
-            return existing(self.find_records(name));
-        }
-        let own = existing(self.find_records(&zone.below(&APEX)));
-        own.or_else(|| Some(Node::Entries(self.find_records(name))))
+        let zones = self.catalog.settings.all_zones().map(|it| &it.0);
+        let is_above = zones.chain([&server]).any(|other| name.zone_of(other));
+        is_above.then_some(Node::Entries(Vec::new()))
     }
 
     fn find_service(&self, labels: &[&[u8]]) -> Option<Node<'a>> {
-        let instances = |service| self.readable(self.catalog.instances(service));
-        let tagged = |service, tag: &[u8]| {
-            let mut found = instances(service);
-            found.retain(|it| {
-                it.tags
-                    .iter()
-                    .any(|it| tag.eq_ignore_ascii_case(it.as_bytes()))
-            });
-            existing(found)
-        };
-        let empty = Some(Node::Entries(Vec::new()));
-        match *labels {
-            [] | [b"service"] | [[b'_', ..], b"service"] => empty,
-            [service, b"service"] | [[b'_', service @ ..], b"_tcp", b"service"] => {
-                existing(instances(service))
+        let empty = Node::Entries(Vec::new());
+        match ServiceName::parse(labels, &self.catalog.settings.datacenter)? {
+            ServiceName::Folder => Some(empty),
+            ServiceName::Address(ip) => Some(Node::Addresses(vec![ip])),
+            ServiceName::Instances { service, tag } => {
+                let mut found = self.readable(self.catalog.instances(service));
+                if tag.is_empty() {
+                    return existing(found);
+                }
+                let is_above_tag = found.iter().any(|it| it.has_tag_below(&tag));
+                found.retain(|it| it.has_tag(&tag));
+                existing(found).or(is_above_tag.then_some(empty))
             }
-            [[b'_', service @ ..], [b'_', tag @ ..], b"service"] | [tag, service, b"service"] => {
-                tagged(service, tag)
-            }
-            [folder] if folder == ADDRESSES.as_bytes() => empty,
-            [label, folder] if folder == ADDRESSES.as_bytes() => {
-                records::address_of(label).map(Node::Address)
-            }
-            _ => None,
         }
     }
 
-    /// As in CoreDNS, a name stands for all keys below it, or else for its own key.
-    fn find_records(&self, name: &Name) -> Vec<&'a Entry> {
-        let below = self.readable(self.catalog.records_below(name));
-        match below.is_empty() {
-            true => self.readable(self.catalog.records_at(name)),
-            false => below,
+    /// The keys for a zone's own name decide its addresses. Other types may also come from the rest of the zone.
+    fn find_apex(&self, zone: &Domain, kind: RecordType) -> Vec<&'a Entry> {
+        let own = self.find_records(&zone.below(&APEX));
+        let is_for_address = matches!(kind, RecordType::A | RecordType::AAAA | RecordType::ANY);
+        let decides = |it: &&Entry| it.has(kind) || (is_for_address && it.server.is_some());
+        match own.iter().any(decides) {
+            true => own,
+            false => self.find_records(&zone.0),
         }
+    }
+
+    /// As in CoreDNS, a name stands for all keys below it, or else for its own key. But if it was given an alias, the
+    /// records of longer names do not count.
+    fn find_records(&self, name: &Name) -> Vec<&'a Entry> {
+        let mut below = self.readable(self.catalog.records_below(name));
+        let own = || below.iter().filter(|it| it.is_written_for(name));
+        if own().any(|it| it.alias().is_some()) && own().all(|it| it.ip().is_none()) {
+            below.retain(|it| it.is_written_for(name));
+        }
+        if below.iter().any(|it| it.alias() != Some(name)) {
+            return below;
+        }
+        let at = self.readable(self.catalog.records_at(name));
+        if at.is_empty() { below } else { at }
     }
 
     fn readable(&self, names: impl IntoIterator<Item = &'a Entries>) -> Vec<&'a Entry> {
@@ -158,12 +177,8 @@ impl<'a> Lookup<'a> {
         kind: RecordType,
         node: &mut Node<'_>,
     ) -> RecordSet {
-        use RecordType::{A, AAAA, CNAME};
         let (is_apex, ttl_s) = (*name == zone.0, self.catalog.settings.ttl_s);
-        let only = |data| RecordSet {
-            records: vec![Record::from_rdata(name.clone(), ttl_s, data)],
-            addresses: Vec::new(),
-        };
+        let set_of = |all: Vec<RData>| RecordSet::of(name, ttl_s, all);
         match (kind, node) {
             (RecordType::ANY, node) => {
                 let mut sets = ANY
@@ -171,23 +186,38 @@ impl<'a> Lookup<'a> {
                     .map(|kind| self.records(zone, name, kind, node));
                 sets.find(|set| !set.records.is_empty()).unwrap_or_default()
             }
-            (RecordType::SOA, _) if is_apex => only(self.authority(zone).data),
-            (RecordType::NS, _) if is_apex => only(RData::NS(NS(zone.below(&NAME_SERVER)))),
-            (A, Node::Address(ip @ IpAddr::V4(_))) | (AAAA, Node::Address(ip @ IpAddr::V6(_))) => {
-                only((*ip).into())
+            (RecordType::SOA, _) if is_apex => set_of(vec![self.authority(zone).data]),
+            (RecordType::NS, _) if is_apex => set_of(vec![RData::NS(NS(zone.below(&NAME_SERVER)))]),
+            (_, Node::Addresses(all)) => {
+                let all = all.iter().map(|ip| RData::from(*ip));
+                set_of(all.filter(|it| it.record_type() == kind).collect())
             }
             // A name can have only one alias, and no address beside it.
-            (CNAME, Node::Entries(entries))
-                if !is_apex && entries.iter().all(|it| it.ip().is_none()) =>
-            {
-                records::sample(name, CNAME, entries, 1, self.random)
+            (RecordType::CNAME, Node::Entries(entries)) => {
+                let has_address = entries.iter().any(|it| it.ip().is_some());
+                if is_apex || has_address || !may_be_alias(name) {
+                    return RecordSet::default();
+                }
+                let others = entries.iter().filter(|it| it.alias() != Some(name));
+                let others = &mut others.copied().collect::<Vec<_>>();
+                records::sample(name, kind, others, 1, self.random)
             }
-            (CNAME, _) | (_, Node::Address(_)) => RecordSet::default(),
             (_, Node::Entries(entries)) => {
                 records::sample(name, kind, entries, self.limit, self.random)
             }
         }
     }
+}
+
+/// Names for SRV and PTR records have hosts, too. A resolver that has seen an alias would not ask for these records.
+fn may_be_alias(name: &Name) -> bool {
+    let is_for_service = name.iter().next().is_some_and(|it| it.starts_with(b"_"));
+    let mut from_the_end = name.iter().rev();
+    let mut is_next = |texts: &[&str]| {
+        let label = from_the_end.next().unwrap_or_default();
+        (texts.iter()).any(|it| label.eq_ignore_ascii_case(it.as_bytes()))
+    };
+    !(is_for_service || (is_next(&["arpa"]) && is_next(&["in-addr", "ip6"])))
 }
 
 fn existing(entries: Vec<&Entry>) -> Option<Node<'_>> {

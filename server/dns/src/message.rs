@@ -1,5 +1,7 @@
 //! Turns the bytes of a query into those of its response.
 
+use std::net::IpAddr;
+
 use hickory_proto::{
     op::{Edns, Header, Message, MessageType, Metadata, OpCode, ResponseCode},
     rr::{DNSClass, RecordType},
@@ -31,8 +33,21 @@ pub enum Access<'a> {
     Keys(&'a dyn Fn(&[u8]) -> bool),
     /// Nothing, because there is no permission.
     Denied,
-    /// Nothing, because the catalog is not complete.
+    /// Nothing, because the catalog is not complete, or too old.
     NotReady,
+}
+
+/// What a response depends on, besides the query and the catalog.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    /// How the query has arrived.
+    pub transport: Transport,
+    /// What the response may reveal.
+    pub access: Access<'a>,
+    /// Whether the catalog may lack names that other servers have. Then it denies none.
+    pub may_be_behind: bool,
+    /// Returns the addresses of the host in NS records.
+    pub name_servers: &'a dyn Fn() -> Vec<IpAddr>,
 }
 
 /// The result of a query.
@@ -42,7 +57,7 @@ pub enum Code {
     NoError,
     /// The query does not have exactly one question.
     FormatError,
-    /// The catalog is not complete, or aliases form a loop.
+    /// The catalog is not complete or too old, or aliases form a loop.
     ServerFailure,
     /// The name does not exist.
     NoSuchName,
@@ -89,19 +104,18 @@ impl Catalog {
     pub fn respond(
         &self,
         query: &[u8],
-        transport: Transport,
-        access: Access<'_>,
+        context: Context<'_>,
         random: &mut dyn Rng,
     ) -> Option<Response> {
         let query = Message::from_vec(query)
             .ok()
             .filter(|it| it.message_type == MessageType::Query)?;
-        let bytes_max = match transport {
+        let bytes_max = match context.transport {
             Transport::Udp => query.max_payload().min(UDP_BYTES_MAX),
             Transport::Tcp => u16::MAX,
         };
         let mut response = empty_response(&query);
-        let code = match (&query.queries[..], access) {
+        let code = match (&query.queries[..], context.access) {
             _ if query.version() > 0 => Code::BadVersion,
             _ if query.op_code != OpCode::Query => Code::NotImplemented,
             ([] | [_, _, ..], _) => Code::FormatError,
@@ -117,10 +131,18 @@ impl Catalog {
                 let mut lookup = Lookup {
                     catalog: self,
                     may_read,
+                    name_servers: context.name_servers,
                     limit,
                     random,
                 };
-                lookup.answer(&question.name, question.query_type, &mut response)
+                match lookup.answer(&question.name, question.query_type, &mut response) {
+                    // A resolver believes NXDOMAIN, but asks another server after a failure.
+                    Code::NoSuchName if context.may_be_behind => {
+                        response = empty_response(&query);
+                        Code::ServerFailure
+                    }
+                    code => code,
+                }
             }
         };
         response.metadata.response_code = code.to_wire();

@@ -12,7 +12,7 @@ const LABEL_BYTES_MAX: usize = 62;
 /// Leaves room for the names that are generated below a domain.
 const DOMAIN_BYTES_MAX: usize = 200;
 
-/// The name of a service, or a tag.
+/// The name of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Label(String);
 
@@ -101,7 +101,7 @@ fn name(text: &str) -> Result<Name, Malformed> {
         .ok_or_else(|| Malformed(format!("{text:?} is no DNS name such as example.com")))
 }
 
-fn is_word(text: &str) -> bool {
+pub(crate) fn is_word(text: &str) -> bool {
     let is_allowed = |it: u8| it.is_ascii_alphanumeric() || matches!(it, b'-' | b'_');
     !text.is_empty() && text.bytes().all(is_allowed)
 }

@@ -8,7 +8,10 @@ use hickory_proto::rr::{
 };
 use rand::{Rng, RngExt as _};
 
-use crate::{Domain, Instance, names::Host};
+use crate::{
+    Domain, Instance,
+    names::{Host, is_word},
+};
 
 /// The label below which each IP address has a name, because the target of an SRV record must be one.
 pub(crate) const ADDRESSES: &str = "addr";
@@ -30,7 +33,10 @@ const TRANSFER_TIMES_S: [i32; 3] = [3600, 600, 86_400];
 pub(crate) struct Entry {
     pub(crate) server: Option<Server>,
     pub(crate) text: String,
+    /// Only those that can be part of a name, in lower case.
     pub(crate) tags: Vec<String>,
+    /// If the key has further labels, as those of external-dns have: the number of labels of the name that is meant.
+    pub(crate) name_labels: Option<u8>,
     pub(crate) ttl_s: u32,
 }
 
@@ -59,12 +65,43 @@ impl Entry {
             weight: instance.weight,
             takes_mail: false,
         };
+        let mut tags = instance.tags;
+        tags.retain(|tag| tag.split('.').all(is_word));
+        tags.iter_mut().for_each(|tag| tag.make_ascii_lowercase());
         Self {
             server: Some(server),
             text: String::new(),
-            tags: instance.tags,
+            tags,
+            name_labels: None,
             ttl_s,
         }
+    }
+
+    pub(crate) fn has_tag(&self, tag: &[u8]) -> bool {
+        self.tags.iter().any(|it| it.as_bytes() == tag)
+    }
+
+    /// Whether a tag has further labels before these.
+    pub(crate) fn has_tag_below(&self, labels: &[u8]) -> bool {
+        let mut rests = (self.tags.iter()).filter_map(|it| it.as_bytes().strip_suffix(labels));
+        rests.any(|it| it.ends_with(b"."))
+    }
+
+    /// `name` is above the key.
+    pub(crate) fn is_written_for(&self, name: &Name) -> bool {
+        self.name_labels.map(usize::from) == Some(name.iter().len())
+    }
+
+    pub(crate) fn alias(&self) -> Option<&Name> {
+        let server = self.server.as_ref().filter(|it| !it.takes_mail)?;
+        match &server.host {
+            Host::Ip(_) => None,
+            Host::Name(name) => Some(name),
+        }
+    }
+
+    pub(crate) fn has(&self, kind: RecordType) -> bool {
+        self.data(kind).is_some()
     }
 
     pub(crate) fn ip(&self) -> Option<IpAddr> {
@@ -83,7 +120,7 @@ impl Entry {
         Some(match (kind, &it.host) {
             (RecordType::A, Host::Ip(ip @ IpAddr::V4(_)))
             | (RecordType::AAAA, Host::Ip(ip @ IpAddr::V6(_))) => (*ip).into(),
-            (RecordType::CNAME, Host::Name(name)) => RData::CNAME(CNAME(name.clone())),
+            (RecordType::CNAME, _) => RData::CNAME(CNAME(self.alias()?.clone())),
             (RecordType::PTR, Host::Name(name)) => RData::PTR(PTR(name.clone())),
             (RecordType::SRV, _) => {
                 RData::SRV(SRV::new(it.priority, it.weight, it.port, it.target.clone()))
@@ -101,6 +138,16 @@ impl Entry {
 pub(crate) struct RecordSet {
     pub(crate) records: Vec<Record>,
     pub(crate) addresses: Vec<Record>,
+}
+
+impl RecordSet {
+    pub(crate) fn of(name: &Name, ttl_s: u32, all: Vec<RData>) -> Self {
+        let record = |data| Record::from_rdata(name.clone(), ttl_s, data);
+        Self {
+            records: all.into_iter().map(record).collect(),
+            addresses: Vec::new(),
+        }
+    }
 }
 
 /// Returns up to `limit` different records of the entries, chosen and ordered at random.

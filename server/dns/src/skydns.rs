@@ -69,6 +69,9 @@ pub(crate) fn entry(name: &Name, value: &[u8], default_ttl_s: u32) -> Result<Ent
         server,
         text: stored.text,
         tags: Vec::new(),
+        name_labels: (name.iter().len().checked_sub(stored.targetstrip))
+            .filter(|_| stored.targetstrip > 0)
+            .and_then(|labels| labels.try_into().ok()),
         ttl_s: match stored.ttl {
             0 => default_ttl_s,
             ttl_s => ttl_s.min(TTL_S_MAX),

@@ -7,7 +7,7 @@ use hickory_proto::{
 use rand::{RngExt as _, SeedableRng as _, rngs::SmallRng};
 
 use crate::{
-    fuzz::{catalog, query},
+    fuzz::{catalog, context, query},
     *,
 };
 
@@ -21,7 +21,7 @@ fn send(
 ) -> (Response, Message) {
     let random = &mut SmallRng::seed_from_u64(query.id.into());
     let response = catalog
-        .respond(&query.to_vec().unwrap(), transport, access, random)
+        .respond(&query.to_vec().unwrap(), context(transport, access), random)
         .unwrap();
     let message = Message::from_vec(&response.bytes).unwrap();
     (response, message)
@@ -62,6 +62,37 @@ fn names_have_the_records_of_their_keys() {
     for case in include_str!("answers.txt").lines() {
         let (question, expected) = case.split_once(" => ").unwrap();
         assert_eq!(ask(&catalog(), question, ALL), expected, "{question}");
+    }
+}
+
+#[test]
+fn an_alias_does_not_depend_on_chance() {
+    for id in 0..32 {
+        for name in ["app.zone.test", "plain.zone.test"] {
+            let mut query = query(name, RecordType::A);
+            query.metadata.id = id;
+            let (_, message) = send(&catalog(), &query, Transport::Udp, ALL);
+            let answers: Vec<_> = (message.answers.iter().map(|it| it.data.to_string())).collect();
+            assert_eq!(answers, ["lb.example.org."]);
+        }
+    }
+}
+
+#[test]
+fn a_catalog_that_may_be_behind_denies_no_name() {
+    for (name, expected, answers) in [
+        ("none.service.quorate", Code::ServerFailure, 0),
+        ("dangling.zone.test", Code::ServerFailure, 0),
+        ("service.quorate", Code::NoError, 0),
+        ("web.service.quorate", Code::NoError, 1),
+    ] {
+        let mut context = context(Transport::Udp, ALL);
+        context.may_be_behind = true;
+        let query = query(name, RecordType::A).to_vec().unwrap();
+        let random = &mut SmallRng::seed_from_u64(0);
+        let response = catalog().respond(&query, context, random).unwrap();
+        let message = Message::from_vec(&response.bytes).unwrap();
+        assert_eq!((response.code, message.answers.len()), (expected, answers));
     }
 }
 
@@ -138,6 +169,7 @@ fn instances_are_decoded_as_they_were_encoded() {
         let instance = Instance {
             address: address.parse().unwrap(),
             tags: vec!["a".into()],
+            meta: [("Version".into(), "1,2".into())].into(),
             weight: 0,
         };
         assert_eq!(instance.address.to_string(), address);
@@ -187,7 +219,11 @@ fn other_messages_are_refused_or_dropped() {
         let random = &mut SmallRng::seed_from_u64(0);
         Some(
             catalog()
-                .respond(&query.to_vec().unwrap(), Transport::Udp, ALL, random)?
+                .respond(
+                    &query.to_vec().unwrap(),
+                    context(Transport::Udp, ALL),
+                    random,
+                )?
                 .code,
         )
     };

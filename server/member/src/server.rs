@@ -1,6 +1,6 @@
 //! Starts, serves and stops a member.
 
-use std::{future::Future, io, pin::Pin, sync::Arc, time::Duration};
+use std::{future::Future, io, mem, pin::Pin, sync::Arc, time::Duration};
 
 use quorate_admission::{Admission, PendingPeers};
 use quorate_auth::Auth;
@@ -17,6 +17,7 @@ mod auto_join;
 mod backups;
 mod certificates;
 mod discovery;
+mod discovery_ports;
 mod error;
 mod files;
 mod inspection;
@@ -43,6 +44,7 @@ pub use takeover::{Preview, TakeoverError, load_credentials, preview};
 
 use crate::{request_times::RequestTimes, stage::Stage};
 use certificates::Certificates;
+use discovery_ports::DiscoveryPorts;
 use members::attributes;
 use options::node_options;
 use recovery::Recovered;
@@ -120,8 +122,8 @@ async fn start_member(
     // Open the ports first. If this fails, the data must remain unchanged.
     let certificates = Certificates::load(config)?;
     let root = RootPassword::read(config.root_password_file.as_deref())?;
-    let listeners = certificates.bind(config).await?;
-    let dns_ports = serving::bind_dns(config).await?;
+    let mut listeners = certificates.bind(config).await?;
+    let discovery = DiscoveryPorts::open(config, &tuning, mem::take(&mut listeners.consul)).await?;
     let client_addrs = listeners.client_addrs();
     let workers = start_workers(&tuning).map_err(StartError::System)?;
     let mut gates = Gates::new(config, &tuning, listeners, &workers);
@@ -160,9 +162,9 @@ async fn start_member(
     let end_streams = Signal::new();
     let times = Arc::new(RequestTimes::new(node.metrics().clone()));
     let calls = client_calls(config, &node, times.clone(), &end_streams);
-    let dns = serving::start_dns(config, &tuning, &node, dns_ports, &end_streams)?;
+    let discovery = discovery.serve(config, &tuning, &node, &end_streams)?;
     let tls = certificates.ports();
-    let metrics = Metrics::new(config, node.clone(), calls, times, &storage, tls, dns);
+    let metrics = Metrics::new(config, node.clone(), calls, times, &storage, tls, discovery);
     let clients = gates.clients.serve(client_services(config, &metrics));
     let monitoring = gates.monitoring.serve(monitoring_services(metrics.clone()));
     task::spawn(watch_for_failure(node.clone(), on_fatal.clone()));

@@ -101,6 +101,13 @@ impl Endpoint {
         })
     }
 
+    /// Returns the endpoint that dials the address of `other`, but keeps its own name for requests and certificates.
+    #[must_use]
+    pub fn via(self, other: Self) -> Self {
+        let detour = Some(other.address);
+        Self { detour, ..self }
+    }
+
     fn dialed(&self) -> &Address {
         self.detour.as_ref().unwrap_or(&self.address)
     }

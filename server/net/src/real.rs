@@ -178,6 +178,14 @@ impl Accepted {
         self.remote
     }
 
+    /// The address to which the client has connected; `None` for a Unix socket.
+    pub(super) fn local(&self) -> Option<SocketAddr> {
+        match &self.stream {
+            Unowned::Tcp(stream) => stream.local_addr().ok(),
+            Unowned::Unix(_) => None,
+        }
+    }
+
     /// Registers the connection with the current runtime.
     pub(super) fn into_stream(self) -> io::Result<Stream> {
         match self.stream {

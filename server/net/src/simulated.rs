@@ -116,6 +116,10 @@ impl Accepted {
         Some(self.remote)
     }
 
+    pub(super) fn local(&self) -> Option<SocketAddr> {
+        self.stream.local_addr().ok()
+    }
+
     pub(super) fn into_stream(self) -> io::Result<Stream> {
         SimStream::new(self.stream, Side::Callee)
     }

@@ -10,9 +10,13 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, stream::BoxStream};
+use futures_util::{
+    Stream, StreamExt as _, TryStreamExt as _,
+    stream::{self, BoxStream},
+};
 use http::HeaderMap;
 use http_body::Frame;
+use http_body_util::StreamBody;
 use quorate_runtime::{
     clock::{self, Instant},
     task,
@@ -81,6 +85,15 @@ impl Steps {
     /// Returns a reference for [`WeakSteps::discard`].
     pub fn downgrade(&self) -> WeakSteps {
         WeakSteps(Arc::downgrade(&self.0))
+    }
+
+    /// Returns the body of a page, which has neither the prefix nor the status of gRPC. If the message is discarded,
+    /// the body fails.
+    pub fn into_page(self) -> Body {
+        self.lock().prefix = None;
+        let mut sending = Sending::new(self);
+        let parts = stream::poll_fn(move |context| sending.poll_part(context));
+        Body::new(StreamBody::new(parts.map_ok(Frame::data)))
     }
 
     pub(super) fn into_body(self) -> Body {
@@ -231,7 +244,7 @@ mod tests {
 
     fn message() -> Steps {
         let parts = ["ab", "c"].map(|part| Bytes::from_static(part.as_bytes()));
-        Steps::new(3, false, futures_util::stream::iter(parts.map(Ok)))
+        Steps::new(3, false, stream::iter(parts.map(Ok)))
     }
 
     #[tokio::test]

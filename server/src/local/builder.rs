@@ -223,7 +223,7 @@ impl Builder {
         }
         // Only one member can listen on these ports.
         if number > 0 {
-            (config.dns, config.metrics) = (None, Vec::new());
+            (config.dns, config.consul, config.metrics) = (None, None, Vec::new());
         }
         Ok(config)
     }

@@ -120,6 +120,7 @@ impl<'a> Row<'a> {
             "id": escape(self.key.id),
             "address": self.instance.address.to_string(),
             "tags": self.instance.tags,
+            "meta": self.instance.meta,
             "weight": self.instance.weight,
             "health": if self.key.is_failing { "failing" } else { "passing" },
             "output": self.output,

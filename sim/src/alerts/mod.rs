@@ -11,7 +11,10 @@ use std::path::Path;
 use serde::Deserialize;
 
 use crate::{
-    plan::{Backups, Cluster, Limits, Plan, Schedule, Span, TimedFault, Weights, Workload},
+    plan::{
+        Backups, Cluster, Limits, Plan, Programs, Schedule, Span, Suite, TimedFault, Weights,
+        Workload,
+    },
     run::{Recording, RunError, run_recording},
 };
 
@@ -51,6 +54,7 @@ pub struct Case {
     election_ms: u64,
     quota_bytes: Option<u64>,
     backups: Option<Backups>,
+    has_discovery: bool,
 }
 
 #[derive(Deserialize)]
@@ -72,6 +76,7 @@ impl Default for Case {
             election_ms: 1_000,
             quota_bytes: None,
             backups: None,
+            has_discovery: false,
         }
     }
 }
@@ -98,7 +103,10 @@ impl Case {
 
     fn plan(&self) -> Plan {
         Plan {
-            programs: None,
+            programs: self.has_discovery.then(|| Programs {
+                suite: Suite::Discovery,
+                nodes: vec!["reader".into()],
+            }),
             seed: 1,
             reaches: None,
             finds: None,

@@ -85,9 +85,10 @@ pub(super) fn record_queue_lengths(number: u64, node: &Node, plan: &Plan, record
 /// What a member must get rid of when there are no more faults and requests.
 fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
     let mut all = node.load();
-    // The name server keeps its watch.
-    for load in all.iter_mut().filter(|it| plan.has_dns() && is_watch(it)) {
-        load.now = load.now.saturating_sub(1);
+    // The name server and Consul's API keep a watch each.
+    let kept = usize::from(plan.has_dns()) + usize::from(plan.has_consul());
+    for load in all.iter_mut().filter(|it| is_watch(it)) {
+        load.now = load.now.saturating_sub(kept);
     }
     // A response always fits if it is the only one, even with a value that is larger than the limit.
     let largest = plan.workload.large.map_or(0, |it| it.value_bytes.max());

@@ -20,6 +20,7 @@ const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
 const DNS_PORT: u16 = 53;
+const CONSUL_PORT: u16 = 8500;
 
 /// Distance between the client ports of two lineages.
 const LINEAGE_PORTS: u16 = 10;
@@ -50,6 +51,11 @@ pub fn client_addr(number: u64, lineage: u64) -> SocketAddr {
 /// The address at which a member answers DNS queries.
 pub fn dns_addr(number: u64) -> SocketAddr {
     SocketAddr::new(ip(number), DNS_PORT)
+}
+
+/// The address at which a member serves Consul's API.
+pub fn consul_addr(number: u64) -> SocketAddr {
+    SocketAddr::new(ip(number), CONSUL_PORT)
 }
 
 /// The address of a member for other members.
@@ -182,6 +188,9 @@ fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {
     }
     if plan.has_dns() {
         flags.push(format!("--listen-dns={}", dns_addr(number)));
+    }
+    if plan.has_consul() {
+        flags.push(format!("--listen-consul={}", consul_addr(number)));
     }
     flags.extend(auth_flags(plan));
     flags

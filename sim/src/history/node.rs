@@ -77,6 +77,23 @@ pub enum NodeEvent {
         /// `HOST:PORT` of each instance, sorted.
         addresses: Vec<String>,
     },
+    /// A member has answered a query of Consul's API for the passing instances.
+    Lists {
+        /// The member.
+        member: u64,
+        /// The name of the service.
+        service: String,
+        /// Whether the reader has accepted an outdated answer.
+        is_stale: bool,
+        /// The index of the reader's previous answer, or 0.
+        known: i64,
+        /// The index of this one.
+        index: i64,
+        /// Time since the query was sent, nanoseconds.
+        took_ns: u64,
+        /// `HOST:PORT` of each instance, sorted.
+        addresses: Vec<String>,
+    },
 }
 
 impl NodeEvent {

@@ -10,6 +10,7 @@ mod backups;
 mod clocks;
 mod compaction;
 mod confirmations;
+mod consul;
 mod convergence;
 mod dns;
 mod durability;
@@ -179,6 +180,11 @@ pub const ORACLES: [Oracle; 30] = [
         name: "dns",
         promise: "A DNS answer has exactly the registered instances of a recent revision.",
         check: Check::Each(dns::check),
+    },
+    Oracle {
+        name: "consul",
+        promise: "An answer of Consul's API is current unless it may be stale, and its index is right and never falls.",
+        check: Check::Each(consul::check),
     },
     Oracle {
         name: "recipes",

@@ -88,6 +88,11 @@ impl Plan {
             .is_some_and(|it| it.suite == Suite::Discovery)
     }
 
+    /// Whether they also serve Consul's API.
+    pub fn has_consul(&self) -> bool {
+        self.has_dns() && self.nodes().iter().any(|it| it == "reader")
+    }
+
     /// Whether nothing happens except that members are killed, one at a time, while a majority runs.
     pub fn has_only_single_kills(&self) -> bool {
         let faults = &self.schedule.faults;
@@ -137,7 +142,9 @@ impl Plan {
     pub(super) fn add_discovery(&mut self) {
         self.add_suite(
             Suite::Discovery,
-            &["resolver", "steady", "flaky-1", "flaky-2"],
+            &[
+                "resolver", "steady", "flaky-1", "flaky-2", "newcomer", "reader",
+            ],
         );
         let stream = &mut self.stream("discovery");
         if stream.chance(25) {
@@ -149,7 +156,24 @@ impl Plan {
             });
         } else if stream.chance(40) {
             self.add_missed_compaction(stream);
+        } else if stream.chance(40) {
+            self.add_missed_newcomer();
         }
+    }
+
+    /// Cuts a member off before a new service appears, for longer than it may deny that service.
+    fn add_missed_newcomer(&mut self) {
+        let (at_ms, for_ms) = (2_000, 10_000);
+        let fault = Fault::Isolate {
+            target: Target::Follower,
+            clients: false,
+            until_behind: false,
+            for_ms,
+        };
+        let schedule = &mut self.schedule;
+        schedule.run_ms = schedule.run_ms.max(at_ms + for_ms);
+        schedule.faults.push(TimedFault { at_ms, fault });
+        schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
     /// Lets a running member get a snapshot whose history is compacted, so that its name server misses events.

@@ -1,4 +1,5 @@
 //! Instances register themselves with the code of `quorate register`, and a resolver asks all members.
+//! So does a [reader](super::consul) of Consul's API.
 
 use std::{
     collections::BTreeMap,
@@ -16,14 +17,18 @@ use quorate_dns::{DEFAULT_WEIGHT, Health, Instance, Prefix};
 use quorate_member::registration::{HealthCell, Progress, Registration};
 use quorate_net::dns::exchange_by_tcp;
 
-use super::{Code, Node, Result};
+use super::{Code, Node, Result, consul};
 use crate::{cluster::dns_addr, history::NodeEvent, plan::Plan};
 
-const SERVICE: &str = "web";
+pub(super) const SERVICE: &str = "web";
 
 /// The instance that is always healthy, and the time to live that `quorate register` has by default.
 const STEADY: &str = "steady";
 const STEADY_TTL_S: u64 = 10;
+
+/// The name of a service, and of its only instance, which appears after some time.
+const NEWCOMER: &str = "newcomer";
+const NEWCOMER_DELAY: Duration = Duration::from_secs(3);
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -40,12 +45,30 @@ impl Truth {
 pub(super) fn code(plan: &Plan) -> Code {
     let (mut code, truth) = (Code::default(), Truth::default());
     let (members, is_gentle) = (plan.cluster.members, plan.has_only_single_kills());
+    let (has_newcomer, has_consul) = (
+        plan.nodes().iter().any(|it| it == NEWCOMER),
+        plan.has_consul(),
+    );
     for name in plan.nodes() {
         let truth = truth.clone();
         match name.as_str() {
             "resolver" => code.node(name, async move |node| {
-                join_all((1..=members).map(|member| keep_asking(&node, member, is_gentle))).await;
+                join_all(
+                    (1..=members).map(|member| keep_asking(&node, member, is_gentle, has_newcomer)),
+                )
+                .await;
                 Ok(())
+            }),
+            "reader" => code.node(name, async move |node| {
+                consul::keep_reading(&node, members).await
+            }),
+            NEWCOMER => code.node(name, async move |node| {
+                node.sleep(NEWCOMER_DELAY).await;
+                let cell = HealthCell::default();
+                cell.set(Health::Passing);
+                let mut registration = registration(&node, NEWCOMER, STEADY_TTL_S)?;
+                let Err(refusal) = registration.maintain(&cell, |_| {}).await;
+                Err(refusal.into())
             }),
             _ => code.node(name, async move |node| register(&node, &truth).await),
         }
@@ -57,10 +80,13 @@ pub(super) fn code(plan: &Plan) -> Code {
             .collect();
         for member in 1..=members {
             assert_eq!(
-                resolve(&node, member).await?,
+                resolve(&node, member, SERVICE).await?,
                 healthy,
                 "n{member} has other instances than the healthy ones"
             );
+            if has_consul {
+                consul::check_waking(&node, member).await?;
+            }
         }
         Ok(())
     });
@@ -71,20 +97,32 @@ fn address(node: &str) -> String {
     format!("{node}:80")
 }
 
-async fn register(node: &Node, truth: &Truth) -> Result {
-    let is_steady = node.name() == STEADY;
+fn registration(node: &Node, service: &str, ttl_s: u64) -> Result<Registration> {
     let instance = Instance {
         address: address(node.name()).parse()?,
         tags: Vec::new(),
+        meta: BTreeMap::new(),
         weight: DEFAULT_WEIGHT,
     };
-    let folders = "/services/".parse::<Prefix>()?.folders(&SERVICE.parse()?);
-    let ttl = Duration::from_secs(if is_steady {
+    let folders = "/services/".parse::<Prefix>()?.folders(&service.parse()?);
+    let (client, ttl) = (node.client(), Duration::from_secs(ttl_s));
+    Ok(Registration::new(
+        &client,
+        folders,
+        node.name(),
+        instance,
+        ttl,
+    ))
+}
+
+async fn register(node: &Node, truth: &Truth) -> Result {
+    let is_steady = node.name() == STEADY;
+    let ttl_s = if is_steady {
         STEADY_TTL_S
     } else {
         node.random(1..=5)
-    });
-    let mut registration = Registration::new(&node.client(), folders, node.name(), instance, ttl);
+    };
+    let mut registration = registration(node, SERVICE, ttl_s)?;
     let cell = HealthCell::default();
     let check = async {
         loop {
@@ -108,10 +146,13 @@ async fn register(node: &Node, truth: &Truth) -> Result {
 }
 
 /// If `is_gentle`, the steady instance must stay in the answers from its first appearance on.
-async fn keep_asking(node: &Node, member: u64, is_gentle: bool) {
+async fn keep_asking(node: &Node, member: u64, is_gentle: bool, has_newcomer: bool) {
     let mut was_listed = false;
     while !node.is_ending() {
-        if let Ok(addresses) = resolve(node, member).await {
+        if has_newcomer && node.random(0..=3) == 0 {
+            // The oracle checks the answer.
+            let _ = resolve(node, member, NEWCOMER).await;
+        } else if let Ok(addresses) = resolve(node, member, SERVICE).await {
             let is_listed = addresses.contains(&address(STEADY));
             assert!(
                 is_listed || !(was_listed && is_gentle),
@@ -124,10 +165,10 @@ async fn keep_asking(node: &Node, member: u64, is_gentle: bool) {
     }
 }
 
-async fn resolve(node: &Node, member: u64) -> Result<Vec<String>> {
+async fn resolve(node: &Node, member: u64, service: &str) -> Result<Vec<String>> {
     let mut query = Message::new(1, MessageType::Query, OpCode::Query);
     query.add_query(Query::query(
-        Name::from_ascii(format!("{SERVICE}.service.quorate"))?,
+        Name::from_ascii(format!("{service}.service.quorate"))?,
         RecordType::SRV,
     ));
     let (query, asked_at) = (query.to_vec()?, Instant::now());
@@ -144,7 +185,7 @@ async fn resolve(node: &Node, member: u64) -> Result<Vec<String>> {
     addresses.sort();
     (node.record)(NodeEvent::Resolves {
         member,
-        service: SERVICE.to_owned(),
+        service: service.to_owned(),
         took_ns: asked_at.elapsed().as_nanos().try_into()?,
         addresses: addresses.clone(),
     });

@@ -5,6 +5,8 @@
 
 mod channel;
 #[cfg(madsim)]
+mod consul;
+#[cfg(madsim)]
 mod discovery;
 #[cfg(madsim)]
 mod hosts;

@@ -7,9 +7,10 @@ use std::{
 
 use bytes::Bytes;
 use quorate_core::View;
+use quorate_core::kv::KeyRange;
 use quorate_proto::insight::{Busy, Size, SizesResponse};
 
-use super::{Room, SEPARATOR, with_prefix};
+use super::{Room, SEPARATOR};
 
 /// Number of levels below the prefix that are distinguished. With two, Kubernetes' keys are grouped by kind.
 const LEVELS: usize = 2;
@@ -63,7 +64,7 @@ pub fn sizes(view: &View, prefix: &[u8], limit: usize) -> SizesResponse {
     };
     // The keys of a folder come before and after those of its subfolders.
     let mut open: Vec<(&[u8], Usage)> = Vec::new();
-    for mut versions in view.histories(&with_prefix(prefix)) {
+    for mut versions in view.histories(&KeyRange::with_prefix(prefix)) {
         let Some(newest) = versions.next() else {
             continue;
         };

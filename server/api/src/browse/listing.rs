@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use quorate_core::{Error, View, kv::KeyRange};
 use quorate_proto::insight::{Entry, ListRequest, ListResponse, Version};
 
-use super::{Room, SEPARATOR, Scope, items, scope::successor, version, with_prefix};
+use super::{Room, SEPARATOR, Scope, items, scope::successor, version};
 
 /// Number of keys that are read at once. In a folder, all but the first are read in vain.
 const BATCH_KEYS: usize = 25;
@@ -56,7 +56,7 @@ pub async fn list<K: Keys>(
         }
         let mut entry = Entry::default();
         if let Some(folder) = folder {
-            let range = with_prefix(&folder);
+            let range = KeyRange::with_prefix(&folder);
             (entry.count, entry.folder) = (count(keys, scope, &range).await?, folder);
             from = match range {
                 KeyRange::Range { end, .. } => Some(end),
@@ -75,7 +75,7 @@ pub async fn list<K: Keys>(
             .iter()
             .map(|entry| entry.count.max(1))
             .sum(),
-        false => count(keys, scope, &with_prefix(&request.prefix)).await?,
+        false => count(keys, scope, &KeyRange::with_prefix(&request.prefix)).await?,
     };
     Ok(response)
 }

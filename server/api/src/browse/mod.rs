@@ -22,7 +22,7 @@ use quorate_proto::insight::{ChangesResponse, HistoryRequest, HistoryResponse, S
 pub use self::{
     folders::{busiest, sizes},
     listing::{Keys, list},
-    scope::{Scope, TooManyRanges, with_prefix},
+    scope::{Scope, TooManyRanges},
     search::Search,
     secret::is_secret,
 };

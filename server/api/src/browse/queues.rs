@@ -10,7 +10,7 @@ use quorate_core::{
 };
 use quorate_proto::insight::{Queue, QueuesResponse};
 
-use super::{Room, SEPARATOR, Scope, version, with_prefix};
+use super::{Room, SEPARATOR, Scope, version};
 
 /// Number of leases and of their keys that are examined.
 const EXAMINED_MAX: usize = 100_000;
@@ -32,7 +32,7 @@ pub(crate) fn queues(view: &View, scope: &Scope, limit: usize) -> QueuesResponse
     }
     // From a part of a queue, a waiter could seem to be the holder.
     found.retain(|name, _| {
-        let whole = with_prefix(&[name, &[SEPARATOR][..]].concat());
+        let whole = KeyRange::with_prefix(&[name, &[SEPARATOR][..]].concat());
         scope.within(&whole) == [whole]
     });
     let (count, mut room) = (found.len() as u64, Room::default());

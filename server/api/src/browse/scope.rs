@@ -1,7 +1,6 @@
 //! The keys that a request is about.
 
 use bytes::Bytes;
-use quorate_client::prefix_range;
 use quorate_core::kv::KeyRange;
 use quorate_proto::insight;
 use tonic::Status;
@@ -34,12 +33,6 @@ impl From<TooManyRanges> for Status {
     }
 }
 
-/// Returns the range of all keys with a prefix.
-pub fn with_prefix(prefix: &[u8]) -> KeyRange {
-    let (key, range_end) = prefix_range(prefix);
-    KeyRange::from_wire(key, range_end)
-}
-
 impl Scope {
     /// No ranges mean all keys with the prefix.
     ///
@@ -49,7 +42,7 @@ impl Scope {
         if ranges.len() > RANGES_MAX {
             return Err(TooManyRanges);
         }
-        let all = Span::of(&with_prefix(prefix));
+        let all = Span::of(&KeyRange::with_prefix(prefix));
         if ranges.is_empty() {
             return Ok(Self { spans: vec![all] });
         }

@@ -1,14 +1,16 @@
-//! Flags of the name server.
+//! Flags of the name server, and of Consul's API.
 
 use clap::Args;
-use quorate_dns::{Domain, Prefix};
+use quorate_dns::{Datacenter, Domain, Prefix};
+use quorate_net::url::UrlError;
 
-use super::GoDuration;
+use super::{GoDuration, UrlList};
 
 /// Default prefix of registrations.
 pub(super) const SERVICES_PREFIX: &str = "/services/";
 
 const DNS: &str = "DNS";
+const CONSUL: &str = "Consul's API";
 
 /// Values of `--listen-dns` and the flags that belong to it.
 #[derive(Clone, Debug, Args)]
@@ -19,6 +21,9 @@ pub struct DnsFlags {
     /// Services have the names NAME.service.DOMAIN
     #[arg(long, value_name = "DOMAIN", help_heading = DNS, default_value = "quorate")]
     pub dns_domain: Domain,
+    /// The data centre in DNS names, such as NAME.service.dc1.DOMAIN, and in Consul's API
+    #[arg(long, value_name = "NAME", help_heading = DNS, default_value = "dc1")]
+    pub datacenter: Datacenter,
     /// Key prefix under which service instances are registered
     #[arg(long, value_name = "PREFIX", help_heading = DNS, default_value = SERVICES_PREFIX)]
     pub services_prefix: Prefix,
@@ -34,4 +39,31 @@ pub struct DnsFlags {
     /// With authentication, DNS serves only the keys that this user may read
     #[arg(long, value_name = "NAME", help_heading = DNS)]
     pub dns_user: Option<String>,
+    /// Answer no DNS query after this time without contact to a leader [default: unlimited]
+    #[arg(long, value_name = "TIME", help_heading = DNS)]
+    pub dns_max_stale: Option<GoDuration>,
+}
+
+/// Values of `--listen-consul` and the flags that belong to it.
+#[derive(Clone, Debug, Args)]
+pub struct ConsulFlags {
+    /// Serve the reading calls of Consul's HTTP API at these IP:PORT, or https://IP:PORT with --cert-file
+    #[arg(long, value_name = "ADDRESSES", help_heading = CONSUL, value_parser = addresses)]
+    pub listen_consul: Option<UrlList>,
+    /// Serve the keys below this prefix at /v1/kv/ [default: none]
+    #[arg(long, value_name = "PREFIX", help_heading = CONSUL)]
+    pub consul_kv_prefix: Option<String>,
+    /// With authentication, Consul's API serves only the keys that this user may read
+    #[arg(long, value_name = "NAME", help_heading = CONSUL)]
+    pub consul_user: Option<String>,
+}
+
+/// Like [`UrlList::parse`], but the scheme may be missing.
+fn addresses(text: &str) -> Result<UrlList, UrlError> {
+    let url = |it: &str| match it.contains("://") {
+        true => it.to_owned(),
+        false => format!("http://{it}"),
+    };
+    let items = text.split(',').map(str::trim).filter(|it| !it.is_empty());
+    UrlList::parse(&items.map(url).collect::<Vec<_>>().join(","))
 }

@@ -2,36 +2,15 @@
 
 use std::{ffi::OsString, path::PathBuf, time::Duration};
 
-use clap::{
-    ArgAction, Args, Command, FromArgMatches as _, builder::NonEmptyStringValueParser, value_parser,
-};
-use quorate_dns::{Address, DEFAULT_WEIGHT, Label, Prefix};
+use clap::{ArgAction, Args, builder::NonEmptyStringValueParser, value_parser};
+use http::{HeaderName, HeaderValue};
+use quorate_dns::{Address, DEFAULT_WEIGHT, Domain, Label, Prefix};
 
-use super::{
-    ConnectionFlags, GoDuration, Output, config_file,
-    dns::SERVICES_PREFIX,
-    yaml::{self, Node},
-};
+use super::{ConnectionFlags, GoDuration, Output, dns::SERVICES_PREFIX};
 
 /// Limits of the times of a service.
 const TIME_MIN: Duration = Duration::from_millis(10);
 const TIME_MAX: Duration = Duration::from_secs(24 * 3600);
-
-/// The keys of a service in a file, besides `name`, with their flags.
-const KEYS: [(&str, &str); 12] = [
-    ("address", "address"),
-    ("id", "id"),
-    ("tags", "tag"),
-    ("weight", "weight"),
-    ("checks", "check"),
-    ("check-cacert", "check-cacert"),
-    ("check-skip-verify", "check-skip-verify"),
-    ("interval", "interval"),
-    ("timeout", "timeout"),
-    ("fall", "fall"),
-    ("rise", "rise"),
-    ("ttl", "ttl"),
-];
 
 const CHECKS: &str = "\
 Checks:
@@ -83,9 +62,15 @@ pub struct ServiceFlags {
     /// Name of this instance [default: its address]
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub id: Option<String>,
-    /// Also list the instance as TAG.NAME; can be repeated
-    #[arg(long = "tag", value_name = "TAG", value_delimiter = ',')]
-    pub tags: Vec<Label>,
+    /// Tags, separated by commas; can be repeated. DNS also lists the instance as TAG.NAME
+    #[arg(long = "tag", value_name = "TAG", value_parser = tags)]
+    tags: Vec<String>,
+    /// One tag that may contain commas; can be repeated
+    #[arg(long = "literal-tag", value_name = "TAG", value_parser = tag)]
+    literal_tags: Vec<String>,
+    /// A fact for the readers of Consul's API; can be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = meta)]
+    pub meta: Vec<(String, String)>,
     /// Its share of the requests, in SRV records
     #[arg(long, default_value_t = DEFAULT_WEIGHT)]
     pub weight: u16,
@@ -95,6 +80,18 @@ pub struct ServiceFlags {
     /// CAs for checks with TLS [default: those of the system]
     #[arg(long, value_name = "FILE")]
     pub check_cacert: Option<PathBuf>,
+    /// Client certificate for checks with TLS
+    #[arg(long, value_name = "FILE", requires = "check_key")]
+    pub check_cert: Option<PathBuf>,
+    /// The key of --check-cert
+    #[arg(long, value_name = "FILE", requires = "check_cert")]
+    pub check_key: Option<PathBuf>,
+    /// The name that checks with TLS ask for and verify, in place of their host
+    #[arg(long, value_name = "NAME")]
+    pub check_server_name: Option<Domain>,
+    /// A header for HTTP and gRPC checks; can be repeated
+    #[arg(long = "check-header", value_name = "NAME: VALUE", value_parser = header)]
+    pub check_headers: Vec<(HeaderName, HeaderValue)>,
     /// Accept any certificate in checks with TLS
     #[arg(long, value_name = "BOOL", default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true")]
@@ -149,104 +146,41 @@ fn time(text: &str) -> Result<Duration, String> {
 }
 
 impl ServiceFlags {
-    /// Parses the file of `--file`.
-    ///
-    /// # Errors
-    /// The file has another form, an unknown key or an invalid value.
-    pub fn of_file(file: &[u8]) -> Result<Vec<Self>, String> {
-        if let Node::Map(keys) = yaml::parse_without_duplicates(file)?
-            && let [(key, Node::List(services))] = &keys[..]
-            && key == "services"
-            && !services.is_empty()
-        {
-            let parse = |(number, node)| {
-                Self::of_node(node).map_err(|error| format!("service {number}: {error}"))
-            };
-            return (1..).zip(services).map(parse).collect();
-        }
-        Err("it must have only the key `services`, with a list of at least one service".to_owned())
-    }
-
-    fn of_node(node: &Node) -> Result<Self, String> {
-        let Node::Map(keys) = node else {
-            return Err("it must consist of lines with KEY: VALUE".to_owned());
-        };
-        let (mut flags, mut name) = (Vec::new(), vec!["--".to_owned()]);
-        for (key, value) in keys {
-            let values = match value {
-                Node::List(items) => items,
-                Node::Null => return Err(format!("{key:?} has no value; give one, or remove it")),
-                single => std::slice::from_ref(single),
-            };
-            // YAML would turn the ID 1.10 into 1.1.
-            let text = |it: &Node| config_file::text(it).filter(|_| !matches!(it, Node::Float(_)));
-            let values: Option<Vec<String>> = values.iter().map(text).collect();
-            let values =
-                values.ok_or_else(|| format!("{key:?} must have text; put quotes around it"))?;
-            match KEYS.iter().find(|(known, _)| known == key) {
-                Some((_, flag)) => flags.extend(values.iter().map(|it| format!("--{flag}={it}"))),
-                None if key == "name" => name.extend(values),
-                None => {
-                    return Err(format!(
-                        "unknown key {key:?}; use name, {}",
-                        KEYS.map(|it| it.0).join(", ")
-                    ));
-                }
-            }
-        }
-        let parser = Self::augment_args(Command::new("service").no_binary_name(true));
-        let matches = parser.try_get_matches_from(flags.into_iter().chain(name));
-        matches
-            .and_then(|it| Self::from_arg_matches(&it))
-            .map_err(|error| {
-                // The other paragraphs are about the command line.
-                let text = error.to_string();
-                let first = text.trim_start_matches("error: ").split("\n\n").next();
-                first.unwrap_or_default().replace("\n ", "")
-            })
+    /// The tags of `--tag` and `--literal-tag`.
+    pub fn all_tags(&self) -> Vec<String> {
+        let split = self.tags.iter().flat_map(|it| it.split(','));
+        let all = split.chain(self.literal_tags.iter().map(String::as_str));
+        all.map(Into::into).collect()
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn tag(text: &str) -> Result<String, String> {
+    match text.is_empty() || text.trim() != text || text.contains(char::is_control) {
+        true => Err("a tag is one line of text, without a space at its ends".into()),
+        false => Ok(text.to_owned()),
+    }
+}
 
-    #[test]
-    fn a_file_has_the_flags_of_each_service() {
-        let file = "services:\n- {name: a, address: 'h:1', tags: [x, 2], checks: 'cmd:a,b'}\n- {name: b, address: 'h:2', ttl: 1m}";
-        let [a, b] = &ServiceFlags::of_file(file.as_bytes()).unwrap()[..] else {
-            panic!("two services")
-        };
-        assert_eq!(
-            (a.tags[1].as_str(), &a.checks[..]),
-            ("2", &["cmd:a,b".to_owned()][..])
+fn tags(text: &str) -> Result<String, String> {
+    if text.split_once('=').is_some_and(|it| it.1.contains(',')) {
+        return Err(
+            "the comma could end the tag or be part of it; give each tag by itself, or keep the comma with \
+             --literal-tag"
+                .into(),
         );
-        assert_eq!((b.name.as_str(), b.ttl.as_secs(), b.fall), ("b", 60, 3));
     }
+    text.split(',').try_for_each(|it| tag(it).map(drop))?;
+    Ok(text.to_owned())
+}
 
-    #[test]
-    fn mistakes_in_a_file_are_named() {
-        for (services, expected) in [
-            ("", "at least one service"),
-            ("a", "service 1: it must consist"),
-            ("{name: a, address: 'h:1', id: 1.10}", "quotes"),
-            ("{name: a, address: 'h:1', checks: }", "has no value"),
-            (
-                "{name: a, address: 'h:1', checks: tcp, checks: []}",
-                "duplicate",
-            ),
-            ("{name: a}", "--address"),
-            ("{name: a.b, address: 'h:1'}", "DNS name"),
-            (
-                "{name: a, address: 'h:1', check: tcp}",
-                "unknown key \"check\"",
-            ),
-            ("{name: a, address: 'h:1', checks: [cmd: x]}", "quotes"),
-            ("{name: a, address: 'h:1', interval: 5}", "such as 5s"),
-        ] {
-            let error =
-                ServiceFlags::of_file(format!("services: [{services}]").as_bytes()).unwrap_err();
-            assert!(error.contains(expected), "{error}");
-        }
-    }
+fn meta(text: &str) -> Result<(String, String), String> {
+    let pair = text.split_once('=').filter(|(name, _)| !name.is_empty());
+    let (name, value) = pair.ok_or("write NAME=VALUE, such as version=1.2")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
+fn header(text: &str) -> Result<(HeaderName, HeaderValue), String> {
+    let pair = text.split_once(':');
+    let pair = pair.and_then(|(name, value)| name.parse().ok().zip(value.trim().parse().ok()));
+    pair.ok_or_else(|| "write one line with NAME: VALUE, such as 'Host: web.example.org'".into())
 }

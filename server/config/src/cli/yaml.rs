@@ -67,15 +67,8 @@ pub(super) fn parse(file: &[u8]) -> Result<Node, String> {
     Ok(first.unwrap_or(Node::Null))
 }
 
-/// Like [`parse`], but a repeated key is an error. For etcd's file, its last value counts.
-pub(super) fn parse_without_duplicates(file: &[u8]) -> Result<Node, String> {
-    let node = parse(file)?;
-    let checked = yaml_serde::from_str::<yaml_serde::Value>(&decode(file).unwrap_or_default());
-    checked.map(|_| node).map_err(|error| error.to_string())
-}
-
 /// The byte order mark determines the encoding.
-fn decode(file: &[u8]) -> Option<String> {
+pub(super) fn decode(file: &[u8]) -> Option<String> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
         (units, []) => char::decode_utf16(units.iter().copied().map(unit))
             .map(Result::ok)

@@ -9,9 +9,8 @@ use axum::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use quorate_config::AccessConfig;
-use quorate_net::Origin;
 
-use super::text_error;
+use crate::pages::{refuse_host, text_error};
 
 const ALLOWED: [(HeaderName, &str); 2] = [
     (
@@ -31,15 +30,8 @@ pub(super) async fn control(
     request: Request,
     next: Next,
 ) -> Response {
-    // Prevents DNS rebinding. With TLS, the browser does this, because the certificate is not valid
-    // for the attacker's host name.
-    let is_tls = request
-        .extensions()
-        .get::<Origin>()
-        .is_some_and(|origin| origin.is_tls);
-    let host = host(&request);
-    if !is_tls && !config.allows_host(&host) {
-        return text_error(StatusCode::MISDIRECTED_REQUEST, &unknown_host(&host));
+    if let Some(refusal) = refuse_host(&config, &request) {
+        return refusal;
     }
     let origin = allowed_origin(&config, request.headers());
     // Browsers do not ask for permission before they open a WebSocket.
@@ -69,31 +61,4 @@ fn allowed_origin(config: &AccessConfig, headers: &HeaderMap) -> Option<HeaderVa
     let origin = headers.get(header::ORIGIN)?;
     let is_allowed = config.allows_origin(origin.to_str().ok()?);
     is_allowed.then(|| origin.clone())
-}
-
-/// Returns the name in the `Host` header, or in the URI for HTTP/2, without the port.
-fn host(request: &Request) -> String {
-    let header = request.headers().get(header::HOST);
-    let header = header.and_then(|host| host.to_str().ok());
-    let authority = request.uri().authority().map(http::uri::Authority::as_str);
-    let host = authority.or(header).unwrap_or_default();
-    match host.parse::<http::uri::Authority>() {
-        Ok(authority) => authority.host().trim_matches(['[', ']']).to_owned(),
-        Err(_) => host.to_owned(),
-    }
-}
-
-fn unknown_host(host: &str) -> String {
-    format!(
-        "
-etcd received your request, but the Host header was unrecognized.
-
-To fix this, choose one of the following options:
-- Enable TLS, then any HTTPS request will be allowed.
-- Add the hostname you want to use to the whitelist in settings.
-  - e.g. etcd --host-whitelist {host:?}
-
-This requirement has been added to help prevent \"DNS Rebinding\" attacks (CVE-2018-5702).
-"
-    )
 }

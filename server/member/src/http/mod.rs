@@ -19,7 +19,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{MethodRouter, any},
 };
-use http::{HeaderName, Method, StatusCode, Uri, header};
+use http::{Method, StatusCode, Uri, header};
 use quorate_config::Config;
 use quorate_gateway::Gateway;
 use quorate_net::CommonName;
@@ -29,9 +29,10 @@ pub(crate) use self::{
     peer_port::peer_pages,
     starting::{Activity, starting_pages},
 };
-use crate::metrics::Metrics;
-
-const TEXT: &str = "text/plain; charset=utf-8";
+use crate::{
+    metrics::Metrics,
+    pages::{TEXT, text_error, text_headers},
+};
 
 /// The pages of the client port, and the JSON gateway to its gRPC services.
 pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
@@ -120,17 +121,4 @@ fn only_get_is_allowed() -> Response {
 fn parameters(query: &str) -> impl Iterator<Item = (&str, &str)> {
     let pairs = query.split('&');
     pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-}
-
-/// Headers of a page as text, which browsers must not interpret as anything else.
-fn text_headers() -> [(HeaderName, &'static str); 2] {
-    [
-        (header::CONTENT_TYPE, TEXT),
-        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
-    ]
-}
-
-/// An error page in the form of Go's HTTP server.
-fn text_error(status: StatusCode, text: &str) -> Response {
-    (status, text_headers(), format!("{text}\n")).into_response()
 }

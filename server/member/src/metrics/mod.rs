@@ -5,8 +5,8 @@
 
 mod backups;
 mod calls;
+mod discovery;
 mod disk;
-mod dns;
 mod maintenance;
 mod peers;
 mod process;
@@ -23,7 +23,7 @@ use quorate_node::Node;
 use quorate_storage::{Checkpoints, Log, Storage};
 use quorate_tls::Tls;
 
-use crate::{dns::NameServer, request_times::RequestTimes};
+use crate::{discovery::Servers, request_times::RequestTimes};
 
 /// Everything that is measured.
 pub struct Metrics {
@@ -35,7 +35,7 @@ pub struct Metrics {
     checkpoints: Checkpoints,
     /// The TLS configuration of each port that has one.
     certificates: Vec<(&'static str, Arc<Tls>)>,
-    dns: Option<Arc<NameServer>>,
+    discovery: Servers,
 }
 
 impl Metrics {
@@ -46,7 +46,7 @@ impl Metrics {
         times: Arc<RequestTimes>,
         storage: &Storage,
         certificates: Vec<(&'static str, Arc<Tls>)>,
-        dns: Option<Arc<NameServer>>,
+        discovery: Servers,
     ) -> Arc<Self> {
         Arc::new(Self {
             node,
@@ -56,7 +56,7 @@ impl Metrics {
             log: storage.log.clone(),
             checkpoints: storage.checkpoints.clone(),
             certificates,
-            dns,
+            discovery,
         })
     }
 
@@ -73,9 +73,7 @@ impl Metrics {
         backups::add(&mut page, &self.node);
         disk::add(&mut page, &self.node, &self.log, &self.checkpoints);
         process::add(&mut page, &self.certificates);
-        if let Some(server) = &self.dns {
-            dns::add(&mut page, &server.figures());
-        }
+        discovery::add(&mut page, &self.discovery);
         if let Some(log) = &self.node.replica().audit_log {
             let help = "Number of lines that the audit log has lost.";
             page.counter("quorate_audit_dropped_total", help, log.dropped());

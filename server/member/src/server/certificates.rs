@@ -20,13 +20,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// finally when it has expired.
 const WARNING_DAYS: [i64; 4] = [30, 7, 1, 0];
 
-type Listeners = Vec<(Listener, Security)>;
+pub(super) type Listeners = Vec<(Listener, Security)>;
 
 /// The open listeners.
 pub(super) struct Bound {
     pub(super) clients: Listeners,
     pub(super) peers: Listeners,
     pub(super) metrics: Listeners,
+    pub(super) consul: Listeners,
 }
 
 impl Bound {
@@ -78,6 +79,7 @@ impl Certificates {
     /// Opens the listeners of all ports.
     pub(super) async fn bind(&self, config: &Config) -> Result<Bound, StartError> {
         let (clients, peers) = (self.clients.as_ref(), self.peers.as_ref());
+        let consul = config.consul.as_ref().map_or(&[][..], |it| &it.listen);
         Ok(Bound {
             clients: bind(
                 "--listen-client-urls",
@@ -88,6 +90,7 @@ impl Certificates {
             .await?,
             peers: bind("--listen-peer-urls", "peer", &config.peers.listen, peers).await?,
             metrics: bind("--listen-metrics-urls", "metrics", &config.metrics, clients).await?,
+            consul: bind("--listen-consul", "consul", consul, clients).await?,
         })
     }
 

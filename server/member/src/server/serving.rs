@@ -7,18 +7,19 @@ use quorate_config::Config;
 use quorate_core::Version;
 use quorate_founding::takeover::EtcdLog;
 use quorate_ids::ClusterId;
-use quorate_net::{
-    ConnectionLimit, GrpcServices, Listener, PortSignals, Security, ServeOptions, Services, dns,
-};
+use quorate_net::{ConnectionLimit, GrpcServices, PortSignals, ServeOptions, Services};
 use quorate_node::{Node, slow_requests::SlowRequests};
 use quorate_runtime::{
     Signal, clock,
     task::{self, JoinHandle, Workers},
 };
 
-use super::{StartError, certificates::Bound, options::Tuning, takeover::TakeoverStatus};
+use super::{
+    certificates::{Bound, Listeners},
+    options::Tuning,
+    takeover::TakeoverStatus,
+};
 use crate::{
-    dns::NameServer,
     http::{self, Activity},
     metrics::Metrics,
     peer_service,
@@ -54,7 +55,7 @@ pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {
 
 /// The listeners of a port until the member serves on them.
 pub(super) struct Gate {
-    listeners: Vec<(Listener, Security)>,
+    listeners: Listeners,
     workers: Workers,
     options: ServeOptions,
     /// Whether calls are served before the member is ready.
@@ -72,13 +73,6 @@ pub(super) struct Gates {
 
 impl Gates {
     pub(super) fn new(config: &Config, tuning: &Tuning, bound: Bound, workers: &Workers) -> Self {
-        let gate = |listeners, workers, options, is_open_at_once| Gate {
-            listeners,
-            workers,
-            options,
-            is_open_at_once,
-            port: None,
-        };
         // Members keep streams open permanently and can handle broken connections, so these ports do
         // not wait for open requests when they are stopped.
         let impatient = ServeOptions {
@@ -98,9 +92,12 @@ impl Gates {
         };
         let for_clients = client_serve_options(config, tuning);
         Self {
-            clients: gate(bound.clients, workers.clone(), for_clients, false),
-            peers: gate(bound.peers, Workers::current(), for_peers, true),
-            monitoring: gate(bound.metrics, workers.clone(), for_monitoring, true),
+            clients: Gate {
+                is_open_at_once: false,
+                ..Gate::new(bound.clients, workers.clone(), for_clients)
+            },
+            peers: Gate::new(bound.peers, Workers::current(), for_peers),
+            monitoring: Gate::new(bound.metrics, workers.clone(), for_monitoring),
         }
     }
 
@@ -122,6 +119,17 @@ impl Gates {
 }
 
 impl Gate {
+    /// A gate that serves calls at once.
+    pub(super) fn new(listeners: Listeners, workers: Workers, options: ServeOptions) -> Self {
+        Self {
+            listeners,
+            workers,
+            options,
+            is_open_at_once: true,
+            port: None,
+        }
+    }
+
     /// Serves `services` until the next call, or [`Self::serve`], replaces them. That closes no connection.
     pub(super) fn serve_meanwhile(&mut self, services: Services) {
         self.port = Some(self.serve(services));
@@ -247,32 +255,6 @@ impl PeerServices {
             http::peer_pages(stage),
         )
     }
-}
-
-/// Opens the ports of `--listen-dns`.
-pub(super) async fn bind_dns(config: &Config) -> Result<Vec<dns::Port>, StartError> {
-    let mut ports = Vec::new();
-    for &addr in config.dns.iter().flat_map(|it| &it.listen) {
-        let port = dns::Port::bind(addr).await;
-        ports.push(port.map_err(|error| StartError::listen("--listen-dns", &addr.into(), error))?);
-    }
-    Ok(ports)
-}
-
-pub(super) fn start_dns(
-    config: &Config,
-    tuning: &Tuning,
-    node: &Arc<Node>,
-    ports: Vec<dns::Port>,
-    stop: &Signal,
-) -> Result<Option<Arc<NameServer>>, StartError> {
-    let start = |config| NameServer::start(config, node, ports, &tuning.client_connections, stop);
-    config
-        .dns
-        .as_ref()
-        .map(start)
-        .transpose()
-        .map_err(StartError::System)
 }
 
 /// Warns if authentication suggests a protection that the open peer port does not have.

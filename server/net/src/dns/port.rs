@@ -1,6 +1,11 @@
 //! The sockets of a name server. The simulator has only TCP.
 
-use std::{io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
 
 use quorate_runtime::{clock, task};
 use tokio::sync::Semaphore;
@@ -14,13 +19,13 @@ const CONNECTIONS_MAX: usize = 256;
 /// Time in which a client must send its next query and receive the response.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Answers queries. `None` drops one.
+/// Answers queries. `asked` is the address to which one was sent. `None` drops it.
 pub trait Responder: Send + Sync + 'static {
     /// Answers a query that has arrived over UDP.
-    fn respond_to_datagram(&self, query: &[u8]) -> Option<Vec<u8>>;
+    fn respond_to_datagram(&self, query: &[u8], asked: IpAddr) -> Option<Vec<u8>>;
 
     /// Answers a query that has arrived over TCP.
-    fn respond_to_stream(&self, query: &[u8]) -> Option<Vec<u8>>;
+    fn respond_to_stream(&self, query: &[u8], asked: IpAddr) -> Option<Vec<u8>>;
 }
 
 /// An address that is bound for UDP and TCP.
@@ -28,7 +33,7 @@ pub struct Port {
     addr: SocketAddr,
     listener: Listener,
     #[cfg(not(madsim))]
-    socket: std::net::UdpSocket,
+    datagrams: super::datagrams::Datagrams,
 }
 
 impl Port {
@@ -43,7 +48,7 @@ impl Port {
             addr,
             listener,
             #[cfg(not(madsim))]
-            socket: super::datagrams::bind(addr)?,
+            datagrams: super::datagrams::Datagrams::bind(addr)?,
         })
     }
 
@@ -57,8 +62,7 @@ impl Port {
     pub async fn serve(self, responder: Arc<dyn Responder>, limit: ConnectionLimit) {
         let serving = accept(self.listener, &responder, limit);
         #[cfg(not(madsim))]
-        let serving =
-            futures_util::future::join(serving, super::datagrams::serve(self.socket, &*responder));
+        let serving = futures_util::future::join(serving, self.datagrams.serve(&*responder));
         serving.await;
     }
 }
@@ -85,13 +89,17 @@ async fn accept(listener: Listener, responder: &Arc<dyn Responder>, limit: Conne
 
 /// Answers the queries of a connection until it fails, is idle, or sends something else.
 async fn converse(accepted: Accepted, responder: &dyn Responder) -> Option<()> {
+    let asked = accepted.local()?.ip().to_canonical();
     let mut connection = accepted.into_stream().ok()?;
     loop {
         let exchange = async {
             let query = stream::read(&mut connection).await.ok()?;
-            stream::write(&mut connection, &responder.respond_to_stream(&query)?)
-                .await
-                .ok()
+            stream::write(
+                &mut connection,
+                &responder.respond_to_stream(&query, asked)?,
+            )
+            .await
+            .ok()
         };
         clock::timeout(IDLE_TIMEOUT, exchange).await.ok()??;
         // A client that sends many queries at once must not delay the others.

@@ -1,5 +1,6 @@
-//! Service discovery. `ci/discovery` adds tests with dig, HAProxy and gRPC's resolver.
+//! Service discovery. `ci/discovery` adds tests with the programs of others.
 
+mod consul;
 mod names;
 mod register;
 
@@ -21,12 +22,16 @@ use crate::harness::{Cluster, Member, Process, QUORATE, eventually};
 const LIMIT: Duration = Duration::from_secs(60);
 const LISTEN: &str = "--listen-dns=127.0.0.1:0";
 
-/// The DNS address that a member logged at its latest start.
 fn dns_addr(member: &Member) -> SocketAddr {
+    logged_addr(member, "serving DNS")
+}
+
+/// The address that a member logged with this message at its latest start.
+fn logged_addr(member: &Member, message: &str) -> SocketAddr {
     let log = member.log();
     let line = log
         .lines()
-        .rfind(|line| line.contains("serving DNS"))
+        .rfind(|line| line.contains(message))
         .expect("it is logged");
     let line: serde_json::Value = serde_json::from_str(line).expect("JSON");
     line["addr"]

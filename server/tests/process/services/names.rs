@@ -8,7 +8,7 @@ use quorate_core::{
 use quorate_net::dns::exchange_by_tcp;
 
 use super::*;
-use crate::harness::{FAST, run};
+use crate::harness::{FAST, is_in_namespace, run};
 
 const WEB: &str = "web.service.quorate";
 
@@ -104,14 +104,59 @@ fn no_instance_is_missing_while_members_are_killed() {
             (staleness(&cluster).await > 3.0).then_some(())
         })
         .await;
+        resolves(&cluster.members[0], "none.service.quorate", "ServFail").await;
         resolves(&cluster.members[0], WEB, all).await;
+    });
+}
+
+#[test]
+fn a_member_without_a_leader_answers_only_for_the_given_time() {
+    run(async |directory| {
+        let flags = [FAST, &[LISTEN, "--dns-max-stale=3s"]].concat();
+        let mut cluster = Cluster::start(&directory, 2, &flags).await;
+        resolves(&cluster.members[0], "service.quorate", "NoError").await;
+        cluster.members[1].kill();
+        resolves(&cluster.members[0], "service.quorate", "ServFail").await;
+        cluster.members[1].start();
+        resolves(&cluster.members[0], WEB, "NXDomain").await;
+    });
+}
+
+/// A connected socket gets only what comes from the address that it has asked.
+#[test]
+fn on_all_addresses_the_one_that_was_asked_answers() {
+    if !is_in_namespace() {
+        return;
+    }
+    run(async |directory| {
+        let flags = ["--listen-dns=0.0.0.0:8600,[::]:8601"];
+        let _cluster = Cluster::start(&directory, 1, &flags).await;
+        for asked in ["10.9.0.2:8600", "10.9.0.3:8601"] {
+            let (asked, query) = (
+                asked.parse::<SocketAddr>().expect("an address"),
+                query("ns.dns.quorate"),
+            );
+            let socket = UdpSocket::bind("10.9.0.1:0").await.expect("a port");
+            socket.connect(asked).await.expect("connected");
+            eventually("it answers", LIMIT, async || {
+                let mut response = [0; 512];
+                socket.send(&query).await.expect("sent");
+                let received = timeout(Duration::from_millis(500), socket.recv(&mut response));
+                let size = received.await.ok()?.ok()?;
+                (summary(&response[..size]) == asked.ip().to_string()).then_some(())
+            })
+            .await;
+            let response = exchange_by_tcp(asked, &query).await.expect("a response");
+            assert_eq!(summary(&response), asked.ip().to_string());
+        }
     });
 }
 
 #[test]
 fn with_authentication_only_the_keys_of_the_user_are_served() {
     run(async |directory| {
-        let mut cluster = Cluster::start(&directory, 1, &[LISTEN, "--bcrypt-cost=4"]).await;
+        let flags = [LISTEN, "--listen-consul=127.0.0.1:0", "--bcrypt-cost=4"];
+        let mut cluster = Cluster::start(&directory, 1, &flags).await;
         let client = cluster
             .client(0)
             .with(|it| it.credentials = quorate_client::Credentials::password("root", "pw"));
@@ -140,7 +185,10 @@ fn with_authentication_only_the_keys_of_the_user_are_served() {
         let member = &mut cluster.members[0];
         resolves(member, WEB, "Refused").await;
         member.wait_for_log("set --dns-user").await;
-        member.add_flags(&["--dns-user=dns"]);
+        let listed = "GET /v1/catalog/services";
+        let denied = consul::answers(member, listed, 403).await;
+        assert!(denied.body.contains("set --consul-user"));
+        member.add_flags(&["--dns-user=dns", "--consul-user=dns"]);
         member.kill();
         member.start();
         resolves(member, WEB, "Refused").await;
@@ -159,6 +207,10 @@ fn with_authentication_only_the_keys_of_the_user_are_served() {
         .await;
         resolves(member, WEB, "10.0.0.1").await;
         resolves(member, "db.service.quorate", "NXDomain").await;
+        assert_eq!(
+            consul::answers(member, listed, 200).await.body,
+            r#"{"web":[]}"#
+        );
         change(AuthRequest::RoleDelete { name: "dns".into() }).await;
         resolves(member, WEB, "NXDomain").await;
 

@@ -5,7 +5,7 @@ use std::fs;
 use quorate_proto::etcdserverpb::LeaseLeasesRequest;
 
 use super::*;
-use crate::harness::{FAST, Port, Signal, programs, run};
+use crate::harness::{FAST, Port, Signal, programs, run, skip};
 
 fn services(cluster: &Cluster) -> String {
     let output = tool(cluster, "services").output().expect("it runs");
@@ -207,6 +207,124 @@ fn without_space_a_passing_instance_outlasts_an_outage_and_a_failing_one_is_remo
         fs::write(directory.join("ill"), "").expect("written");
         resolves(member, "web.service.quorate", "NXDomain").await;
         logs(&directory, "space exceeded").await;
+    });
+}
+
+#[test]
+fn an_instance_is_deregistered_although_the_member_in_use_hangs() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 3, FAST).await;
+        let flags = ["web", "--address=a:1", "--ttl=10m"];
+        let agent = register(&cluster, &directory, &flags);
+        logs(&directory, "is registered").await;
+        cluster.members[0].signal(Signal::STOP);
+        agent.signal(Signal::TERM);
+        assert!(agent.end(LIMIT).await.success());
+        logs(&directory, "is deregistered").await;
+        let left = cluster.client(1).get_prefix("/services/").await;
+        assert_eq!(left.expect("get"), []);
+    });
+}
+
+#[test]
+fn under_nohup_a_hangup_is_ignored_and_checks_get_no_password() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST).await;
+        let script = "kill -HUP $PPID $$; echo survives; exec sleep 100";
+        let check = r#"--check=cmd:echo "<$ETCDCTL_USER$ETCDCTL_PASSWORD>"; false"#;
+        let mut command = Command::new("nohup");
+        command
+            .args([QUORATE, "register", "web", "--address=a:1", check])
+            .args(["--endpoints", &cluster.members[0].client_url()])
+            .args(["--", "sh", "-c", script])
+            .envs([("ETCDCTL_USER", "user"), ("ETCDCTL_PASSWORD", "secret")]);
+        let agent = Process::spawn(&mut command, &directory.join("register.log"));
+        logs(&directory, "survives").await;
+        lists(&cluster, "exit status: 1: <>").await;
+        agent.signal(Signal::TERM);
+        assert_eq!(agent.end(LIMIT).await.code(), Some(128 + 15));
+    });
+}
+
+#[test]
+fn as_the_first_process_it_leaves_no_zombies() {
+    let unshare = || {
+        let mut command = Command::new("unshare");
+        command.args(["--map-root-user", "--pid", "--kill-child", "--mount-proc"]);
+        command
+    };
+    if !unshare().arg("true").status().is_ok_and(|it| it.success()) {
+        return skip("zombies", "no namespace for processes can be created");
+    }
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST).await;
+        // Each check leaves an orphan. The program succeeds when the first ten are gone.
+        let check = "--check=cmd:sleep 100 & echo $! >> orphans; wait";
+        let script = r#"for _ in $(seq 300); do sleep 0.1
+            [ $(wc -l < orphans) -gt 10 ] && ! head -n 10 orphans | xargs -I % ls -d /proc/% | grep -q . && exit 0
+            done; exit 1"#;
+        let mut command = unshare();
+        command
+            .current_dir(&directory)
+            .args([QUORATE, "register", "web", "--address=a:1", check])
+            .args(["--interval=50ms", "--timeout=200ms"])
+            .args(["--endpoints", &cluster.members[0].client_url()])
+            .args(["--", "sh", "-c", script]);
+        let agent = Process::spawn(&mut command, &directory.join("register.log"));
+        assert!(agent.end(2 * LIMIT).await.success());
+    });
+}
+
+#[test]
+fn checks_have_a_certificate_a_server_name_and_headers() {
+    run(async |directory| {
+        let (mut cluster, port) = (Cluster::stopped(&directory, 1, FAST), Port::free());
+        let certs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/clients/certs");
+        let file = |flag: &str, name| format!("--{flag}={}", certs.join(name).display());
+        // The certificate is not valid for this address.
+        let (member, address) = (
+            &mut cluster.members[0],
+            format!("127.0.0.2:{}", port.number()),
+        );
+        let plain = member.client_url();
+        member.add_flags(&[
+            &format!("--listen-client-urls={plain},https://{address}"),
+            &file("cert-file", "server.crt"),
+            &file("key-file", "server.key"),
+            &file("trusted-ca-file", "ca.crt"),
+            "--host-whitelist=known",
+        ]);
+        member.start();
+        member.serves().await;
+        let checks = [
+            format!("--check=https://{address}/version"),
+            format!("--check=grpcs://{address}"),
+            format!("--check={plain}/version"),
+        ];
+        let (cert, key) = (
+            file("check-cert", "client.crt"),
+            file("check-key", "client.key"),
+        );
+        let (name, host) = (
+            "--check-server-name=localhost",
+            "--check-header=Host: known",
+        );
+        let ca = file("check-cacert", "ca.crt");
+        let cases = [
+            (&[&*cert, &key, name, host][..], "passing"),
+            (
+                &[&cert, &key, host],
+                "failing: GET /version: invalid peer certificate",
+            ),
+            (&[name, host], "failing: GET /version: "),
+            (&[&cert, &key, name], "failing: GET /version: 421"),
+        ];
+        for (id, (flags, expected)) in cases.into_iter().enumerate() {
+            let (flag, checks) = (format!("--id={id}"), checks.each_ref().map(String::as_str));
+            let all = [&["web", "--address=a:1", &flag, &ca], &checks[..], flags].concat();
+            let _agent = register(&cluster, &directory, &all);
+            lists(&cluster, &format!("web {id} a:1 1 {expected}")).await;
+        }
     });
 }
 

@@ -1,63 +1,13 @@
 //! A host with several addresses. Each test runs again in a network namespace of its own.
 
-use std::{env, path::Path, process::Command, thread, time::Duration};
+use std::{path::Path, process::Command, time::Duration};
 
 use super::certs::Certs;
-use crate::harness::{Client, Cluster, FAST, Port, Process, eventually, programs, run, skip};
-
-/// Environment variable that is set in the namespace.
-const INSIDE: &str = "QUORATE_TEST_NAMESPACE";
-
-/// Gives the host these addresses. The default route has the first one.
-const SETUP: &str = r#"PATH=$PATH:/usr/sbin:/sbin && ip link set lo up &&
-    for n in 1 2 3; do ip address add 10.9.0.$n/32 dev lo; done &&
-    ip route add default dev lo src 10.9.0.1 && exec "$@""#;
+use crate::harness::{
+    Client, Cluster, FAST, Port, Process, eventually, is_in_namespace, programs, run, skip,
+};
 
 const LIMIT: Duration = Duration::from_secs(30);
-
-/// Returns whether this is the namespace. If not, runs the calling test there.
-fn is_in_namespace() -> bool {
-    if env::var_os(INSIDE).is_some() {
-        return true;
-    }
-    let inside = |program: &Path| {
-        let mut command = Command::new("unshare");
-        command.args([
-            "--user",
-            "--map-root-user",
-            "--net",
-            "sh",
-            "-c",
-            SETUP,
-            "sh",
-        ]);
-        command.arg(program).env(INSIDE, "1");
-        command
-    };
-    if !inside("true".as_ref())
-        .output()
-        .is_ok_and(|it| it.status.success())
-    {
-        skip(
-            "test with several addresses",
-            "needs network namespaces and `ip`",
-        );
-        return false;
-    }
-    // Nothing can be downloaded in the namespace.
-    programs().for_each(drop);
-    let mut test = inside(&env::current_exe().expect("a path"));
-    let output = test
-        .args([
-            "--exact",
-            thread::current().name().expect("that of the test"),
-        ])
-        .output();
-    let output = output.expect("started");
-    let said = String::from_utf8_lossy(&output.stdout);
-    assert!(said.contains("ok. 1 passed"), "{said}");
-    false
-}
 
 #[test]
 fn a_member_that_listens_everywhere_announces_the_default_route() {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use quorate_api::browse::{self, with_prefix};
+use quorate_api::browse;
 use quorate_core::{Error, kv::KeyRange, outline::Outline, request::PageRequest};
 use quorate_doctor::units::bytes;
 use quorate_proto::insight::Size;
@@ -87,7 +87,7 @@ pub(super) fn sizes(prefix: &[u8], limit: usize, content: &Content) {
 
 pub(super) fn list(prefix: &[u8], revision: i64, content: &Content) -> Result {
     content
-        .outlines(&with_prefix(prefix), revision)?
+        .outlines(&KeyRange::with_prefix(prefix), revision)?
         .for_each(|it| say(escape(it.key)));
     Ok(())
 }
@@ -163,7 +163,7 @@ pub(super) fn diff(
     shows_values: bool,
     content: &Content,
 ) -> Result {
-    let range = with_prefix(prefix);
+    let range = KeyRange::with_prefix(prefix);
     let mut old = content.outlines(&range, revisions[0])?.peekable();
     let mut new = content.outlines(&range, revisions[1])?.peekable();
     let mut counts = [("added", 0_u64), ("changed", 0), ("deleted", 0)];

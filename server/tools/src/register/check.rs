@@ -1,8 +1,15 @@
 //! The kinds of health checks. Each attempt uses a new connection, as a new client would.
 
-use std::{io, iter, pin::pin, process::Stdio, sync::Arc, time::Duration};
+use std::{
+    io, iter,
+    pin::pin,
+    process::{Command, Stdio},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::future::{join, select};
+use http::HeaderMap;
 use quorate_config::cli::ServiceFlags;
 use quorate_dns::{Address, Health};
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
@@ -15,11 +22,11 @@ use reqwest::redirect::Policy;
 use rustix::process::Signal;
 use tokio::{
     io::AsyncReadExt as _,
-    net::{TcpStream, unix::pipe},
-    process::Command,
+    net::{TcpStream, lookup_host, unix::pipe},
 };
+use tonic::metadata::MetadataMap;
 
-use super::program::Leftovers;
+use super::children::Child;
 use crate::Result;
 
 /// How much of the output of a check is kept.
@@ -28,60 +35,101 @@ const OUTPUT_BYTES_MAX: usize = 1024;
 /// How long output is read after a command has exited. A process that it has detached may keep the pipe open.
 const OUTPUT_GRACE: Duration = Duration::from_millis(20);
 
+/// Commands do not get these variables, because their output is stored in the cluster.
+const SECRETS: [&str; 2] = ["ETCDCTL_USER", "ETCDCTL_PASSWORD"];
+
 pub(super) enum Check {
-    Http(reqwest::Client, reqwest::Url),
+    Http(reqwest::Url, Caller),
     Tcp(Address),
     /// With the name of the gRPC service, which is empty for the whole server.
-    Grpc(Endpoint, String),
+    Grpc(Endpoint, String, Caller),
     Command(String),
+}
+
+/// How HTTP and gRPC checks call.
+pub(super) struct Caller {
+    tls: Arc<Tls>,
+    /// With TLS, this replaces the host in everything but the connection.
+    server_name: Option<String>,
+    headers: HeaderMap,
+}
+
+impl Caller {
+    fn new(flags: &ServiceFlags) -> Result<Self> {
+        let tls = Tls::load(TlsOptions {
+            trusted_ca_file: flags.check_cacert.clone(),
+            client_cert_file: flags.check_cert.clone(),
+            client_key_file: flags.check_key.clone(),
+            accepts_any_server: flags.check_skip_verify,
+            ..TlsOptions::default()
+        })?;
+        Ok(Self {
+            tls: Arc::new(tls),
+            server_name: flags.check_server_name.as_ref().map(ToString::to_string),
+            headers: flags.check_headers.iter().cloned().collect(),
+        })
+    }
+
+    /// Certificates are often renewed while an instance runs. Files that cannot be used leave the previous ones in use.
+    fn renewed(&self) -> &Self {
+        let _ = self.tls.reload();
+        self
+    }
+
+    async fn get(&self, url: &reqwest::Url) -> Result<reqwest::Response> {
+        // The same validation of certificates as for members, which accepts what private CAs often issue.
+        let mut tls = (*self.tls.client()).clone();
+        tls.alpn_protocols = vec![b"http/1.1".into()];
+        let mut client = reqwest::Client::builder()
+            .no_proxy()
+            .redirect(Policy::none())
+            .user_agent("quorate-register")
+            .tls_backend_preconfigured(tls);
+        let mut url = url.clone();
+        if let (Some(name), "https", Some(host)) = (&self.server_name, url.scheme(), url.host_str())
+        {
+            // The port is that of the URL.
+            let addrs: Vec<_> = lookup_host(format!("{host}:0")).await?.collect();
+            client = client.resolve_to_addrs(name, &addrs);
+            url.set_host(Some(name))?;
+        }
+        let request = client.build()?.get(url).headers(self.headers.clone());
+        Ok(request.send().await.map_err(reqwest::Error::without_url)?)
+    }
 }
 
 impl Check {
     pub(super) fn new(text: &str, flags: &ServiceFlags) -> Result<Self> {
         let address = &flags.address;
-        let tls = || {
-            Tls::load(TlsOptions {
-                trusted_ca_file: flags.check_cacert.clone(),
-                accepts_any_server: flags.check_skip_verify,
-                ..TlsOptions::default()
-            })
-        };
+        let http = |url: &str| Ok(Self::Http(url.parse()?, Caller::new(flags)?));
         let (kind, rest) = text.split_once(':').unwrap_or((text, ""));
-        let check = match (kind, rest.strip_prefix("//")) {
-            _ if text.starts_with('/') => Self::http(&format!("http://{address}{text}"), &tls()?),
+        let check: Result<Self> = match (kind, rest.strip_prefix("//")) {
+            _ if text.starts_with('/') => http(&format!("http://{address}{text}")),
             _ if text == "tcp" || text == "grpc" => {
                 return Self::new(&format!("{text}://{address}"), flags);
             }
-            ("http" | "https", Some(_)) => Self::http(text, &tls()?),
+            ("http" | "https", Some(_)) => http(text),
             ("tcp", Some(address)) => address.parse().map(Self::Tcp).map_err(Into::into),
-            ("grpc", Some(target)) => Self::grpc("http", target, tls()?),
-            ("grpcs", Some(target)) => Self::grpc("https", target, tls()?),
+            ("grpc", Some(target)) => Self::grpc("http", target, flags),
+            ("grpcs", Some(target)) => Self::grpc("https", target, flags),
             ("cmd", _) if !rest.trim().is_empty() => Ok(Self::Command(rest.to_owned())),
             _ => Err("write /PATH, http://URL, tcp, grpc or cmd:COMMAND; see --help".into()),
         };
         check.map_err(|error| format!("the check {text:?}: {}", root_cause(&*error)).into())
     }
 
-    fn http(url: &str, tls: &Tls) -> Result<Self> {
-        // The same validation of certificates as for members, which accepts what private CAs often issue.
-        let mut tls = (*tls.client()).clone();
-        tls.alpn_protocols = vec![b"http/1.1".into()];
-        let client = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(Policy::none())
-            .pool_max_idle_per_host(0)
-            .user_agent("quorate-register")
-            .tls_backend_preconfigured(tls);
-        Ok(Self::Http(client.build()?, url.parse()?))
-    }
-
-    fn grpc(scheme: &str, target: &str, tls: Tls) -> Result<Self> {
+    fn grpc(scheme: &str, target: &str, flags: &ServiceFlags) -> Result<Self> {
         let (address, service) = target.split_once('/').unwrap_or((target, ""));
-        let url = Url::parse(&format!("{scheme}://{}", address.parse::<Address>()?))?;
-        Ok(Self::Grpc(
-            Endpoint::of(&url, Some(&Arc::new(tls)))?,
-            service.to_owned(),
-        ))
+        let (address, caller) = (address.parse::<Address>()?, Caller::new(flags)?);
+        let endpoint = |authority: String| -> Result<_> {
+            let url = Url::parse(&format!("{scheme}://{authority}"))?;
+            Ok(Endpoint::of(&url, Some(&caller.tls))?)
+        };
+        let mut dialed = endpoint(address.to_string())?;
+        if let (Some(name), "https") = (&caller.server_name, scheme) {
+            dialed = endpoint(format!("{name}:{}", address.port()))?.via(dialed);
+        }
+        Ok(Self::Grpc(dialed, service.to_owned(), caller))
     }
 
     pub(super) async fn run(&self, timeout: Duration) -> Health {
@@ -98,22 +146,24 @@ impl Check {
     /// This is stored in the cluster, so it omits the parts that may have secrets.
     fn title(&self) -> String {
         match self {
-            Self::Http(_, url) => format!("GET {}", url.path()),
+            Self::Http(url, _) => format!("GET {}", url.path()),
             Self::Tcp(address) => format!("TCP {address}"),
-            Self::Grpc(endpoint, _) => format!("gRPC {endpoint}"),
+            Self::Grpc(endpoint, ..) => format!("gRPC {endpoint}"),
             Self::Command(_) => "command".to_owned(),
         }
     }
 
     async fn attempt(&self) -> Result {
         match self {
-            Self::Http(client, url) => get(client, url).await,
+            Self::Http(url, caller) => judge(caller.renewed().get(url).await?).await,
             Self::Tcp(address) => Ok(TcpStream::connect(address.to_string()).await.map(drop)?),
-            Self::Grpc(endpoint, service) => {
+            Self::Grpc(endpoint, service, caller) => {
                 let channel = Channel::new(endpoint.clone(), ChannelOptions::for_clients());
-                let request = HealthCheckRequest {
+                let mut request = tonic::Request::new(HealthCheckRequest {
                     service: service.clone(),
-                };
+                });
+                let headers = caller.renewed().headers.clone();
+                *request.metadata_mut() = MetadataMap::from_headers(headers);
                 let response = HealthClient::new(channel).check(request).await;
                 let response = response.map_err(|it| {
                     with_output(format!("{:?}", it.code()), it.message().as_bytes())
@@ -128,12 +178,7 @@ impl Check {
     }
 }
 
-async fn get(client: &reqwest::Client, url: &reqwest::Url) -> Result {
-    let mut response = client
-        .get(url.clone())
-        .send()
-        .await
-        .map_err(reqwest::Error::without_url)?;
+async fn judge(mut response: reqwest::Response) -> Result {
     let (status, mut body) = (response.status(), Vec::new());
     if status.is_success() || status.is_redirection() {
         return Ok(());
@@ -148,17 +193,17 @@ async fn get(client: &reqwest::Client, url: &reqwest::Url) -> Result {
 
 async fn execute(script: &str) -> Result {
     let (reader, writer) = io::pipe()?;
-    let mut child = Command::new("/bin/sh")
+    let mut command = Command::new("/bin/sh");
+    command
         .args(["-c", script])
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)
-        .stderr(writer)
-        .process_group(0)
-        .spawn()?;
-    let (leftovers, ended) = (
-        Leftovers::of(&child, Signal::KILL),
-        quorate_runtime::Signal::new(),
-    );
+        .stderr(writer);
+    for name in SECRETS {
+        command.env_remove(name);
+    }
+    let mut child = Child::start(command, Signal::KILL)?;
+    let ended = quorate_runtime::Signal::new();
     let (mut reader, mut output) = (pipe::Receiver::from_owned_fd(reader.into())?, Vec::new());
     let reading = async {
         (&mut reader)
@@ -168,8 +213,8 @@ async fn execute(script: &str) -> Result {
         tokio::io::copy(&mut reader, &mut tokio::io::sink()).await
     };
     let waiting = async {
-        let status = child.wait().await;
-        drop(leftovers);
+        let status = child.ended().await;
+        drop(child);
         ended.raise();
         status
     };
@@ -181,7 +226,7 @@ async fn execute(script: &str) -> Result {
         select(pin!(reading), pin!(too_late)).await;
     })
     .await;
-    match status? {
+    match status {
         status if status.success() => Ok(()),
         status => Err(with_output(status.to_string(), &output).into()),
     }

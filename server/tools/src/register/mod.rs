@@ -1,11 +1,12 @@
 //! `quorate register`: keeps instances registered while their checks pass.
 
 mod check;
+mod children;
 mod health;
 mod program;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     fs::File,
     io::{self, Read as _, Write as _},
@@ -15,7 +16,7 @@ use std::{
 use futures_util::future::{join_all, select_all};
 use quorate_client::Client;
 use quorate_config::cli::{FILE_BYTES_MAX, RegisterCommand, ServiceFlags};
-use quorate_dns::{Health, Instance, Label, Prefix};
+use quorate_dns::{Health, Instance, Prefix};
 use quorate_member::registration::{HealthCell, Progress, Registration};
 use quorate_runtime::clock;
 use rustix::process::Signal;
@@ -23,8 +24,8 @@ use rustix::process::Signal;
 use self::{health::Monitor, program::Program};
 use super::{Result, at, connection::Connection, text::escape};
 
-/// Maximum number of tags. With the output of a check, they must fit into a registration.
-const TAGS_MAX: usize = 64;
+/// Maximum size of a registration without the output of a check, which needs room, too.
+const INSTANCE_BYTES_MAX: usize = 8 << 10;
 
 struct Service {
     /// `NAME/ID`, for messages.
@@ -38,6 +39,7 @@ struct Service {
 pub async fn run(command: RegisterCommand) -> Result<ExitCode> {
     let connection = Connection::new(&command.connection).await?;
     let mut services = services(&command, &connection.client)?;
+    children::keep_reaping()?;
     let mut program = Program::start(&command.command)?;
     let running = select_all(services.iter_mut().map(|it| Box::pin(it.run())));
     let (signal, result) = tokio::select! {
@@ -53,7 +55,7 @@ pub async fn run(command: RegisterCommand) -> Result<ExitCode> {
     if let Some(drain) = command.drain.filter(|_| !is_urgent) {
         let _ = clock::timeout(drain, program.until_end()).await;
     }
-    let code = program.stop(signal).await?;
+    let code = program.stop(signal).await;
     result.map(|()| code)
 }
 
@@ -88,15 +90,8 @@ impl Service {
             .clone()
             .unwrap_or_else(|| flags.address.to_string());
         let title = format!("{}/{}", flags.name, escape(id.as_bytes()));
-        if flags.tags.len() > TAGS_MAX {
-            return Err(format!("{title} has more than {TAGS_MAX} tags; remove some").into());
-        }
         let monitor = Monitor::new(&flags).map_err(|error| format!("{title}: {error}"))?;
-        let instance = Instance {
-            address: flags.address,
-            tags: flags.tags.iter().map(Label::to_string).collect(),
-            weight: flags.weight,
-        };
+        let instance = instance(&flags).map_err(|error| format!("{title}: {error}"))?;
         let folders = prefix.folders(&flags.name);
         let registration = Registration::new(client, folders.clone(), &id, instance, flags.ttl);
         Ok(Self {
@@ -144,6 +139,28 @@ impl Service {
                 &format!("stays until its lease expires: {}", status.message()),
             ),
         }
+    }
+}
+
+fn instance(flags: &ServiceFlags) -> Result<Instance> {
+    let mut meta = BTreeMap::new();
+    for (name, value) in &flags.meta {
+        if meta.insert(name.clone(), value.clone()).is_some() {
+            return Err(format!("the metadata {name:?} is given twice; remove one").into());
+        }
+    }
+    let instance = Instance {
+        address: flags.address.clone(),
+        tags: flags.all_tags(),
+        meta,
+        weight: flags.weight,
+    };
+    match instance.encode(&Health::Passing).len() {
+        ..=INSTANCE_BYTES_MAX => Ok(instance),
+        bytes => Err(format!(
+            "with its tags and metadata, it needs {bytes} bytes, of at most {INSTANCE_BYTES_MAX}; remove some"
+        )
+        .into()),
     }
 }
 

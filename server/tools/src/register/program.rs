@@ -2,19 +2,18 @@
 
 use std::{
     ffi::OsString,
+    fs,
     future::poll_fn,
     io::{self, IsTerminal as _},
     os::unix::process::ExitStatusExt as _,
-    process::{ExitCode, Stdio},
+    process::{Command, ExitCode, Stdio},
     task::Poll,
 };
 
-use rustix::process::{Pid, Signal, kill_process, kill_process_group};
-use tokio::{
-    process::{Child, Command},
-    signal::unix::{self, SignalKind},
-};
+use rustix::process::Signal;
+use tokio::signal::unix::{self, SignalKind};
 
+use super::children::Child;
 use crate::Result;
 
 /// These signals end the registration before the program gets them.
@@ -30,8 +29,6 @@ pub(super) struct Program {
     /// `None` if there is no program.
     child: Option<Child>,
     signals: Signals,
-    /// A wrapper script may exit before the server that it has started.
-    _rest: Option<Leftovers>,
 }
 
 struct Signals(Vec<(Signal, unix::Signal)>);
@@ -42,7 +39,7 @@ impl Program {
         let signals = Signals(
             STOPPING
                 .into_iter()
-                .chain(PASSED_ON)
+                .chain(PASSED_ON.into_iter().filter(|it| !is_ignored(*it)))
                 .map(listen)
                 .collect::<Result<_>>()?,
         );
@@ -54,22 +51,14 @@ impl Program {
             } else {
                 Stdio::inherit()
             };
-            let child = Command::new(program)
-                .args(arguments)
-                .stdin(input)
-                .process_group(0)
-                .spawn();
+            let mut command = Command::new(program);
+            command.args(arguments).stdin(input);
+            // A wrapper script may exit before the server that it has started.
+            let child = Child::start(command, Signal::TERM);
             child.map_err(|error| format!("cannot run {program:?}: {error}"))
         };
         let child = command.split_first().map(spawn).transpose()?;
-        let _rest = child
-            .as_ref()
-            .and_then(|it| Leftovers::of(it, Signal::TERM));
-        Ok(Self {
-            child,
-            signals,
-            _rest,
-        })
+        Ok(Self { child, signals })
     }
 
     /// Waits for a signal that is to stop the program. Returns `None` if the program exits first.
@@ -80,10 +69,10 @@ impl Program {
         loop {
             tokio::select! {
                 biased;
-                _ = child.wait() => return None,
+                _ = child.ended() => return None,
                 signal = self.signals.next() => match STOPPING.contains(&signal) {
                     true => return Some(signal),
-                    false => send(child, signal),
+                    false => child.send(signal),
                 },
             }
         }
@@ -98,21 +87,20 @@ impl Program {
     }
 
     /// Sends this signal, and all further ones, until the program exits. Returns its exit code.
-    pub(super) async fn stop(mut self, mut signal: Option<Signal>) -> Result<ExitCode> {
+    pub(super) async fn stop(mut self, mut signal: Option<Signal>) -> ExitCode {
         while let (Some(next), Some(child)) = (signal, &self.child) {
-            send(child, next);
+            child.send(next);
             signal = self.until_end().await;
         }
         let Some(mut child) = self.child else {
-            return Ok(ExitCode::SUCCESS);
+            return ExitCode::SUCCESS;
         };
-        let status = child.wait().await?;
+        let status = child.ended().await;
         let code = status
             .code()
             .or(status.signal().map(|it| EXIT_SIGNALLED + it));
-        Ok(code
-            .and_then(|it| u8::try_from(it).ok())
-            .map_or(ExitCode::FAILURE, ExitCode::from))
+        code.and_then(|it| u8::try_from(it).ok())
+            .map_or(ExitCode::FAILURE, ExitCode::from)
     }
 }
 
@@ -138,35 +126,11 @@ impl Signals {
     }
 }
 
-/// When this is dropped, the processes that are left in the group of a child get a signal.
-pub(super) struct Leftovers(Pid, Signal);
-
-impl Leftovers {
-    pub(super) fn of(child: &Child, signal: Signal) -> Option<Self> {
-        Some(Self(pid(child)?, signal))
-    }
-}
-
-impl Drop for Leftovers {
-    fn drop(&mut self) {
-        let _ = kill_process_group(self.0, self.1);
-    }
-}
-
-/// Returns `None` if the process has exited.
-fn pid(child: &Child) -> Option<Pid> {
-    Pid::from_raw(child.id()?.try_into().ok()?)
-}
-
-fn send(child: &Child, signal: Signal) {
-    // A terminal sends Ctrl-C to the whole group, and shells rely on that.
-    let kill = if signal == Signal::INT {
-        kill_process_group
-    } else {
-        kill_process
-    };
-    if let Some(pid) = pid(child) {
-        // It may just have exited.
-        let _ = kill(pid, signal);
-    }
+/// Whether this process was started with a signal turned off, as by `nohup`. The program inherits that only if there is
+/// no handler. Only Linux tells it without `unsafe`.
+fn is_ignored(signal: Signal) -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|it| it.strip_prefix("SigIgn:"));
+    let mask = mask.and_then(|it| u64::from_str_radix(it.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & (1 << (signal.as_raw() - 1)) != 0)
 }

@@ -21,4 +21,6 @@ text_form!(NodeEvent {
     Observes { queue, token, value } = "observes {} token={} {}",
     Caches { prefix, revision, kvs } = "caches {} @{} {}",
     Resolves { member, service, took_ns, addresses } = "resolves at n{} {} took_ns={} {}",
+    Lists { member, service, is_stale, known, index, took_ns, addresses } =
+        "lists at n{} {} stale={} known={} index={} took_ns={} {}",
 });

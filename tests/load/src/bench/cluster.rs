@@ -37,6 +37,8 @@ pub(super) struct Program {
     pub(super) files_max: Option<u64>,
     /// Whether it answers DNS queries.
     pub(super) has_dns: bool,
+    /// Whether it serves Consul's API.
+    pub(super) has_consul: bool,
     /// Directory of the control group in which it runs.
     pub(super) cgroup: Option<PathBuf>,
 }
@@ -75,6 +77,7 @@ pub(super) struct Cluster {
 struct Member {
     place: Place,
     dns_port: Port,
+    consul_port: Port,
     server: Option<Process>,
 }
 
@@ -109,6 +112,11 @@ impl Cluster {
 
     pub(super) fn dns_addrs(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|it| it.dns_port.addr()).collect()
+    }
+
+    /// Returns the address of Consul's API at the first member.
+    pub(super) fn consul_addr(&self) -> SocketAddr {
+        self.members[0].consul_port.addr()
     }
 
     /// Returns the data directory of the first member.
@@ -252,6 +260,9 @@ impl Cluster {
             if self.program.has_dns {
                 command.arg(format!("--listen-dns={}", member.dns_port.addr()));
             }
+            if self.program.has_consul {
+                command.arg(format!("--listen-consul={}", member.consul_port.addr()));
+            }
             let started = Process::start_with_log(&mut command, &member.place.log_path());
             let what = format!("start {}", self.program.path.display());
             member.server = Some(started.map_err(LoadError::system(what))?);
@@ -284,6 +295,7 @@ impl Member {
         Ok(Self {
             place,
             dns_port: Port::reserve()?,
+            consul_port: Port::reserve()?,
             server: None,
         })
     }

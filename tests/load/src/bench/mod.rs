@@ -41,7 +41,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `dns`, `leases` and those with large values]
+    /// Workloads [default: all but `attacks`, `consul`, `dns`, `leases` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -98,7 +98,7 @@ pub struct Options {
     /// The binary of CoreDNS, for `dns`
     #[arg(long, value_name = "PATH")]
     coredns: Option<PathBuf>,
-    /// The binary of Consul, for `dns`
+    /// The binary of Consul, for `consul` and `dns`
     #[arg(long, value_name = "PATH")]
     consul: Option<PathBuf>,
     /// The reason to print if there is no `--peer`
@@ -171,6 +171,7 @@ impl Options {
             tls_flags: tls_flags.to_vec(),
             files_max: None,
             has_dns: false,
+            has_consul: false,
             cgroup: self.cgroup.clone(),
         };
         let quorate = program(Side::Quorate, "Quorate", &self.quorate);

@@ -72,6 +72,8 @@ pub(super) enum Suite {
     CatchUp,
     /// DNS with 10,000 instances, beside CoreDNS on etcd and beside Consul
     Dns,
+    /// Blocking queries of Consul's API for 1,000 services, beside Consul
+    Consul,
     /// Clients that try to stop the server: latency of other clients, and memory
     Attacks,
 }
@@ -116,6 +118,7 @@ impl Suite {
                     | Self::Kubernetes
                     | Self::CatchUp
                     | Self::Dns
+                    | Self::Consul
                     | Self::Attacks
             )
         };
@@ -146,6 +149,7 @@ impl Suite {
             Self::Kubernetes => return single(large::KUBERNETES, large::kubernetes),
             Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
             Self::Dns => return dns_cells(),
+            Self::Consul => return single(dns::BLOCKING, dns::blocking_queries),
             Self::Attacks => return attacks::cells(&[]),
             Self::Put => (Workload::Put, ladder),
             Self::PutPaced => (Workload::Put, &[16][..]),

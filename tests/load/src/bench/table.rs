@@ -38,7 +38,8 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
     out += &table.by_metric("Many clients and large responses", Section::Crowd);
     out += &table.by_metric("Failover with three members", Section::Failover);
     let names = ["Quorate", "peer"].map(str::to_owned);
-    out += &Table { names, ..table }.by_metric("DNS with 10,000 instances", Section::Dns);
+    out += &Table { names, ..table }
+        .by_metric("Service discovery with 10,000 instances", Section::Dns);
     let titles = [
         "attack",
         "p99 before, ms",

@@ -80,6 +80,8 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
     (dns::CONSUL[1], OPERATIONS, AtLeast(3.0)),
     (dns::PUTS, P99, AtMost(1.0)),
     (dns::DELAYS, dns::VISIBLE_MAX, OwnAtMost(50.0, " ms")),
+    (dns::BLOCKING, dns::VISIBLE_MAX, OwnAtMost(50.0, " ms")),
+    (dns::BLOCKING, CPU, AtMost(0.5)),
     (leases::TITLE, LATE, OwnAtMost(5.0, " s")),
     (failover::KILLED, NEXT_WRITE, AtMost(0.15)),
     (failover::KILLED_BUSY, NEXT_WRITE, AtMost(0.15)),

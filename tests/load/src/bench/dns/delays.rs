@@ -19,7 +19,7 @@ use crate::{
 
 pub(in crate::bench) const DELAYS: &str = "until three members answer with the change";
 pub(in crate::bench) const VISIBLE_MAX: Metric = "from sending a put, max ms";
-const VISIBLE_MEDIAN: Metric = "from sending a put, median ms";
+pub(super) const VISIBLE_MEDIAN: Metric = "from sending a put, median ms";
 const FAILED: Metric = "service stops (interval 200 ms, fall 3), ms";
 const DIED: Metric = "quorate register is killed (TTL 2 s), ms";
 

@@ -1,5 +1,6 @@
-//! Compares DNS performance with Consul, and with CoreDNS backed by etcd, for 10,000 instances.
+//! Compares service discovery with Consul, and with CoreDNS backed by etcd, for 10,000 instances.
 
+mod blocking;
 mod delays;
 mod queries;
 mod servers;
@@ -12,8 +13,14 @@ use std::{
 
 use hickory_proto::rr::RecordType;
 
-pub(super) use self::delays::{DELAYS, VISIBLE_MAX, delays};
-use self::{queries::Resolver, servers::NameServer};
+pub(super) use self::{
+    blocking::{BLOCKING, blocking_queries},
+    delays::{DELAYS, VISIBLE_MAX, delays},
+};
+use self::{
+    queries::Resolver,
+    servers::{Consul, NameServer},
+};
 use super::{
     results::{CPU, Metric, OPERATIONS, P50, P99, Section, Side},
     trial::Trial,
@@ -69,7 +76,7 @@ pub(super) fn beside_coredns(trial: &mut Trial<'_>) -> Result<(), LoadError> {
 pub(super) fn beside_consul(trial: &mut Trial<'_>) -> Result<(), LoadError> {
     let server = match trial.program.side {
         Side::Quorate => NameServer::quorate(trial, 1)?,
-        Side::Peer => NameServer::consul(trial)?,
+        Side::Peer => NameServer::consul(trial, Consul::InMemory)?,
     };
     throughput(trial, &server, CONSUL)
 }

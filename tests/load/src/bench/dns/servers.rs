@@ -10,7 +10,7 @@ use std::{
 };
 
 use quorate_launch::{Port, Process};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{INSTANCES_EACH, SERVICES, queries::Resolver};
 use crate::{
@@ -32,14 +32,26 @@ const PORT: u16 = 8080;
 /// Dropping it ends its processes.
 pub(super) struct NameServer {
     pub(super) addrs: Vec<SocketAddr>,
+    /// The address of Consul's API, if it is served.
+    pub(super) api: Option<SocketAddr>,
     /// The endpoints of the store, and all processes.
     pub(super) target: Target,
     _process: Option<(Process, Scratch)>,
     _cluster: Option<Cluster>,
 }
 
-/// The service, the ID and the IP address of each instance.
-fn instances() -> impl Iterator<Item = (String, String, String)> {
+/// How Consul runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Consul {
+    /// In development mode, which writes nothing, but indents its JSON.
+    InMemory,
+    Durable,
+}
+
+/// The service, the ID and the IP address.
+type Instance = (String, String, String);
+
+pub(super) fn instances() -> impl Iterator<Item = Instance> {
     (0..SERVICES * INSTANCES_EACH).map(|it| {
         (
             format!("s{}", it / INSTANCES_EACH),
@@ -53,17 +65,15 @@ impl NameServer {
     pub(super) fn quorate(trial: &Trial<'_>, members: usize) -> Result<Self, LoadError> {
         let program = Program {
             has_dns: true,
+            has_consul: trial.title == super::BLOCKING,
             ..trial.program.clone()
         };
         let cluster = Cluster::start(&program, trial.directory.clone(), members)?;
-        let pairs = instances().map(|(service, id, ip)| {
-            (
-                format!("/services/{service}/{id}"),
-                json!({ "Op": 0, "Addr": format!("{ip}:{PORT}") }).to_string(),
-            )
-        });
+        let pairs = instances().map(|it| registration(&it, PORT));
         call::put_all(&cluster.endpoint(), pairs)?;
-        Self::ready(cluster.dns_addrs(), None, Some(cluster))
+        let api = program.has_consul.then(|| cluster.consul_addr());
+        let server = Self::ready(cluster.dns_addrs(), None, Some(cluster))?;
+        Ok(Self { api, ..server })
     }
 
     /// It has no cache, so that changes are visible at once, as with the others.
@@ -92,21 +102,28 @@ impl NameServer {
         Self::ready(vec![addr], Some(process), Some(cluster))
     }
 
-    /// A single server that keeps its data in memory.
-    pub(super) fn consul(trial: &Trial<'_>) -> Result<Self, LoadError> {
+    /// A single server.
+    pub(super) fn consul(trial: &Trial<'_>, mode: Consul) -> Result<Self, LoadError> {
         let [dns, http, lan, server] = free_addrs()?;
         let config = json!({
             "bind_addr": dns.ip(),
             "client_addr": dns.ip(),
             "disable_update_check": true,
             "domain": "quorate",
+            "limits": { "http_max_conns_per_client": 2 * SERVICES },
             "log_level": "err",
             "ports": {
                 "dns": dns.port(), "http": http.port(), "serf_lan": lan.port(), "server": server.port(),
                 "serf_wan": -1, "grpc": -1,
             },
         });
-        let arguments = ["agent", "-dev", "-config-format=json", "-config-file"];
+        let data = trial.directory.with_extension("consul").join("data");
+        let data = format!("-data-dir={}", data.display());
+        let mode = match mode {
+            Consul::InMemory => &["-dev"][..],
+            Consul::Durable => &["-server", "-bootstrap", &data],
+        };
+        let arguments = [&["agent"], mode, &["-config-format=json", "-config-file"]].concat();
         let process = start(
             trial,
             "consul",
@@ -114,13 +131,22 @@ impl NameServer {
             &arguments,
             &config.to_string(),
         )?;
-        for (service, id, ip) in instances() {
-            let instance = json!({ "Node": id, "Address": ip, "Service": { "Service": service, "Port": PORT } });
+        for instance in instances() {
             poll("a registration in Consul", START_LIMIT, || {
-                Ok(register(http, &instance).ok())
+                Ok(register(http, &instance, PORT).ok())
             })?;
         }
-        Self::ready(vec![dns], Some(process), None)
+        let (server, api) = (Self::ready(vec![dns], Some(process), None)?, Some(http));
+        Ok(Self { api, ..server })
+    }
+
+    /// Gives an instance another port.
+    pub(super) fn change(&self, instance: &Instance) -> Result<(), LoadError> {
+        match (self.target.endpoints.first(), self.api) {
+            (Some(endpoint), _) => call::put_all(endpoint, [registration(instance, PORT + 1)]),
+            (None, api) => register(api.expect("it is Consul"), instance, PORT + 1)
+                .map_err(LoadError::system("register in Consul")),
+        }
     }
 
     fn ready(
@@ -141,6 +167,7 @@ impl NameServer {
             .extend(process.as_ref().map(|(server, _)| server.id()));
         Ok(Self {
             addrs,
+            api: None,
             target,
             _process: process,
             _cluster: cluster,
@@ -176,7 +203,14 @@ fn free_addrs<const N: usize>() -> Result<[SocketAddr; N], LoadError> {
     Ok(std::array::from_fn(|at| ports[at].addr()))
 }
 
-fn register(consul: SocketAddr, instance: &Value) -> io::Result<()> {
+fn registration((service, id, ip): &Instance, port: u16) -> (String, String) {
+    let value = json!({ "Op": 0, "Addr": format!("{ip}:{port}") });
+    (format!("/services/{service}/{id}"), value.to_string())
+}
+
+fn register(consul: SocketAddr, (service, id, ip): &Instance, port: u16) -> io::Result<()> {
+    let instance =
+        json!({ "Node": id, "Address": ip, "Service": { "Service": service, "Port": port } });
     let (mut stream, body, mut response) = (
         TcpStream::connect(consul)?,
         instance.to_string(),

@@ -1,12 +1,10 @@
-//! The name server of `--listen-dns`. It has a thread of its own, so queries do not delay clients.
-//!
-//! `mirror` keeps a [`Catalog`] equal to this member's keys, and `rights` decides what may be served.
+//! The name server of `--listen-dns`. `mirror` keeps its [`Catalog`] equal to this member's keys.
 
 mod mirror;
-mod rights;
 
 use std::{
     io,
+    net::IpAddr,
     num::NonZeroUsize,
     panic::{self, AssertUnwindSafe},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -15,10 +13,11 @@ use std::{
 
 use futures_util::future::{join, join_all};
 use quorate_config::DnsConfig;
-use quorate_dns::{Access, Catalog, Code, Transport};
+use quorate_dns::{Access, Catalog, Code, Context, Transport};
 use quorate_net::{
     ConnectionLimit,
     dns::{Port, Responder},
+    url::Url,
 };
 use quorate_node::Node;
 use quorate_runtime::{
@@ -28,10 +27,7 @@ use quorate_runtime::{
 };
 use rand::{SeedableRng as _, rngs::SmallRng};
 
-use self::rights::Rights;
-
-/// How often the member checks that its keys are up to date.
-const CONFIRMATION_INTERVAL: Duration = Duration::from_secs(1);
+use super::{freshness::Freshness, rights::Rights};
 
 /// Minimum time between two warnings of one kind.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -40,6 +36,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 pub(crate) struct NameServer {
     node: Arc<Node>,
     config: DnsConfig,
+    freshness: Freshness,
     state: Mutex<State>,
 }
 
@@ -47,8 +44,6 @@ struct State {
     catalog: Catalog,
     /// Whether the catalog has all keys.
     is_complete: bool,
-    /// The member had all acknowledged writes at this time. Initially the time of its start.
-    confirmed_at: Instant,
     random: SmallRng,
     counts: Counts,
     refusals: Warnings,
@@ -98,7 +93,6 @@ impl NameServer {
         let state = State {
             catalog: Catalog::new(config.settings.clone()),
             is_complete: false,
-            confirmed_at: clock::now(),
             random: SmallRng::seed_from_u64(getrandom::u64().map_err(io::Error::other)?),
             counts: Counts::default(),
             refusals: Warnings::default(),
@@ -107,6 +101,7 @@ impl NameServer {
         let server = Arc::new(Self {
             node: node.clone(),
             config: config.clone(),
+            freshness: Freshness::new(node),
             state: Mutex::new(state),
         });
         let serving = join_all(ports.into_iter().map(|port| {
@@ -130,7 +125,7 @@ impl NameServer {
             counts: state.counts,
             valid_keys: state.catalog.valid_keys(),
             malformed_keys: state.catalog.malformed_keys(),
-            staleness: state.confirmed_at.elapsed(),
+            staleness: self.freshness.staleness(),
         }
     }
 
@@ -140,33 +135,40 @@ impl NameServer {
     }
 
     async fn confirm(self: Arc<Self>) {
-        loop {
-            let asked_at = clock::now();
-            if self.is_up_to_date().await && self.state().is_complete {
-                self.state().confirmed_at = asked_at;
-            }
-            clock::sleep(CONFIRMATION_INTERVAL).await;
-        }
+        self.freshness.keep(|| self.state().is_complete).await;
     }
 
-    /// Whether the member has all writes that were acknowledged before this call.
-    async fn is_up_to_date(&self) -> bool {
-        self.node.leader().is_some() && self.node.read_barrier().await.is_ok()
+    /// The address that was asked. If this member advertises it to clients, those of the others count, too.
+    fn name_servers(&self, asked: IpAddr) -> Vec<IpAddr> {
+        let members = self.node.with_state(|it| it.members().clone());
+        let urls = members.iter().flat_map(|it| &it.client_urls);
+        let mut all: Vec<IpAddr> = urls
+            .filter_map(|url| Url::parse(url).ok()?.host()?.parse().ok())
+            .collect();
+        if !all.contains(&asked) {
+            return vec![asked];
+        }
+        all.retain(|it| it.is_loopback() == asked.is_loopback() && !it.is_unspecified());
+        all.sort_unstable();
+        all.dedup();
+        all
     }
 
     /// As with a call of a client, a panic ends only this query.
-    fn respond(&self, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
-        panic::catch_unwind(AssertUnwindSafe(|| self.look_up(query, transport))).ok()?
+    fn respond(&self, query: &[u8], transport: Transport, asked: IpAddr) -> Option<Vec<u8>> {
+        panic::catch_unwind(AssertUnwindSafe(|| self.look_up(query, transport, asked))).ok()?
     }
 
-    fn look_up(&self, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
+    fn look_up(&self, query: &[u8], transport: Transport, asked: IpAddr) -> Option<Vec<u8>> {
         let rights = self
             .node
-            .with_state(|it| Rights::of(it, self.config.user.as_deref()));
+            .with_state(|it| Rights::of(it, "--dns-user", self.config.user.as_deref()));
+        let is_too_old =
+            (self.config.staleness_max).is_some_and(|max| self.freshness.staleness() > max);
         let may_read = |key: &[u8]| rights.as_ref().is_ok_and(|it| it.allow(key));
         let state = &mut *self.state();
         let access = match &rights {
-            _ if !state.is_complete => Access::NotReady,
+            _ if !state.is_complete || is_too_old => Access::NotReady,
             Ok(_) => Access::Keys(&may_read),
             Err(reason) => {
                 if state.refusals.allow() {
@@ -175,10 +177,13 @@ impl NameServer {
                 Access::Denied
             }
         };
-        let Some(response) = state
-            .catalog
-            .respond(query, transport, access, &mut state.random)
-        else {
+        let context = Context {
+            transport,
+            access,
+            may_be_behind: self.freshness.may_be_behind(),
+            name_servers: &|| self.name_servers(asked),
+        };
+        let Some(response) = state.catalog.respond(query, context, &mut state.random) else {
             state.counts.dropped += 1;
             return None;
         };
@@ -189,11 +194,11 @@ impl NameServer {
 }
 
 impl Responder for NameServer {
-    fn respond_to_datagram(&self, query: &[u8]) -> Option<Vec<u8>> {
-        self.respond(query, Transport::Udp)
+    fn respond_to_datagram(&self, query: &[u8], asked: IpAddr) -> Option<Vec<u8>> {
+        self.respond(query, Transport::Udp, asked)
     }
 
-    fn respond_to_stream(&self, query: &[u8]) -> Option<Vec<u8>> {
-        self.respond(query, Transport::Tcp)
+    fn respond_to_stream(&self, query: &[u8], asked: IpAddr) -> Option<Vec<u8>> {
+        self.respond(query, Transport::Tcp, asked)
     }
 }

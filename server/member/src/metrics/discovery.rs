@@ -1,11 +1,41 @@
-//! Metrics of the name server.
+//! Metrics of the name server, and of Consul's API.
 
 use quorate_dns::Code;
 use quorate_metrics::{Kind, Page, label};
 
-use crate::dns::Figures;
+use crate::discovery::{Servers, consul, dns};
 
-pub(super) fn add(page: &mut Page, figures: &Figures) {
+pub(super) fn add(page: &mut Page, servers: &Servers) {
+    if let Some(server) = &servers.dns {
+        add_dns(page, &server.figures());
+    }
+    if let Some(server) = &servers.consul {
+        add_consul(page, &server.figures());
+    }
+}
+
+fn add_consul(page: &mut Page, figures: &consul::Figures) {
+    let mut responses = page.family(
+        "quorate_consul_responses_total",
+        Kind::Counter,
+        "Number of responses of Consul's API.",
+    );
+    for (code, count) in &figures.responses {
+        responses.sample(&label("code", code.as_str()), *count);
+    }
+    page.gauge(
+        "quorate_consul_blocking_queries",
+        "Number of queries that wait for a change.",
+        figures.waiting,
+    );
+    page.gauge(
+        "quorate_consul_staleness_seconds",
+        "Time since the leader last confirmed that the keys of this member are up to date.",
+        figures.staleness.as_secs_f64(),
+    );
+}
+
+fn add_dns(page: &mut Page, figures: &dns::Figures) {
     let mut responses = page.family(
         "quorate_dns_responses_total",
         Kind::Counter,

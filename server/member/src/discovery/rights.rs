@@ -1,4 +1,4 @@
-//! Which keys DNS may reveal.
+//! Which keys a server may reveal.
 
 use bytes::Bytes;
 use quorate_core::{StateMachine, View, auth::Author, kv::KeyRange};
@@ -9,24 +9,26 @@ pub(super) enum Rights {
     OfUser(Box<View>, Author),
 }
 
-/// Why nothing may be revealed.
+/// Why nothing may be revealed, with the flag that names the user.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NoRights {
-    #[error("authentication is enabled; set --dns-user to a user who may read the registrations")]
-    NoUser,
-    #[error(
-        "the user of --dns-user does not exist; add it with `etcdctl user add NAME --no-password`"
-    )]
-    UnknownUser,
+    #[error("authentication is enabled; set {0} to a user who may read the registrations")]
+    NoUser(&'static str),
+    #[error("the user of {0} does not exist; add it with `etcdctl user add NAME --no-password`")]
+    UnknownUser(&'static str),
 }
 
 impl Rights {
-    pub(super) fn of(state: &StateMachine, user: Option<&str>) -> Result<Self, NoRights> {
+    pub(super) fn of(
+        state: &StateMachine,
+        flag: &'static str,
+        user: Option<&str>,
+    ) -> Result<Self, NoRights> {
         if !state.auth_enabled() {
             return Ok(Self::All);
         }
-        let name = user.ok_or(NoRights::NoUser)?.to_owned();
-        state.user(&name).map_err(|_| NoRights::UnknownUser)?;
+        let name = user.ok_or(NoRights::NoUser(flag))?.to_owned();
+        state.user(&name).map_err(|_| NoRights::UnknownUser(flag))?;
         let author = Author::User {
             name,
             auth_revision: state.auth_revision(),

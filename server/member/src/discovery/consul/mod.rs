@@ -1,0 +1,180 @@
+//! The server of `--listen-consul`. The answers are those of [`quorate_consul`].
+//!
+//! `mirror` follows the keys, `reading` decides when a query is answered, and `response` turns the answer into HTTP.
+
+mod mirror;
+mod reading;
+mod response;
+mod waiters;
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use axum::{Router, response::Response};
+use futures_util::future::join3;
+use http::{Method, StatusCode, Uri};
+use quorate_config::{AccessConfig, Config, ConsulConfig};
+use quorate_consul::{Agent, AgentCall, Call, Refusal, Request};
+use quorate_core::members::Member;
+use quorate_net::url::Url;
+use quorate_node::Node;
+use quorate_runtime::{Signal, clock, task::Workers};
+
+use self::mirror::Mirror;
+use super::{
+    freshness::{CONFIRMATION_INTERVAL, Freshness},
+    rights::Rights,
+};
+use crate::pages::refuse_host;
+
+/// Answers the reading calls of Consul's HTTP API from the keys of this member.
+pub(crate) struct ConsulServer {
+    node: Arc<Node>,
+    name: String,
+    config: ConsulConfig,
+    access: AccessConfig,
+    freshness: Freshness,
+    mirror: Mirror,
+    stop: Signal,
+    responses: Mutex<BTreeMap<StatusCode, u64>>,
+}
+
+/// The values of the metrics.
+pub(crate) struct Figures {
+    pub(crate) responses: BTreeMap<StatusCode, u64>,
+    pub(crate) waiting: usize,
+    pub(crate) staleness: Duration,
+}
+
+/// The pages of a member that has no state yet.
+pub(crate) fn starting_pages() -> Router {
+    Router::new().fallback(async || response::refusal(&Refusal::NotCaughtUp))
+}
+
+impl ConsulServer {
+    /// Follows the keys on `thread` until `stop` is raised.
+    pub(crate) fn start(
+        member: &Config,
+        config: &ConsulConfig,
+        node: &Arc<Node>,
+        thread: &Workers,
+        stop: &Signal,
+    ) -> Arc<Self> {
+        let server = Arc::new(Self {
+            node: node.clone(),
+            name: member.name.clone(),
+            config: config.clone(),
+            access: member.access.clone(),
+            freshness: Freshness::new(node),
+            mirror: Mirror::new(node, config),
+            stop: stop.clone(),
+            responses: Mutex::default(),
+        });
+        thread.spawn_on_each(|| server.clone().run());
+        server
+    }
+
+    pub(crate) fn pages(self: &Arc<Self>) -> Router {
+        let server = self.clone();
+        Router::new().fallback(move |request: axum::extract::Request| {
+            // The headers are dropped here, because a query may wait for long.
+            let refusal = refuse_host(&server.access, &request);
+            let parsed = server.parse(request.method(), request.uri());
+            async move {
+                let response = match refusal {
+                    Some(refusal) => refusal,
+                    None => server.respond(parsed).await,
+                };
+                *server.responses().entry(response.status()).or_default() += 1;
+                response
+            }
+        })
+    }
+
+    pub(crate) fn figures(&self) -> Figures {
+        Figures {
+            responses: self.responses().clone(),
+            waiting: self.mirror.waiters.count(),
+            staleness: self.freshness.staleness(),
+        }
+    }
+
+    async fn run(self: Arc<Self>) {
+        let following = async {
+            self.freshness.caught_up().await;
+            self.mirror.follow().await;
+        };
+        let confirming = self.freshness.keep(|| self.mirror.is_complete());
+        let all = join3(following, confirming, self.announce_lost_leader());
+        self.stop.unless_raised(all).await;
+    }
+
+    /// A query that waits at a member without a leader would miss all changes.
+    async fn announce_lost_leader(&self) {
+        let mut was_behind = false;
+        loop {
+            clock::sleep(CONFIRMATION_INTERVAL).await;
+            let is_behind = self.freshness.may_be_behind();
+            if is_behind && !was_behind {
+                self.mirror.waiters.wake_all();
+            }
+            was_behind = is_behind;
+        }
+    }
+
+    fn parse(&self, method: &Method, uri: &Uri) -> Result<Request, Refusal> {
+        if ![Method::GET, Method::HEAD].contains(method) {
+            return Err(Refusal::ReadOnly);
+        }
+        let parameters = uri.query().unwrap_or_default();
+        Request::parse(uri.path(), parameters, &self.config.datacenter)
+    }
+
+    async fn respond(&self, request: Result<Request, Refusal>) -> Response {
+        let responding = async {
+            let request = request?;
+            match &request.call {
+                Call::Agent(call) => Ok(response::json(self.describe(*call, request.is_pretty))),
+                Call::Query(query) => {
+                    let found = self.read(query, &request.demand).await?;
+                    self.send(found, request.is_pretty).await
+                }
+            }
+        };
+        let responded = self.stop.unless_raised(responding).await;
+        let responded = responded.unwrap_or(Err(Refusal::Stopping));
+        responded.unwrap_or_else(|refusal| response::refusal(&refusal))
+    }
+
+    fn describe(&self, call: AgentCall, is_pretty: bool) -> Vec<u8> {
+        let members = self.node.with_state(|it| it.members().clone());
+        let leader = self.node.leader().map(|it| it.get());
+        let leader = members.iter().find(|it| Some(it.id) == leader);
+        let agent = Agent {
+            name: &self.name,
+            datacenter: &self.config.datacenter,
+            leader: leader.and_then(peer_address),
+            peers: members.iter().filter_map(peer_address).collect(),
+        };
+        agent.answer(call, is_pretty)
+    }
+
+    fn rights(&self) -> Result<Rights, Refusal> {
+        let user = self.config.user.as_deref();
+        let rights = (self.node).with_state(|it| Rights::of(it, "--consul-user", user));
+        rights.map_err(|reason| Refusal::Denied(reason.to_string()))
+    }
+
+    fn responses(&self) -> MutexGuard<'_, BTreeMap<StatusCode, u64>> {
+        let locked = self.responses.lock();
+        locked.expect("no holder of this lock panics")
+    }
+}
+
+fn peer_address(member: &Member) -> Option<String> {
+    let url = Url::parse(member.peer_urls.first()?).ok()?;
+    Some(url.authority().to_owned())
+}

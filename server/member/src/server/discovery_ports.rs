@@ -1,0 +1,88 @@
+//! The ports of `--listen-dns` and `--listen-consul`.
+
+use std::{num::NonZeroUsize, sync::Arc, time::Duration};
+
+use quorate_config::Config;
+use quorate_net::{ServeOptions, Services, dns};
+use quorate_node::Node;
+use quorate_runtime::{
+    Signal,
+    task::{self, Workers},
+};
+
+use super::{StartError, certificates::Listeners, options::Tuning, serving::Gate};
+use crate::discovery::{
+    Servers,
+    consul::{self, ConsulServer},
+    dns::NameServer,
+};
+
+/// Maximum number of requests on one HTTP/2 connection to Consul's API. Clients open another one for more.
+const CONSUL_STREAMS_MAX: u32 = 100;
+
+/// How long readers have to receive their last responses. Blocking queries end at once.
+const CONSUL_GRACE: Duration = Duration::from_millis(200);
+
+/// The ports until the member has a state.
+pub(super) struct DiscoveryPorts {
+    dns: Vec<dns::Port>,
+    consul: Option<(Gate, Workers)>,
+}
+
+impl DiscoveryPorts {
+    /// `consul` are the listeners of `--listen-consul`.
+    pub(super) async fn open(
+        config: &Config,
+        tuning: &Tuning,
+        consul: Listeners,
+    ) -> Result<Self, StartError> {
+        let mut dns = Vec::new();
+        for &addr in config.dns.iter().flat_map(|it| &it.listen) {
+            let port = dns::Port::bind(addr).await;
+            dns.push(port.map_err(|it| StartError::listen("--listen-dns", &addr.into(), it))?);
+        }
+        if consul.is_empty() {
+            return Ok(Self { dns, consul: None });
+        }
+        for (listener, _) in &consul {
+            tracing::info!(addr = %listener.local_addr(), "serving Consul's API");
+        }
+        let thread = Workers::start(NonZeroUsize::MIN).map_err(StartError::System)?;
+        let options = ServeOptions {
+            concurrent_streams_max: Some(CONSUL_STREAMS_MAX),
+            connections: tuning.client_connections.clone(),
+            grace: CONSUL_GRACE,
+            ..ServeOptions::default()
+        };
+        let mut gate = Gate::new(consul, thread.clone(), options);
+        gate.serve_meanwhile(Services::new(Arc::default(), consul::starting_pages()));
+        let consul = Some((gate, thread));
+        Ok(Self { dns, consul })
+    }
+
+    /// Serves the ports until `stop` is raised.
+    pub(super) fn serve(
+        self,
+        config: &Config,
+        tuning: &Tuning,
+        node: &Arc<Node>,
+        stop: &Signal,
+    ) -> Result<Servers, StartError> {
+        let start = |it| NameServer::start(it, node, self.dns, &tuning.client_connections, stop);
+        let dns = config.dns.as_ref().map(start).transpose();
+        let dns = dns.map_err(StartError::System)?;
+        let start = |((mut gate, thread), consul): ((Gate, Workers), _)| {
+            let server = ConsulServer::start(config, consul, node, &thread, stop);
+            let mut port = gate.serve(Services::new(Arc::default(), server.pages()));
+            let stop = stop.clone();
+            task::spawn(async move {
+                stop.raised().await;
+                port.phases.stop.raise();
+                port.closed().await;
+            });
+            server
+        };
+        let consul = self.consul.zip(config.consul.as_ref()).map(start);
+        Ok(Servers { dns, consul })
+    }
+}

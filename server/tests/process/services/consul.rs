@@ -1,0 +1,194 @@
+//! Consul's API. `ci/discovery` compares it with Consul, and the simulator checks its indexes under faults.
+
+use serde_json::{Value, json};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
+
+use super::*;
+use crate::harness::{FAST, run};
+
+const FLAGS: &[&str] = &["--listen-consul=127.0.0.1:0", "--consul-kv-prefix=/kv"];
+const WEB: &str = "GET /v1/health/service/web?passing";
+
+#[derive(Debug)]
+pub(super) struct Answer {
+    status: u16,
+    index: i64,
+    pub(super) body: String,
+}
+
+impl Answer {
+    fn json(&self) -> Value {
+        serde_json::from_str(&self.body).expect(&self.body)
+    }
+}
+
+async fn ask(member: &Member, request: &str) -> TcpStream {
+    let connecting = TcpStream::connect(logged_addr(member, "serving Consul"));
+    let (mut stream, request) = (
+        connecting.await.expect("connected"),
+        format!("{request} HTTP/1.0\r\n\r\n"),
+    );
+    stream.write_all(request.as_bytes()).await.expect("sent");
+    stream
+}
+
+async fn answer(mut stream: TcpStream) -> Answer {
+    let mut text = String::new();
+    let read = timeout(LIMIT, stream.read_to_string(&mut text)).await;
+    read.expect("in time").expect("a response");
+    let (head, body) = text.split_once("\r\n\r\n").expect("a response");
+    let index = head
+        .lines()
+        .find_map(|it| it.strip_prefix("x-consul-index: "));
+    Answer {
+        status: head[9..12].parse().expect("a status"),
+        index: index.map_or(0, |it| it.parse().expect("an index")),
+        body: body.to_owned(),
+    }
+}
+
+async fn get(member: &Member, request: &str) -> Answer {
+    answer(ask(member, request).await).await
+}
+
+pub(super) async fn answers(member: &Member, request: &str, status: u16) -> Answer {
+    let has_status = async || Some(get(member, request).await).filter(|it| it.status == status);
+    eventually(&format!("{request} has {status}"), LIMIT, has_status).await
+}
+
+/// Returns when the query waits.
+async fn block(member: &Member, request: &str) -> TcpStream {
+    let index = answers(member, request, 200).await.index;
+    let waiting = async || {
+        member
+            .client()
+            .metric("quorate_consul_blocking_queries")
+            .await
+    };
+    let before = waiting().await;
+    let stream = ask(member, &format!("{request}&index={index}")).await;
+    eventually("it waits", LIMIT, async || {
+        (waiting().await > before).then_some(())
+    })
+    .await;
+    stream
+}
+
+async fn put(member: &Member, key: &str, value: &str) -> i64 {
+    member.client().put(key, value).await.expect("put");
+    member.serves().await.header.expect("a header").revision
+}
+
+#[test]
+fn a_query_waits_until_its_result_changes_and_a_restart_keeps_its_index() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 1, FLAGS).await;
+        let member = &cluster.members[0];
+        assert_eq!(answers(member, WEB, 200).await.index, 1);
+        let (web, keys) = (
+            block(member, WEB).await,
+            block(member, "GET /v1/kv/?keys").await,
+        );
+        put(member, "/services/db/1", r#"{"Addr":"a:1"}"#).await;
+        put(member, "/services/.failing/web/1", r#"{"Addr":"a:1"}"#).await;
+        let flags = [
+            "web",
+            "--address=b:2",
+            "--tag=a=b",
+            "--literal-tag=c=d,e",
+            "--meta=f=g",
+        ];
+        let agent = register(&cluster, &directory, &flags);
+        let web = answer(web).await;
+        let service = &web.json()[0]["Service"];
+        assert_eq!(
+            [&service["Tags"], &service["Meta"], &service["ModifyIndex"]],
+            [
+                &json!(["a=b", "c=d,e"]),
+                &json!({ "f": "g" }),
+                &json!(web.index)
+            ]
+        );
+
+        let gone = block(member, WEB).await;
+        agent.signal(crate::harness::Signal::TERM);
+        let (gone, in_a_file) = (answer(gone).await, "x".repeat(100_000));
+        assert_eq!((gone.index, gone.json()), (web.index + 1, json!([])));
+        let written = put(member, "/kv/a", &in_a_file).await;
+        let keys = answer(keys).await;
+        assert_eq!((keys.index, keys.json()), (written, json!(["a"])));
+        assert_eq!(get(member, "GET /v1/kv/a?raw").await.body, in_a_file);
+        let unchanged = get(member, &format!("{WEB}&index={}&wait=10ms", gone.index)).await;
+        assert_eq!((unchanged.index, unchanged.json()), (gone.index, json!([])));
+        // As after a restore.
+        assert_eq!(
+            get(member, &format!("{WEB}&index=99&wait=10ms"))
+                .await
+                .index,
+            gone.index
+        );
+        let refused = get(member, "PUT /v1/kv/a").await;
+        assert!(refused.status == 405 && refused.body.contains("quorate kv"));
+
+        let (cut, member) = (block(member, WEB).await, &mut cluster.members[0]);
+        assert!(member.stop().await.success());
+        assert_eq!(answer(cut).await.status, 500);
+        member.start();
+        member.serves().await;
+        assert_eq!(answers(member, WEB, 200).await.index, gone.index);
+    });
+}
+
+#[test]
+fn without_a_leader_only_stale_queries_are_answered() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 2, &[FAST, FLAGS].concat()).await;
+        let (stale, member) = (format!("{WEB}&stale"), &cluster.members[0]);
+        let revision = put(member, "/services/web/1", r#"{"Addr":"a:1"}"#).await;
+        let waiting = block(member, WEB).await;
+        cluster.members[1].kill();
+        let member = &mut cluster.members[0];
+        assert!(answer(waiting).await.body.starts_with("No cluster leader"));
+        assert_eq!(get(member, &stale).await.index, revision);
+        for request in [
+            WEB,
+            &format!("{stale}&index=99"),
+            &format!("{WEB}&max_stale=1s"),
+        ] {
+            assert_eq!(get(member, request).await.status, 500, "{request}");
+        }
+        member.kill();
+        member.start();
+        let starts = async || (member.log().matches("serving Consul").count() == 2).then_some(());
+        eventually("it listens again", LIMIT, starts).await;
+        assert!(get(member, &stale).await.body.contains("not caught up"));
+        cluster.members[1].start();
+        assert_eq!(answers(&cluster.members[0], WEB, 200).await.index, revision);
+    });
+}
+
+#[test]
+fn responses_that_are_not_read_give_way() {
+    const LIMIT_BYTES: u64 = 64 << 20;
+    run(async |directory| {
+        let limit = format!("--memory-limit={LIMIT_BYTES}");
+        let cluster = Cluster::start(&directory, 1, &[FLAGS, &[&limit]].concat()).await;
+        let (member, all) = (&cluster.members[0], "GET /v1/kv/?recurse");
+        for number in 0..8 {
+            put(member, &format!("/kv/{number}"), &"x".repeat(1 << 20)).await;
+        }
+        answers(member, all, 200).await;
+        let (before, mut unread) = (member.resident_bytes(), Vec::new());
+        for _ in 0..100 {
+            let stream = ask(member, all).await;
+            stream.peek(&mut [0]).await.expect("the response begins");
+            unread.push(stream);
+        }
+        // They would have more than 1 GB.
+        assert!(member.resident_bytes() < before + 4 * LIMIT_BYTES);
+        assert_eq!(answers(member, all, 200).await.json()[7]["Key"], "7");
+    });
+}
