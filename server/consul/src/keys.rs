@@ -50,6 +50,8 @@ pub struct Deletions {
     bytes: usize,
     /// Deletions up to this revision may be forgotten.
     horizon: i64,
+    /// The revision at which the list begins. Before it, a restore may have brought an older version of a key back.
+    first: i64,
 }
 
 /// The result of a query about keys, before its values are read.
@@ -92,6 +94,7 @@ impl Deletions {
             recent: VecDeque::new(),
             bytes: 0,
             horizon: revision.max(1),
+            first: revision,
         }
     }
 
@@ -172,7 +175,7 @@ impl KeyQuery {
         };
         let deleted = || deletions.last(|key| is_wanted(key) && may_read(&[prefix, key].concat()));
         let index = match written.max() {
-            Some(written) if is_single => written,
+            Some(written) if is_single => written.max(deletions.first),
             // The view does not show later deletions.
             written => written.unwrap_or(0).max(deleted().min(view.revision())),
         };

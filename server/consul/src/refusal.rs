@@ -11,14 +11,14 @@ pub enum Refusal {
     Denied(String),
     /// The method is not GET or HEAD.
     #[error(
-        "Quorate serves only the reading calls of Consul's API; register instances with `quorate register`, and \
-         write keys with `quorate kv`"
+        "Quorate serves only the reading calls of Consul's API; register instances with `quorate register`, write \
+         keys with `quorate kv`, and take locks with `etcdctl lock`"
     )]
     ReadOnly,
     /// The path is unknown.
     #[error(
-        "Quorate does not have this call of Consul's API; it serves /v1/catalog/, /v1/health/, /v1/kv/, \
-         /v1/status/, /v1/agent/self and /http_sd, without the service mesh"
+        "Quorate does not have this call of Consul's API, and no sessions or service mesh; docs/consul-api.md lists \
+         the calls"
     )]
     UnknownCall,
     /// No keys are served.
@@ -32,7 +32,8 @@ pub enum Refusal {
     NotCaughtUp,
     /// The member may lack changes.
     #[error(
-        "No cluster leader: ask another member, or add ?stale for what this one knows, without a later ?index"
+        "No cluster leader: ask another member, or accept what this one knows with ?stale, without ?max_stale or a \
+         later ?index"
     )]
     NoLeader,
     /// The member stops.

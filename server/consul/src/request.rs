@@ -162,8 +162,14 @@ fn state(text: &str) -> Result<Selection, Refusal> {
         "warning" => Some(Status::Warning),
         "critical" => Some(Status::Critical),
         _ => {
-            let known = "Missing check state: give any, passing, warning or critical";
-            return Err(Refusal::Invalid(known.into()));
+            let problem = if text.is_empty() {
+                "Missing"
+            } else {
+                "Unknown"
+            };
+            return Err(Refusal::Invalid(format!(
+                "{problem} check state: give any, passing, warning or critical"
+            )));
         }
     };
     Ok(Selection {
@@ -173,8 +179,7 @@ fn state(text: &str) -> Result<Selection, Refusal> {
 }
 
 fn tagged(selection: Selection, parameters: &mut Parameters) -> Selection {
-    let mut tags = parameters.take_all("tag");
-    tags.retain(|it| !it.is_empty());
+    let tags = parameters.take_all("tag");
     Selection { tags, ..selection }
 }
 

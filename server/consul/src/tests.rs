@@ -186,6 +186,20 @@ fn an_index_does_not_fall_when_changes_are_forgotten() {
     assert!(index("/v1/health/service/n0") > 9 && index("/v1/kv/web/1") > 7);
 }
 
+/// A reader may know a version that the restore has undone.
+#[test]
+fn after_a_restore_each_index_is_new() {
+    let mut member = Member::new();
+    member.write("k/web/1", Some("restored"));
+    member.write("other", Some("raises the revision"));
+    let revision = member.machine.revision();
+    member.registry = Registry::new("s/".parse().unwrap(), "dc1".parse().unwrap(), revision);
+    member.deletions = Deletions::new(revision);
+    for url in QUERIES {
+        assert_eq!(member.get(url, ALL).0, revision, "{url}");
+    }
+}
+
 #[test]
 fn results_have_the_keys_that_may_be_read() {
     let mut member = Member::new();

@@ -68,7 +68,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 30] = [
+pub const ORACLES: [Oracle; 31] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",

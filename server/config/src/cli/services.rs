@@ -18,7 +18,7 @@ Checks:
   tcp, tcp://HOST:PORT                  a connection is accepted
   grpc, grpc[s]://HOST:PORT[/SERVICE]   gRPC's health service returns SERVING
   cmd:COMMAND                           the shell command exits with 0
-The short forms use --address.
+The short forms use --address, without TLS.
 
 Example:
   quorate register web --address 10.0.0.7:8080 --check /health -- ./server";
@@ -62,7 +62,7 @@ pub struct ServiceFlags {
     /// Name of this instance [default: its address]
     #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     pub id: Option<String>,
-    /// Tags, separated by commas; can be repeated. DNS also lists the instance as TAG.NAME
+    /// Tags, separated by commas up to the first =; can be repeated. DNS also lists the instance as TAG.NAME
     #[arg(long = "tag", value_name = "TAG", value_parser = tags)]
     tags: Vec<String>,
     /// One tag that may contain commas; can be repeated
@@ -165,7 +165,7 @@ fn tags(text: &str) -> Result<String, String> {
     if text.split_once('=').is_some_and(|it| it.1.contains(',')) {
         return Err(
             "the comma could end the tag or be part of it; give each tag by itself, or keep the comma with \
-             --literal-tag"
+             --literal-tag (in a file: literal-tags)"
                 .into(),
         );
     }

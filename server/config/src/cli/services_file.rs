@@ -33,8 +33,8 @@ const KEYS: [(&str, &str); 18] = [
 /// The values of these keys have YAML's meaning. The others are text as it is written, such as the ID 0x1F.
 const TYPED: [&str; 4] = ["weight", "fall", "rise", "check-skip-verify"];
 
-/// These keys may have a map. Its pairs are joined with this text.
-const MAPS: [(&str, &str); 2] = [("meta", "="), ("check-headers", ": ")];
+/// These keys may have a map. Its pairs are joined with this character.
+const MAPS: [(&str, char); 2] = [("meta", '='), ("check-headers", ':')];
 
 impl ServiceFlags {
     /// Parses the file of `--file`.
@@ -65,11 +65,11 @@ impl ServiceFlags {
         for (key, value) in keys {
             let values = match value {
                 Node::Null => return Err(format!("{key:?} has no value; give one, or remove it")),
-                _ if TYPED.contains(&key.as_str()) => config_file::text(value).map(|it| vec![it]),
-                _ => texts(key, field(written, key)),
+                _ if TYPED.contains(&key.as_str()) => {
+                    vec![config_file::text(value).ok_or_else(|| no_text(key))?]
+                }
+                _ => texts(key, field(written, key))?,
             };
-            let values =
-                values.ok_or_else(|| format!("{key:?} must have text; put quotes around it"))?;
             match KEYS.iter().find(|(known, _)| known == key) {
                 Some((_, flag)) => flags.extend(values.iter().map(|it| format!("--{flag}={it}"))),
                 None if key == "name" => name.extend(values),
@@ -101,17 +101,28 @@ fn field<'a>(map: &'a Value, name: &str) -> &'a Value {
     found.map_or(&Value::Null, |(_, value)| value)
 }
 
-fn texts(key: &str, written: &Value) -> Option<Vec<String>> {
-    let text = |it: &Value| it.as_str().map(str::to_owned);
-    match written {
-        Value::Sequence(items) => items.iter().map(text).collect(),
-        Value::Mapping(pairs) => {
-            let (_, joint) = MAPS.iter().find(|(known, _)| *known == key)?;
-            let join = |(name, value)| Some([text(name)?, text(value)?].join(joint));
+fn texts(key: &str, written: &Value) -> Result<Vec<String>, String> {
+    let text = |it: &Value, key: &str| it.as_str().map(str::to_owned).ok_or_else(|| no_text(key));
+    match (written, MAPS.iter().find(|(known, _)| *known == key)) {
+        (Value::Sequence(items), _) => items.iter().map(|it| text(it, key)).collect(),
+        (Value::Mapping(pairs), Some((_, joint))) => {
+            let join = |(name, value)| match text(name, key)? {
+                name if name.contains(*joint) => Err(format!(
+                    "the name {name:?} in {key:?} contains {joint:?}; choose another"
+                )),
+                name => Ok(format!(
+                    "{name}{joint}{}",
+                    text(value, &format!("{key}.{name}"))?
+                )),
+            };
             pairs.iter().map(join).collect()
         }
-        single => Some(vec![text(single)?]),
+        (single, _) => Ok(vec![text(single, key)?]),
     }
+}
+
+fn no_text(key: &str) -> String {
+    format!("{key:?} must have text; put quotes around it")
 }
 
 #[cfg(test)]
@@ -158,6 +169,8 @@ mod tests {
             ("{name: a, address: 'h:1', tags: 'a=b,c'}", "--literal-tag"),
             ("{name: a, address: 'h:1', tags: 'a, b'}", "without a space"),
             ("{name: a, address: 'h:1', meta: a}", "NAME=VALUE"),
+            ("{name: a, address: 'h:1', meta: {a=b: c}}", "contains '='"),
+            ("{name: a, address: 'h:1', meta: {a: }}", "meta.a"),
             ("{name: a, address: 'h:1', check-headers: a}", "NAME: VALUE"),
             ("{name: a, address: 'h:1', check-cert: a}", "--check-key"),
             ("{name: a, address: 'h:1', checks: }", "has no value"),

@@ -1,7 +1,12 @@
 //! Which keys a server may reveal.
 
 use bytes::Bytes;
-use quorate_core::{StateMachine, View, auth::Author, kv::KeyRange};
+use quorate_core::{
+    StateMachine, View,
+    auth::{Author, PermissionKind},
+    kv::KeyRange,
+};
+use quorate_dns::Prefix;
 
 pub(super) enum Rights {
     /// Authentication is disabled.
@@ -16,6 +21,11 @@ pub(super) enum NoRights {
     NoUser(&'static str),
     #[error("the user of {0} does not exist; add it with `etcdctl user add NAME --no-password`")]
     UnknownUser(&'static str),
+    #[error(
+        "the user of {0} may read nothing below {1}; allow it with `etcdctl role grant-permission ROLE --prefix read \
+         {1}`"
+    )]
+    NoKeys(&'static str, Prefix),
 }
 
 impl Rights {
@@ -34,6 +44,25 @@ impl Rights {
             auth_revision: state.auth_revision(),
         };
         Ok(Self::OfUser(Box::new(state.view()), author))
+    }
+
+    /// Without any permission, all keys would seem to be gone.
+    pub(super) fn check_any(&self, flag: &'static str, prefix: &Prefix) -> Result<(), NoRights> {
+        let Self::OfUser(view, Author::User { name, .. }) = self else {
+            return Ok(());
+        };
+        let all = KeyRange::with_prefix(prefix.as_str().as_bytes());
+        let roles = view.user(name).map(|it| it.roles).unwrap_or_default();
+        let mut permissions = roles.iter().flat_map(|it| view.role(it)).flatten();
+        let may_read_some = permissions.any(|it| {
+            let overlaps = all.contains(it.range.start()) || it.range.contains(all.start());
+            overlaps && it.kind != PermissionKind::Write
+        });
+        // The role `root` need not exist.
+        match may_read_some || self.allow(all.start()) {
+            true => Ok(()),
+            false => Err(NoRights::NoKeys(flag, prefix.clone())),
+        }
     }
 
     pub(super) fn allow(&self, key: &[u8]) -> bool {

@@ -213,6 +213,8 @@ fn with_authentication_only_the_keys_of_the_user_are_served() {
         );
         change(AuthRequest::RoleDelete { name: "dns".into() }).await;
         resolves(member, WEB, "NXDomain").await;
+        let denied = consul::answers(member, listed, 403).await;
+        assert!(denied.body.contains("may read nothing below /services/"));
 
         let refused = register(
             &cluster,

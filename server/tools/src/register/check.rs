@@ -38,6 +38,12 @@ const OUTPUT_GRACE: Duration = Duration::from_millis(20);
 /// Commands do not get these variables, because their output is stored in the cluster.
 const SECRETS: [&str; 2] = ["ETCDCTL_USER", "ETCDCTL_PASSWORD"];
 
+/// What is added to errors of TLS.
+const ADVICE: [(&str, &str); 2] = [
+    ("CertificateRequired", "; give --check-cert and --check-key"),
+    ("InvalidContentType", "; the server may not use TLS"),
+];
+
 pub(super) enum Check {
     Http(reqwest::Url, Caller),
     Tcp(Address),
@@ -132,13 +138,32 @@ impl Check {
         Ok(Self::Grpc(dialed, service.to_owned(), caller))
     }
 
+    /// Refuses a flag that no check would use.
+    pub(super) fn use_all(checks: &[Self], flags: &ServiceFlags) -> Result {
+        let has_tls = |it: &String| it.starts_with("https:") || it.starts_with("grpcs:");
+        let needs_tls = flags.check_cert.is_some() || flags.check_server_name.is_some();
+        let calls = |it: &Self| matches!(it, Self::Http(..) | Self::Grpc(..));
+        if needs_tls && !flags.checks.iter().any(has_tls) {
+            Err(
+                "--check-cert and --check-server-name need a check with https:// or grpcs://"
+                    .into(),
+            )
+        } else if !flags.check_headers.is_empty() && !checks.iter().any(calls) {
+            Err("--check-header needs a check with HTTP or gRPC".into())
+        } else {
+            Ok(())
+        }
+    }
+
     pub(super) async fn run(&self, timeout: Duration) -> Health {
         let reason = match clock::timeout(timeout, self.attempt()).await {
             Ok(Ok(())) => return Health::Passing,
             Ok(Err(error)) => root_cause(&*error),
             Err(clock::Elapsed) => format!("no result within {timeout:?}"),
         };
-        let mut output = format!("{}: {reason}", self.title());
+        let advice = ADVICE.iter().find(|(cause, _)| reason.contains(cause));
+        let advice = advice.map_or("", |(_, advice)| advice);
+        let mut output = format!("{}: {reason}{advice}", self.title());
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
         Health::Failing(output)
     }

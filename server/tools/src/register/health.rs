@@ -24,8 +24,10 @@ pub(super) struct Monitor {
 impl Monitor {
     pub(super) fn new(flags: &ServiceFlags) -> Result<Self> {
         let checks = flags.checks.iter().map(|text| Check::new(text, flags));
+        let checks = checks.collect::<Result<Vec<_>>>()?;
+        Check::use_all(&checks, flags)?;
         Ok(Self {
-            checks: checks.collect::<Result<_>>()?,
+            checks,
             interval: flags.interval,
             timeout: flags.timeout,
             thresholds: Thresholds {

@@ -19,6 +19,7 @@ use http::{Method, StatusCode, Uri};
 use quorate_config::{AccessConfig, Config, ConsulConfig};
 use quorate_consul::{Agent, AgentCall, Call, Refusal, Request};
 use quorate_core::members::Member;
+use quorate_dns::Prefix;
 use quorate_net::url::Url;
 use quorate_node::Node;
 use quorate_runtime::{Signal, clock, task::Workers};
@@ -29,6 +30,8 @@ use super::{
     rights::Rights,
 };
 use crate::pages::refuse_host;
+
+const USER_FLAG: &str = "--consul-user";
 
 /// Answers the reading calls of Consul's HTTP API from the keys of this member.
 pub(crate) struct ConsulServer {
@@ -162,9 +165,10 @@ impl ConsulServer {
         agent.answer(call, is_pretty)
     }
 
-    fn rights(&self) -> Result<Rights, Refusal> {
+    fn rights(&self, prefix: &Prefix) -> Result<Rights, Refusal> {
         let user = self.config.user.as_deref();
-        let rights = (self.node).with_state(|it| Rights::of(it, "--consul-user", user));
+        let rights = (self.node).with_state(|it| Rights::of(it, USER_FLAG, user));
+        let rights = rights.and_then(|it| it.check_any(USER_FLAG, prefix).map(|()| it));
         rights.map_err(|reason| Refusal::Denied(reason.to_string()))
     }
 

@@ -86,7 +86,7 @@ impl ConsulServer {
         let (index, content) = match query {
             Query::Catalog(query) => {
                 let answer = self.mirror.at(self.revision(), |copy| {
-                    let rights = self.rights()?;
+                    let rights = self.rights(&self.config.services)?;
                     Ok(copy.registry.answer(query, &|key| rights.allow(key)))
                 });
                 let Answer { index, body } = answer.await??;
@@ -96,7 +96,7 @@ impl ConsulServer {
                 let prefix = self.config.keys.as_ref().ok_or(Refusal::NoKeys)?;
                 let view = self.node.view();
                 let listing = self.mirror.at(view.revision(), |copy| {
-                    let rights = self.rights()?;
+                    let rights = self.rights(prefix)?;
                     query.list(&view, prefix, &copy.deletions, &|key| rights.allow(key))
                 });
                 let listing = listing.await??;

@@ -27,7 +27,12 @@ use quorate_runtime::{
 };
 use rand::{SeedableRng as _, rngs::SmallRng};
 
-use super::{freshness::Freshness, rights::Rights};
+use super::{
+    freshness::Freshness,
+    rights::{NoRights, Rights},
+};
+
+const USER_FLAG: &str = "--dns-user";
 
 /// Minimum time between two warnings of one kind.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
@@ -138,6 +143,11 @@ impl NameServer {
         self.freshness.keep(|| self.state().is_complete).await;
     }
 
+    fn rights(&self) -> Result<Rights, NoRights> {
+        let user = self.config.user.as_deref();
+        self.node.with_state(|it| Rights::of(it, USER_FLAG, user))
+    }
+
     /// The address that was asked. If this member advertises it to clients, those of the others count, too.
     fn name_servers(&self, asked: IpAddr) -> Vec<IpAddr> {
         let members = self.node.with_state(|it| it.members().clone());
@@ -160,9 +170,7 @@ impl NameServer {
     }
 
     fn look_up(&self, query: &[u8], transport: Transport, asked: IpAddr) -> Option<Vec<u8>> {
-        let rights = self
-            .node
-            .with_state(|it| Rights::of(it, "--dns-user", self.config.user.as_deref()));
+        let rights = self.rights();
         let is_too_old =
             (self.config.staleness_max).is_some_and(|max| self.freshness.staleness() > max);
         let may_read = |key: &[u8]| rights.as_ref().is_ok_and(|it| it.allow(key));
@@ -187,6 +195,14 @@ impl NameServer {
             state.counts.dropped += 1;
             return None;
         };
+        if let (Code::NoSuchName, Ok(rights)) = (response.code, &rights) {
+            let mut prefixes = self.config.settings.prefixes();
+            if let Err(reason) = prefixes.try_for_each(|it| rights.check_any(USER_FLAG, it))
+                && state.refusals.allow()
+            {
+                tracing::warn!("DNS denies names that may exist: {reason}");
+            }
+        }
         state.counts.responses[response.code as usize] += 1;
         state.counts.truncated += u64::from(response.is_truncated);
         Some(response.bytes)
