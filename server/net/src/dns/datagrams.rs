@@ -2,6 +2,7 @@
 
 use std::{
     io::{self, IoSliceMut},
+    iter,
     net::SocketAddr,
 };
 
@@ -16,6 +17,9 @@ const RECEIVE_BUFFER_BYTES: usize = 1 << 20;
 
 /// The kernel joins datagrams of one client up to this size.
 const JOINED_BYTES_MAX: usize = 1 << 16;
+
+/// Maximum number of datagrams that one system call receives.
+const BATCH_MAX: usize = 16;
 
 /// A socket that tells the destination of each datagram.
 pub(super) struct Datagrams {
@@ -47,31 +51,35 @@ impl Datagrams {
                 return tracing::error!(%error, "cannot serve DNS over UDP; restart the member");
             }
         };
-        let (mut queries, mut meta) = (vec![0; JOINED_BYTES_MAX], [RecvMeta::default()]);
+        let mut memory = vec![0; BATCH_MAX * JOINED_BYTES_MAX];
+        let mut buffers: Vec<_> = memory
+            .chunks_mut(JOINED_BYTES_MAX)
+            .map(IoSliceMut::new)
+            .collect();
+        let mut metas = [RecvMeta::default(); BATCH_MAX];
         loop {
-            let receive = || {
-                let buffers = &mut [IoSliceMut::new(&mut queries)];
-                self.state.recv((&socket).into(), buffers, &mut meta)
-            };
+            let receive = || self.state.recv((&socket).into(), &mut buffers, &mut metas);
             // Errors concern single datagrams, which their clients repeat.
-            if socket.async_io(Interest::READABLE, receive).await.is_err() {
-                continue;
-            }
-            let [meta] = meta;
-            let asked = meta.dst_ip.unwrap_or(self.addr.ip()).to_canonical();
-            for query in queries[..meta.len].chunks(meta.stride.max(1)) {
-                let Some(response) = responder.respond_to_datagram(query, asked) else {
-                    continue;
-                };
-                let transmit = Transmit {
-                    destination: meta.addr,
-                    ecn: None,
-                    contents: &response,
-                    segment_size: None,
-                    src_ip: meta.dst_ip,
-                };
-                let send = || self.state.try_send((&socket).into(), &transmit);
-                let _ = socket.async_io(Interest::WRITABLE, send).await;
+            let count = socket
+                .async_io(Interest::READABLE, receive)
+                .await
+                .unwrap_or(0);
+            for (buffer, meta) in iter::zip(&buffers, &metas).take(count) {
+                let asked = meta.dst_ip.unwrap_or(self.addr.ip()).to_canonical();
+                for query in buffer[..meta.len].chunks(meta.stride.max(1)) {
+                    let Some(response) = responder.respond_to_datagram(query, asked) else {
+                        continue;
+                    };
+                    let transmit = Transmit {
+                        destination: meta.addr,
+                        ecn: None,
+                        contents: &response,
+                        segment_size: None,
+                        src_ip: meta.dst_ip.filter(|_| self.addr.ip().is_unspecified()),
+                    };
+                    let send = || self.state.try_send((&socket).into(), &transmit);
+                    let _ = socket.async_io(Interest::WRITABLE, send).await;
+                }
             }
         }
     }
