@@ -133,11 +133,20 @@ fn a_program_gets_signals_and_is_deregistered_before_it_stops() {
         let cluster = Cluster::start(&directory, 1, FAST).await;
         let script = r#"trap 'echo reloads' HUP; trap '"$0" services; exit 7' TERM; echo runs
             for _ in $(seq 1000); do sleep 0.1; done"#;
-        let agent = register(
-            &cluster,
-            &directory,
-            &["web", "--address=a:1", "--", "sh", "-c", script, QUORATE],
-        );
+        // The tests themselves may run under `nohup`.
+        let mut command = Command::new("env");
+        command
+            .args([
+                "--default-signal=HUP",
+                QUORATE,
+                "register",
+                "web",
+                "--address=a:1",
+            ])
+            .args(["--", "sh", "-c", script, QUORATE])
+            .env("ETCDCTL_ENDPOINTS", cluster.members[0].client_url())
+            .env("ETCDCTL_COMMAND_TIMEOUT", "30s");
+        let agent = Process::spawn(&mut command, &directory.join("register.log"));
         logs(&directory, "runs").await;
         agent.signal(Signal::HUP);
         logs(&directory, "reloads").await;
