@@ -92,6 +92,19 @@ class Browsing(Case):
 
 
 class Editing(Case):
+    def test_a_late_answer_does_not_lead_back_to_the_key(self):
+        self.store.put("k", "v")
+        self.open("key", key="k")
+        self.press("Delete")
+        held = []
+        self.page.route("**/kv/txn", lambda route: held.append(route), times=1)
+        self.confirm("Delete")
+        self.open("leases")
+        expect(self.page.get_by_role("heading", level=1)).to_contain_text("Leases")
+        held[0].continue_()
+        self.shows("Deleted at revision")
+        self.assertIn("#/leases", self.page.url)
+
     def test_a_key_is_created_edited_and_deleted(self):
         self.open("keys", prefix="/app/")
         self.press("New key")

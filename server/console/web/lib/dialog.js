@@ -1,6 +1,7 @@
 // Dialogs, and short messages about what an action has done.
 
 import { fill, h } from "./dom.js";
+import { go } from "./route.js";
 import { button, explain, nameText } from "./ui.js";
 import { CallError, CODE, hasCode } from "./wire.js";
 
@@ -18,6 +19,7 @@ export class Dialog {
    * @param {Child[]} content
    */
   constructor(title, action, kind, ...content) {
+    this.origin = location.hash;
     this.notice = h("div", { role: "alert" });
     this.submit = h("button", { class: `button ${kind}` }, action);
     const cancel = button("Cancel", () => this.close());
@@ -100,6 +102,15 @@ export class Dialog {
 
   close() {
     this.element.close();
+  }
+
+  /**
+   * Closes it, and shows the result, unless the user has gone elsewhere while the answer was on its way.
+   * @param {string} fragment
+   */
+  finish(fragment) {
+    this.close();
+    if (location.hash === this.origin) go(fragment);
   }
 }
 

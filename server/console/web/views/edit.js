@@ -6,7 +6,7 @@ import { isAt, operation } from "../lib/changes.js";
 import { Dialog, reporting, toast } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { hexId, number } from "../lib/format.js";
-import { address, go } from "../lib/route.js";
+import { address } from "../lib/route.js";
 import { field, keyInput, keyText, nameText } from "../lib/ui.js";
 import { difference } from "../values/diff.js";
 import { Editor } from "../values/editor.js";
@@ -37,8 +37,7 @@ async function change(dialog, key, seen, wanted, keepsLease) {
   });
   const now = result.responses.at(-1)?.response_range.kvs[0] ?? null;
   if (result.succeeded) {
-    dialog.close();
-    go(address("key", { key }));
+    dialog.finish(address("key", { key }));
     toast(
       `${wanted ? "Saved" : "Deleted"} at revision ${number(result.header.revision)}.`,
       reporting(() => revert("Undo", key, now, seen)),

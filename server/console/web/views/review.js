@@ -5,7 +5,7 @@ import { readAll, transact, transactions } from "../lib/changes.js";
 import { Dialog, reporting, toast } from "../lib/dialog.js";
 import { fill, h } from "../lib/dom.js";
 import { counted, number } from "../lib/format.js";
-import { address, go } from "../lib/route.js";
+import { address } from "../lib/route.js";
 import { changeBadge, footer, keyText, quiet } from "../lib/ui.js";
 import { difference } from "../values/diff.js";
 import { leaseChange } from "../values/lease.js";
@@ -104,8 +104,7 @@ export async function review(session, prefix, all, existing, texts) {
         return dialog.say("Conflict: somebody else has changed these keys", `${state}. Cancel, and begin again.`);
       revisions.push(revision);
     }
-    dialog.close();
-    go(address("keys", { prefix }));
+    dialog.finish(address("keys", { prefix }));
     const undo = reporting(() => undoChanges(session, prefix, batches.flat()));
     toast(`Changed ${counted(batches.flat().length, "key")} at revision ${number(revisions.at(-1) ?? 0)}.`, undo);
   });
