@@ -3,7 +3,8 @@
 //!
 //! `tests/mutations.txt` lists them. `cargo mutations [NAME…]` applies all of them to a copy of the
 //! tree, builds it once, and checks that each bug is found; an environment variable selects the
-//! active one. `cargo mutations sim …` runs the simulator with these bugs.
+//! active one. `cargo mutations sim …` runs the simulator with these bugs, and `cargo mutations
+//! --tests` leaves the simulation out.
 
 mod list;
 mod tree;
@@ -46,12 +47,20 @@ const SUITES: &[(&str, &str)] = &[
     ("syncs", "-p quorate-server --test process syncs::"),
 ];
 
+/// Who has to find the bugs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Finders {
+    All,
+    Tests,
+}
+
 fn main() -> ExitCode {
     let root = root();
     let arguments: Vec<String> = env::args().skip(1).collect();
     let result = match &arguments[..] {
         [command, arguments @ ..] if command == "sim" => simulate(&root, arguments).map(|()| true),
-        names => check(&root, names),
+        [flag] if flag == "--tests" => check(&root, &[], Finders::Tests),
+        names => check(&root, names, Finders::All),
     };
     match result {
         Ok(true) => ExitCode::SUCCESS,
@@ -168,7 +177,7 @@ fn simulate(root: &Path, arguments: &[String]) -> io::Result<()> {
 ///
 /// # Errors
 /// A bug no longer matches the source, the build fails, or a test suite fails without a bug.
-fn check(root: &Path, names: &[String]) -> io::Result<bool> {
+fn check(root: &Path, names: &[String], finders: Finders) -> io::Result<bool> {
     let mutated = Mutated::new(root)?;
     let known = |name: &&String| mutated.bugs.iter().any(|bug| bug.name == **name);
     if let Some(unknown) = names.iter().find(|name| !known(name)) {
@@ -181,7 +190,7 @@ fn check(root: &Path, names: &[String]) -> io::Result<bool> {
         tested.extend(bug.by_tests.then_some(bug));
     }
     let mut all = true;
-    if !simulated.is_empty() {
+    if finders == Finders::All && !simulated.is_empty() {
         let mut simulator = Command::new(mutated.simulator()?);
         let found = simulator.arg("mutants").args(simulated).status()?;
         all &= found.success();
