@@ -145,9 +145,19 @@ class Members:
 
     def has_all_writes(self, *numbers: int) -> None:
         for number in numbers:
-            keys = self.inside(number, "get", "--prefix", "--keys-only", "load/").split()
-            lost = self.acknowledged.keys() - set(keys)
+            lost = self.acknowledged.keys() - self.written_keys(number)
             expect(not lost, f"{self.pod(number)} lacks {len(lost)} acknowledged writes")
+
+    def written_keys(self, number: int) -> set[str]:
+        """Returns the first answer. A ready pod gives none while DNS has an old address of its new leader."""
+        answers: list[str] = []
+
+        def has_answered() -> bool:
+            answers.append(self.inside(number, "get", "--prefix", "--keys-only", "load/"))
+            return True
+
+        until(has_answered, f"{self.pod(number)} does not answer a read")
+        return set(answers[0].split())
 
     @contextmanager
     def writing(self, what: str) -> Iterator[None]:
