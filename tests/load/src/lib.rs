@@ -19,6 +19,7 @@ mod run;
 mod timeline;
 mod usage;
 
+pub mod api_servers;
 pub mod attack;
 pub mod background;
 pub mod bench;

@@ -29,7 +29,7 @@ enum Command {
     },
     /// Compare Quorate with a peer and print tables; usually called by `ci/bench`
     #[command(args_override_self = true)]
-    Bench(bench::Options),
+    Bench(Box<bench::Options>),
 }
 
 fn main() -> ExitCode {

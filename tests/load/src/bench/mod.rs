@@ -12,6 +12,7 @@ mod dns;
 mod failover;
 mod history;
 mod large;
+mod largest;
 mod leases;
 mod meanwhile;
 mod members;
@@ -41,7 +42,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `consul`, `dns`, `leases` and those with large values]
+    /// Workloads [default: all but `attacks`, `consul`, `dns`, `largest`, `leases` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -59,7 +60,7 @@ pub struct Options {
     /// Numbers of clients, instead of the defaults of each workload
     #[arg(long, value_delimiter = ',')]
     clients: Vec<usize>,
-    /// Number of keys for `million`, `crash`, `meanwhile`, `snapshot`, `wide-read` and `leases`
+    /// Number of keys for `million`, `crash`, `meanwhile`, `snapshot`, `wide-read`, `leases` and `largest`
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
     /// Time to live in `leases`, in seconds; all must be granted and renewed within it
@@ -74,6 +75,15 @@ pub struct Options {
     /// Duration of `kubernetes`
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u32).range(1..))]
     minutes: u32,
+    /// Sizes of a Lease in `largest`
+    #[arg(long, value_delimiter = ',', default_values_t = largest::LEASE_BYTES)]
+    lease_bytes: Vec<usize>,
+    /// Time between two compactions in `largest`
+    #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(1..))]
+    compaction_seconds: u64,
+    /// Run `largest` only at this scale, instead of searching for the highest one
+    #[arg(long, value_parser = largest::scale)]
+    scale: Option<f64>,
     /// Run the servers in this control group, which must exist
     #[arg(long, value_name = "DIR")]
     cgroup: Option<PathBuf>,
@@ -202,6 +212,7 @@ impl Options {
             let cells = suites.iter();
             cells.flat_map(move |suite| match suite {
                 Suite::Attacks => attacks::cells(&self.only),
+                Suite::Largest => largest::cells(members, &self.lease_bytes),
                 suite => suite.cells(members, &self.clients),
             })
         });

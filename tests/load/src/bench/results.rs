@@ -66,6 +66,7 @@ pub(super) enum Section {
     Million,
     History,
     Large,
+    Largest,
     Meanwhile,
     Crowd,
     Failover,

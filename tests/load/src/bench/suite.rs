@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 
 use super::{
-    attacks, crowd, dns, failover, history, large, leases, meanwhile, members, million,
+    attacks, crowd, dns, failover, history, large, largest, leases, meanwhile, members, million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot,
     trial::{Trial, load_keys, megabytes},
@@ -68,6 +68,8 @@ pub(super) enum Suite {
     /// Updates of values of 1 to 10 KB with a watcher, lists and compactions; then a snapshot, a restart
     /// and a new member
     Kubernetes,
+    /// The load of the largest Kubernetes clusters: the highest rate that holds, and a killed leader
+    Largest,
     /// What a member writes to catch up after it has missed 1 % of the large values
     CatchUp,
     /// DNS with 10,000 instances, beside CoreDNS on etcd and beside Consul
@@ -116,6 +118,7 @@ impl Suite {
                 Self::Leases
                     | Self::LargeValues
                     | Self::Kubernetes
+                    | Self::Largest
                     | Self::CatchUp
                     | Self::Dns
                     | Self::Consul
@@ -147,6 +150,7 @@ impl Suite {
             Self::Members => return single("members", members::measure),
             Self::LargeValues => return single(large::SMALL_PUTS, large::small_puts),
             Self::Kubernetes => return single(large::KUBERNETES, large::kubernetes),
+            Self::Largest => return largest::cells(members, &largest::LEASE_BYTES),
             Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
             Self::Dns => return dns_cells(),
             Self::Consul => return single(dns::BLOCKING, dns::blocking_queries),

@@ -34,6 +34,7 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
     out += &table.by_metric("Old versions", Section::History);
     let large = format!("{} MB in large values", grouped(options.megabytes as f64));
     out += &table.by_metric(&large, Section::Large);
+    out += &table.by_metric("The largest load of Kubernetes", Section::Largest);
     out += &table.wide(&latency, Section::Meanwhile, &delays);
     out += &table.by_metric("Many clients and large responses", Section::Crowd);
     out += &table.by_metric("Failover with three members", Section::Failover);

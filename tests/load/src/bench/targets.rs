@@ -55,6 +55,18 @@ const TARGETS: &[(&str, Metric, Limit)] = &[
     (large::SMALL_PUTS, RESTART, AtMost(0.5)),
     (large::SMALL_PUTS, ANONYMOUS_AFTER_RESTART, AtMost(1.0)),
     (large::SMALL_PUTS, LIST_AGAIN, AtLeast(5.0)),
+    ("largest, Leases of 450 bytes", OPERATIONS, AtLeast(2.5)),
+    ("largest, Leases of 600 bytes", OPERATIONS, AtLeast(2.5)),
+    (
+        "largest, Leases of 450 bytes, 3 members",
+        OPERATIONS,
+        AtLeast(2.5),
+    ),
+    (
+        "largest, Leases of 600 bytes, 3 members",
+        OPERATIONS,
+        AtLeast(2.5),
+    ),
     (meanwhile::RANGE, DISTURBED_P99, AtMost(0.2)),
     (meanwhile::COUNT, DISTURBED_P99, AtMost(0.2)),
     (meanwhile::COMPACTION, DISTURBED_P99, AtMost(0.2)),

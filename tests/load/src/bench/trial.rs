@@ -7,7 +7,7 @@ use super::{
     cluster::{Cluster, Program},
     results::{Metric, Results, Section},
 };
-use crate::{Load, LoadError, Outcome, Target, Workload, run};
+use crate::{Load, LoadError, Outcome, Target, Usage, Workload, run};
 
 const LOADING_CLIENTS: usize = 16;
 
@@ -52,15 +52,19 @@ impl Trial<'_> {
 
     /// Records the errors of a load and the share of the machine that other processes used.
     pub(super) fn check(&mut self, title: &str, outcome: &Outcome) {
-        let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
-        let usage = &outcome.usage;
-        let share = usage.other_cpu_s / (usage.seconds.max(1e-9) * cores as f64);
-        self.results.others.push(share);
+        self.note_others(&outcome.usage);
         for recorder in [&outcome.quiet, &outcome.disturbed] {
             if let Some(error) = &recorder.first_error {
                 self.note(title, &format!("{} errors: {error}", recorder.errors));
             }
         }
+    }
+
+    /// Records the share of the machine that other processes used.
+    pub(super) fn note_others(&mut self, usage: &Usage) {
+        let cores = thread::available_parallelism().map_or(1, |cores| cores.get());
+        let share = usage.other_cpu_s / (usage.seconds.max(1e-9) * cores as f64);
+        self.results.others.push(share);
     }
 
     /// Adds the values of a row.
