@@ -41,6 +41,11 @@ class WithoutLeader(Local):
         self.shows("no contact with a leader", "The cluster has no leader")
         self.open("keys")
         self.shows("kept")
+        self.follow("kept")
+        self.press("Edit")
+        self.type("Value", "new")
+        self.confirm("Save")
+        self.shows("It may have no leader", "The change may still take effect")
 
 
 class Quorate(Local):

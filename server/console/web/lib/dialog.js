@@ -84,7 +84,7 @@ export class Dialog {
   #fail(error) {
     if (error instanceof CallError && error.needsLogin) dispatchEvent(new CustomEvent("login", { detail: error }));
     const [title, advice] = explain(error);
-    const isUnknown = hasCode(error, CODE.unavailable);
+    const isUnknown = hasCode(error, CODE.unavailable) || hasCode(error, CODE.deadline);
     this.say(
       title,
       nameText(advice),

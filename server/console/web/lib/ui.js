@@ -195,6 +195,8 @@ export function explain(error) {
   if (hasCode(error, CODE.unimplemented))
     return ["Not available on this cluster", "It runs etcd or an earlier release of Quorate."];
   if (hasCode(error, CODE.unavailable)) return ["The cluster is not available", `${reason}.`];
+  if (hasCode(error, CODE.deadline))
+    return ["The cluster has not answered in time", "It may have no leader; see the overview."];
   if (reason.includes("has been compacted"))
     return ["This revision is compacted", "The store has discarded it. Choose a later one."];
   if (reason.includes("future revision")) return ["This revision does not exist yet", "Choose an earlier one."];

@@ -49,7 +49,7 @@ export const message = (fields) => (json) => {
 };
 
 /** gRPC's codes. */
-export const CODE = { denied: 7, outOfRange: 11, unimplemented: 12, unavailable: 14 };
+export const CODE = { deadline: 4, denied: 7, outOfRange: 11, unimplemented: 12, unavailable: 14 };
 
 /** Time limit of a call, in milliseconds. Hashes may take a minute. */
 const TIMEOUT_MS = 15_000;
