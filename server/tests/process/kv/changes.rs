@@ -187,7 +187,11 @@ fn a_change_during_the_question_is_a_conflict() {
             let said = terminal::answer(kv.command("import p/ new"), "y\n", kv.ok(meanwhile)).await;
             assert_has(
                 &said.expect_err("a conflict"),
-                &["somebody else", "nothing was changed"],
+                &[
+                    "somebody else",
+                    "nothing was changed",
+                    "`quorate kv log p/`",
+                ],
             );
             assert_eq!(kv.ok("get p/0").await, "old");
         }
@@ -197,8 +201,13 @@ fn a_change_during_the_question_is_a_conflict() {
             &["nothing was changed"],
         );
         let unrelated = kv.ok("put p/other 1");
-        terminal::answer(kv.command("import p/ new"), "y\n", unrelated)
-            .await
-            .expect("no conflict");
+        let said = terminal::answer(kv.command("import p/ new"), "y\n", unrelated).await;
+        assert_has(
+            &said.expect("no conflict"),
+            &["1 other key meanwhile, beginning with p/other"],
+        );
+        let elsewhere = kv.ok("put q 1");
+        let said = terminal::answer(kv.command("del p/"), "y\n", elsewhere).await;
+        assert!(!said.expect("no conflict").contains("meanwhile"));
     });
 }

@@ -8,7 +8,7 @@ use quorate_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
 use super::{
     Kv,
-    change::{Change, Content},
+    change::{Change, Content, Step},
     plan::Plan,
     remark,
     store::{Selection, State},
@@ -32,7 +32,7 @@ impl Kv {
         let steps = difference(&now, &State::default())
             .into_iter()
             .map(|it| vec![it]);
-        let plan = Plan::new(steps, (selection, now.keys.len()), true);
+        let plan = Plan::new(steps, (selection, now), true);
         self.carry_out(&plan, flags).await
     }
 
@@ -58,8 +58,9 @@ impl Kv {
             let delete = moves.then(|| Change::new(key, Some(kv), None));
             [put].into_iter().chain(delete).collect()
         });
+        let steps: Vec<Step> = steps.collect();
         flags.yes |= matches!(to, Selection::Key(_)) && !moves && target.keys.is_empty();
-        let plan = Plan::new(steps, (to.clone(), target.keys.len()), command.leased);
+        let plan = Plan::new(steps, (to, target), command.leased);
         self.carry_out(&plan, flags).await
     }
 
@@ -83,7 +84,7 @@ impl Kv {
             ));
         }
         let steps = difference(&now, &then).into_iter().map(|it| vec![it]);
-        let mut plan = Plan::new(steps, (selection, now.keys.len()), leased);
+        let mut plan = Plan::new(steps, (selection, now), leased);
         for id in plan.new_leases() {
             let request = LeaseTimeToLiveRequest { id, keys: false };
             if self.store.client.call(request).await?.ttl < 0 {

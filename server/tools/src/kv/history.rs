@@ -65,7 +65,7 @@ impl Kv {
             if page.next == 0 {
                 let compacted = page.compact_revision;
                 let text = format!(
-                    "The history before revision {compacted} is compacted; `quorate kv ls` shows the last change of each key."
+                    "The history before revision {compacted} is compacted; `quorate kv ls PREFIX` shows the last change of each key."
                 );
                 break (compacted > request.after + 1).then_some(text);
             }

@@ -99,7 +99,7 @@ fn explain(status: &Status) -> String {
         _ if reason.starts_with("user name is empty") => "log in with --user",
         _ if reason.starts_with("authentication failed") => "check --user",
         _ if reason.ends_with("has been compacted") => {
-            "choose a later one; `quorate kv log` shows what is kept"
+            "choose a later one; `quorate kv log PREFIX` shows what is kept"
         }
         _ if reason.ends_with("is a future revision") => "a time needs a colon, as in 14:05",
         _ if reason.starts_with("too many operations") => "give the --max-txn-ops of the members",

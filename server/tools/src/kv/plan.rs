@@ -13,10 +13,11 @@ use tonic::{Code, Status};
 
 use super::{
     Kv,
+    bulk::difference,
     change::{Change, Limits, Step, guarded, nested},
     explain, remark,
     show::{quoted, summary},
-    store::Selection,
+    store::{Selection, State},
 };
 use crate::{Result, examination::is_silence, say};
 
@@ -28,8 +29,9 @@ const COMPARED_KEYS_MAX: usize = 10_000;
 
 pub(super) struct Plan {
     steps: Vec<Step>,
-    /// Where keys are put, and how many it has.
-    target: (Selection, usize),
+    /// Where keys are put, and what was read there.
+    target: Selection,
+    seen: State,
     /// Numbers of steps that are left out: because of a lease, and because their lease has ended.
     leased: usize,
     ended: usize,
@@ -56,7 +58,7 @@ impl Plan {
     /// Keeps the steps that have an effect. Leaves out those with a lease, unless `takes_leased`.
     pub(super) fn new(
         steps: impl IntoIterator<Item = Step>,
-        target: (Selection, usize),
+        (target, seen): (Selection, State),
         takes_leased: bool,
     ) -> Self {
         let effective = steps
@@ -68,6 +70,7 @@ impl Plan {
             is_revertible: steps.iter().all(|it| it.len() == 1),
             steps,
             target,
+            seen,
             leased: leased.len(),
             ended: 0,
         }
@@ -97,7 +100,7 @@ impl Plan {
     fn revert(&self, revision: i64) -> String {
         format!(
             "quorate kv revert {} --to {revision}",
-            self.target.0.arguments()
+            self.target.arguments()
         )
     }
 
@@ -136,7 +139,7 @@ impl Kv {
             let key = quoted(key);
             format!("{key} is too large; if the members allow more, give their --max-request-bytes")
         })?;
-        let is_nestable = batches.len() > 1 && plan.target.1 <= COMPARED_KEYS_MAX;
+        let is_nestable = batches.len() > 1 && plan.seen.keys.len() <= COMPARED_KEYS_MAX;
         let part_size = limits.part_size(&plan.steps).filter(|_| is_nestable);
         let transactions = part_size.map_or(batches.len(), |_| 1);
         let goes_on = !flags.dry_run && transactions > 0;
@@ -155,11 +158,37 @@ impl Kv {
             (false, _) => Vec::new(),
             (true, None) => self.in_batches(plan, &batches).await?,
             (true, Some(size)) => {
-                vec![(self.at_once(plan, size).await).map_err(|it| failed(&it, 0, 1))?]
+                let made = self.at_once(plan, size).await;
+                vec![made.map_err(|it| failed(&it, plan.target.name(), 0, 1))?]
             }
         };
         self.report(plan, transactions, &revisions, flags.dry_run);
+        if let Some(first) = revisions.first().filter(|it| **it > plan.seen.revision + 1) {
+            self.name_other_changes(plan, first - 1).await;
+        }
         Ok(())
+    }
+
+    /// The transactions compare only their own keys, so the target may not be as the preview has implied. The
+    /// changes are made, so an error here must not fail the command.
+    async fn name_other_changes(&self, plan: &Plan, revision: i64) {
+        let log = format!("`quorate kv log {}`", quoted(plan.target.name()));
+        let Ok(before) = self.store.read(&plan.target, revision).await else {
+            return remark(format!(
+                "Cannot check whether somebody else has changed other keys meanwhile; see {log}."
+            ));
+        };
+        let mut others = difference(&plan.seen, &before);
+        others.retain(|it| it.has_effect() && it.leases() == [0, 0]);
+        if let Some(first) = others.first() {
+            let (keys, first) = (
+                counted(others.len() as u64, "other key"),
+                quoted(&first.key),
+            );
+            remark(format!(
+                "Left as it is: somebody else has changed {keys} meanwhile, beginning with {first}; see {log}."
+            ));
+        }
     }
 
     fn report(&self, plan: &Plan, transactions: usize, revisions: &[i64], is_dry: bool) {
@@ -193,7 +222,7 @@ impl Kv {
 
     async fn in_batches(&self, plan: &Plan, batches: &[&[Step]]) -> Result<Vec<i64>> {
         if batches.len() > 1 && plan.is_revertible {
-            let before = self.store.revision(&plan.target.0).await?;
+            let before = self.store.revision(&plan.target).await?;
             remark(format!(
                 "Beginning. To go back to the state before, also after an interruption: {}",
                 plan.revert(before)
@@ -202,13 +231,14 @@ impl Kv {
         let mut revisions = Vec::new();
         for batch in batches {
             let made = self.transact(guarded(batch)).await;
-            revisions.push(made.map_err(|it| failed(&it, revisions.len(), batches.len()))?);
+            let explain = |it| failed(&it, plan.target.name(), revisions.len(), batches.len());
+            revisions.push(made.map_err(explain)?);
         }
         Ok(revisions)
     }
 
     async fn at_once(&self, plan: &Plan, part_size: usize) -> Result<i64, Failure> {
-        let (target, _) = &plan.target;
+        let target = &plan.target;
         for _ in 0..ATTEMPTS_MAX {
             let now = self.store.read(target, 0).await?;
             let is_as_seen =
@@ -227,8 +257,9 @@ impl Kv {
 
     /// Makes one change, if the key is still as seen. Returns its revision.
     pub(super) async fn change(&self, change: Change) -> Result<i64> {
+        let key = change.key.clone();
         let made = self.transact(guarded(&[vec![change]])).await;
-        Ok(made.map_err(|it| failed(&it, 0, 1))?)
+        Ok(made.map_err(|it| failed(&it, &key, 0, 1))?)
     }
 
     async fn transact(&self, request: TxnRequest) -> Result<i64, Failure> {
@@ -240,15 +271,16 @@ impl Kv {
     }
 }
 
-/// Says what has happened, and how far the work has got.
-fn failed(failure: &Failure, done: usize, all: usize) -> String {
+/// Says what has happened, and how far the work on a key or prefix has got.
+fn failed(failure: &Failure, name: &[u8], done: usize, all: usize) -> String {
     let state = match done {
         0 => "nothing was changed".to_owned(),
         _ => format!("{done} of {all} transactions were made"),
     };
     match failure {
         Failure::Conflict => format!(
-            "somebody else has changed these keys meanwhile; {state}; see `quorate kv log KEY`, and run this again"
+            "somebody else has changed these keys meanwhile; {state}; see `quorate kv log {}`, and run this again",
+            quoted(name)
         ),
         Failure::Call(status) if is_silence(status) || status.code() == Code::Unknown => format!(
             "{}; transaction {} of {all} may still take effect; run this again to see what is left",

@@ -163,7 +163,7 @@ impl Store {
     pub(super) async fn missing(&self, selection: &Selection) -> String {
         let name = quoted(selection.name());
         let Selection::Key(key) = selection else {
-            return format!("no key begins with {name}; `quorate kv ls` lists the keys");
+            return format!("no key begins with {name}; `quorate kv ls PREFIX` lists the keys");
         };
         let folder = Selection::Prefix([key, &b"/"[..]].concat().into());
         let request = RangeRequest {
@@ -175,7 +175,7 @@ impl Store {
                 "there is no key {name}, but a prefix {}",
                 folder.arguments()
             ),
-            false => format!("there is no key {name}; `quorate kv ls` lists the keys"),
+            false => format!("there is no key {name}; `quorate kv ls PREFIX` lists the keys"),
         }
     }
 }

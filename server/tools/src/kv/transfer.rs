@@ -41,8 +41,8 @@ impl Kv {
                 "there is no key to import; to delete all keys, use `quorate kv del`".into(),
             );
         }
-        let mut now = self.store.read(&prefix, 0).await?.keys;
-        let (count, mut steps) = (now.len(), Vec::new());
+        let seen = self.store.read(&prefix, 0).await?;
+        let (mut now, mut steps) = (seen.keys.clone(), Vec::new());
         for (name, value) in entries {
             let key: Bytes = [prefix.name(), &name[..]].concat().into();
             if key.is_empty() {
@@ -58,7 +58,7 @@ impl Kv {
         }
         let pruned = now.iter().filter(|_| command.prune);
         steps.extend(pruned.map(|(key, kv)| vec![Change::new(key, Some(kv), None)]));
-        let plan = Plan::new(steps, (prefix, count), command.leased);
+        let plan = Plan::new(steps, (prefix, seen), command.leased);
         self.carry_out(&plan, flags).await
     }
 
