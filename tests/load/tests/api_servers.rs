@@ -32,7 +32,8 @@ fn watchers_get_all_events_although_the_leader_is_killed() {
     };
     let report = servers.run(&target, 0.001, Some(&kill)).unwrap();
     assert_eq!((report.missed, &report.events.first_error), (0, &None));
-    // From 3 s to 9 s: 78 Leases, 6 pods and 3 rounds of compaction, at three API servers.
+    // The measured 6 s have 78 updates of Leases, 6 new pods and 3 puts of the compaction key.
+    // Each of the three API servers gets all these events.
     assert_eq!(report.events.operations(), 3 * (78 + 6 + 3));
     assert!(report.writes.operations() >= 78 + 2 * 6 + 3);
 }

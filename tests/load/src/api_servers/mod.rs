@@ -59,7 +59,7 @@ pub struct Report {
     pub writes: Recorder,
     /// The same for their events, of all API servers.
     pub events: Recorder,
-    /// Number of events that a watcher has not got, or without their previous version.
+    /// Number of events that have not arrived, or have arrived without their `prev_kv`.
     pub missed: u64,
     /// The longest time in which no write was acknowledged.
     pub pause: Duration,
@@ -91,7 +91,7 @@ struct Object {
     revision: i64,
 }
 
-/// What the API servers know of the objects in a store.
+/// Simulated API servers. They remember the revision of each object from one run to the next.
 pub struct ApiServers {
     shape: Shape,
     /// The objects that are not being written. Leases are in the order of their last updates.

@@ -76,8 +76,8 @@ fn operation(request: Request) -> RequestOp {
     }
 }
 
-/// Puts a key, or without a value deletes it, if it has the `expected` revision. Returns its new
-/// revision.
+/// Puts a key if it has the `expected` revision, and returns its new revision. If `value` is `None`,
+/// deletes the key instead.
 pub(super) async fn swap(
     link: &Link<'_>,
     key: Bytes,

@@ -30,8 +30,9 @@ const LISTS_PER_S: f64 = 0.2;
 /// Limit of the pending writes of Leases, and of those of pods.
 const PENDING_MAX: usize = 1_500;
 
-/// The start of the measured time, the fault and the end, in intervals of compaction. A round compacts to
-/// the revision of the previous one, so the third is the first that removes the versions of a whole interval.
+/// When the measurement starts, the fault happens and the run ends, in compaction intervals. Each compaction
+/// goes up to the revision of the previous round. So the first two remove nothing that this run has written,
+/// and are not measured.
 const MEASURED_FROM: f64 = 1.5;
 const FAULT_AT: f64 = 2.75;
 const END: f64 = 4.5;

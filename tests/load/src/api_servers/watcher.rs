@@ -26,7 +26,7 @@ pub(super) struct Watcher<'a> {
     kind: Kind,
     /// All events up to this revision have arrived. `i64::MAX` after the server has cancelled it.
     revision: Cell<i64>,
-    /// Number of events that have arrived in order, and with the previous version if there was one.
+    /// Number of events that have arrived in order. An update or deletion counts only if it has `prev_kv`.
     events: Cell<u64>,
     /// Gets the latency of the puts that were due from `measured_from` on.
     latencies: &'a RefCell<Recorder>,
@@ -49,7 +49,7 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    /// Whether no event up to this revision is still to come.
+    /// Whether all events up to this revision have arrived, or the server has cancelled the watcher.
     pub(super) fn has_passed(&self, revision: i64) -> bool {
         self.revision.get() >= revision
     }
