@@ -44,8 +44,9 @@ class Permissions(Case):
         expect(self.page.get_by_role("button", name="Edit")).to_have_count(0)
         self.open("key", key="/secret/c")
         self.shows("Permission denied")
-        self.press("Log out")
         self.open("keys")
+        self.shows("4 keys that you may read")
+        self.press("Log out")
         self.log_in("nobody")
         self.shows("No keys that you may read")
 
