@@ -2,7 +2,6 @@
 
 use std::{future::Future, pin::Pin, sync::Arc};
 
-use quorate_ids::MemberId;
 use quorate_node::{Node, NodeError};
 use quorate_runtime::clock;
 use tonic::{Request, metadata::MetadataMap};
@@ -29,19 +28,30 @@ pub(super) fn check_at_learner<T>(
     context: &Context,
     request: &Request<T>,
 ) -> Result<Caller, ApiError> {
-    check_values(request.metadata(), || context.node.leader())?;
+    check_values(request.metadata(), || context.node.leader().is_some())?;
     Ok(Caller::of(request))
 }
 
-fn check_values(
-    metadata: &MetadataMap,
-    leader: impl FnOnce() -> Option<MemberId>,
-) -> Result<(), ApiError> {
+/// Like [`check`], for a stream that has a [`stream_end`].
+///
+/// The streams of a crashed leader's clients arrive before its successor is elected, and Go's client gives up
+/// a stream that is refused. etcd accepts them, because it notices the crash only after an election timeout.
+pub(super) fn check_stream<T>(context: &Context, request: &Request<T>) -> Result<Caller, ApiError> {
+    let node = &context.node;
+    if node.is_learner() {
+        return Err(ApiError::NotSupportedForLearner);
+    }
+    let has_leader = || node.leader().is_some() || node.has_just_heard_leader();
+    check_values(request.metadata(), has_leader)?;
+    Ok(Caller::of(request))
+}
+
+fn check_values(metadata: &MetadataMap, has_leader: impl FnOnce() -> bool) -> Result<(), ApiError> {
     let version = metadata.get("client-api-version");
     if version.is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
         return Err(ApiError::InvalidClientApiVersion);
     }
-    if requires_leader(metadata) && leader().is_none() {
+    if requires_leader(metadata) && !has_leader() {
         return Err(NodeError::NoLeader.into());
     }
     Ok(())
@@ -106,27 +116,27 @@ mod tests {
     fn a_required_leader_must_exist() {
         let required = metadata("hasleader", b"true");
         assert_eq!(
-            check_values(&required, || None),
+            check_values(&required, || false),
             Err(NodeError::NoLeader.into())
         );
-        assert_eq!(check_values(&required, || Some(MemberId(1))), Ok(()));
-        assert_eq!(check_values(&metadata("hasleader", b"1"), || None), Ok(()));
-        assert_eq!(check_values(&MetadataMap::new(), || None), Ok(()));
+        assert_eq!(check_values(&required, || true), Ok(()));
+        assert_eq!(check_values(&metadata("hasleader", b"1"), || false), Ok(()));
+        assert_eq!(check_values(&MetadataMap::new(), || false), Ok(()));
     }
 
     #[test]
     fn the_client_version_must_be_utf_8() {
         assert_eq!(
-            check_values(&metadata("client-api-version", b"3.7"), || None),
+            check_values(&metadata("client-api-version", b"3.7"), || false),
             Ok(())
         );
         assert_eq!(
-            check_values(&metadata("client-api-version", "ü".as_bytes()), || None),
+            check_values(&metadata("client-api-version", "ü".as_bytes()), || false),
             Ok(())
         );
         let garbage = metadata("client-api-version", b"\xff\xfe");
         assert_eq!(
-            check_values(&garbage, || None),
+            check_values(&garbage, || false),
             Err(ApiError::InvalidClientApiVersion)
         );
     }

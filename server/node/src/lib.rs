@@ -275,6 +275,11 @@ impl Node {
         self.consensus.leadership().leader
     }
 
+    /// See [`Consensus::has_just_heard_leader`].
+    pub fn has_just_heard_leader(&self) -> bool {
+        self.consensus.has_just_heard_leader()
+    }
+
     /// Waits until clients should be served: when this member has caught up with its leader, has
     /// had no leader for several seconds, or stops. A member that lags far behind would answer
     /// late, and could not determine the outcome of writes that it receives as part of a snapshot.

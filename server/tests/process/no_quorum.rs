@@ -28,6 +28,37 @@ fn leader_without_a_quorum_reports_no_leader() {
     });
 }
 
+#[test]
+fn streams_that_require_a_leader_can_be_opened_while_it_is_replaced() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        for member in &mut cluster.members {
+            assert!(member.stop().await.success());
+            member.add_flags(&["--election-timeout=50000"]);
+            member.start();
+            member.serves().await;
+        }
+        let leader = cluster.leader().await;
+        let (left, other) = ((leader + 1) % 3, (leader + 2) % 3);
+        let strict = cluster.members[left].client().requiring_leader();
+        strict.put("k", "v").await.expect("a leader");
+        // Without the other follower, the election does not end.
+        cluster.members[other].kill();
+        cluster.members[leader].kill();
+        eventually("no leader", LIMIT, async || {
+            let status = cluster.members[left].status().await;
+            status.filter(|status| status.leader == 0)
+        })
+        .await;
+
+        strict.watch("k", 0).await.expect("a watch");
+        let keep_alives = strict.call(LeaseKeepAliveRequest { id: 1 }).await;
+        keep_alives.expect("a stream of keep-alives");
+        let refused = strict.local("k").await.expect_err("no leader");
+        assert_eq!(refused.message(), "etcdserver: no leader");
+    });
+}
+
 /// Kills all members except `left`, checks its answers, and restarts one of the others.
 async fn lose_all_but(mut cluster: Cluster, left: usize) {
     let client = cluster.members[left].client().clone();

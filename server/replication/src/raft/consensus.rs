@@ -182,6 +182,11 @@ impl Consensus {
         self.leaders.leadership()
     }
 
+    /// Whether a leader has sent a message within the last election timeout. It may be gone or replaced.
+    pub fn has_just_heard_leader(&self) -> bool {
+        self.service.contact.is_recent()
+    }
+
     /// Number of times that this member has seen a new leader, or the same one again after it was
     /// lost.
     pub fn leader_changes(&self) -> u64 {

@@ -133,6 +133,12 @@ impl LeaderContact {
         self.0.silence_max
     }
 
+    /// Whether the last message from any leader is younger than [`Self::silence_max`].
+    pub(super) fn is_recent(&self) -> bool {
+        let last = *self.last();
+        last.is_some_and(|last| last.at.elapsed() < self.0.silence_max)
+    }
+
     /// Returns when the last message from the leader of `term` has arrived.
     pub(super) fn heard_at(&self, term: Term) -> Option<Instant> {
         let last = (*self.last()).filter(|last| last.term == term);
