@@ -71,13 +71,23 @@ fn size() -> impl Strategy<Value = usize> {
 fn every_branch_has_two_children() {
     // A branch holds 123 keys of 17 bytes, and 3 of 1,300 bytes.
     (244..252).for_each(|count| check_sizes(vec![(17, 1_900); count]));
-    (0..90).for_each(|count| check_sizes(vec![(1_300, 2_000); count]));
+    (0..90).for_each(|count| check_sizes(vec![(1_300, 2_600); count]));
 }
 
 #[test]
 fn keys_may_be_too_long_to_share_a_page() {
     for key_bytes in [2_100, PAGE_BYTES, 32_768] {
         (0..20).for_each(|count| check_sizes(vec![(key_bytes, 0); count]));
+    }
+}
+
+#[test]
+fn padding_is_a_small_part_of_a_file() {
+    for value_bytes in [300, 1_400, 2_100, PAGE_BYTES, 8_192, 33_000] {
+        let count = 2_000_000 / value_bytes;
+        let element = |number: usize| (number.to_be_bytes().to_vec(), vec![0; value_bytes]);
+        let bytes = file(vec![("a", (0..count).map(element).collect())]).len();
+        assert!(bytes < 2_350_000, "{bytes} for values of {value_bytes}");
     }
 }
 

@@ -19,6 +19,10 @@ const NO_FREELIST: u64 = u64::MAX;
 /// there is none. It also makes each level of a tree smaller than the one below it.
 const CHILDREN_MIN: usize = 2;
 
+/// A run takes further elements while its padding exceeds this part (1/16) of its content. Alone in its
+/// pages, a value of 8 KiB would take 12.
+const PADDING_DIVISOR: usize = 16;
+
 /// Maximum length of a key, and so of the name of a user or role, in bytes.
 pub const KEY_BYTES_MAX: usize = 32_768;
 
@@ -92,10 +96,15 @@ impl Run {
     fn pages(&self) -> u64 {
         self.bytes.div_ceil(PAGE_BYTES) as u64
     }
+
+    /// Whether an element of this size should begin the next run.
+    fn is_full_for(&self, size: usize) -> bool {
+        let padding = self.bytes.next_multiple_of(PAGE_BYTES) - self.bytes;
+        size > padding && padding <= self.bytes / PADDING_DIVISOR
+    }
 }
 
-/// Distributes elements over runs of at least `count_min`, unless there are fewer in total. A run has
-/// several pages only if one is too small for that.
+/// Distributes elements over runs of at least `count_min`, unless there are fewer in total.
 fn paginate(
     sizes: impl ExactSizeIterator<Item = usize>,
     count_min: usize,
@@ -112,7 +121,7 @@ fn paginate(
     for size in sizes {
         let left = total - run.first - run.count;
         let may_end = run.count >= count_min && left >= count_min;
-        if may_end && run.bytes + size > PAGE_BYTES {
+        if may_end && run.is_full_for(size) {
             *page += run.pages();
             runs.push(run);
             run = Run {
