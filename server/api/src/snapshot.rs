@@ -5,7 +5,11 @@ use std::{io, task::Poll};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use quorate_proto::etcdserverpb::SnapshotResponse;
-use quorate_runtime::{clock, task};
+use quorate_runtime::{
+    clock,
+    task::{self, JoinHandle},
+    turns,
+};
 use quorate_snapshot::{Export, SNAPSHOT_VERSION};
 use quorate_storage::Unreadable;
 use tokio::sync::OwnedSemaphorePermit;
@@ -25,13 +29,19 @@ const PART_BYTES: usize = 256 << 10;
 
 /// The rest of a snapshot.
 struct Sending {
-    /// `None` at the end, and after an error.
-    export: Option<Export>,
+    /// Encodes the next part while this one is sent. `None` at the end, and after an error.
+    next: Option<JoinHandle<io::Result<Part>>>,
     /// Size of the rest without the digest.
     left: u64,
     /// What is encoded, but not sent.
     part: Bytes,
     _turn: OwnedSemaphorePermit,
+}
+
+struct Part {
+    bytes: Vec<u8>,
+    /// `None` at the end.
+    rest: Option<Export>,
 }
 
 /// Begins a snapshot of the state that this member has applied.
@@ -45,9 +55,11 @@ pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotRes
     let export = task::run_blocking(move || Export::new(&view)).await;
     let export =
         export.map_err(|error| Status::failed_precondition(format!("quorate: {error}")))?;
+    let left = export.bytes();
+    let export = export.with_values(context.node.read_value());
     let sending = Sending {
-        left: export.bytes(),
-        export: Some(export.with_values(context.node.read_value())),
+        next: Some(begin_part(export, left)),
+        left,
         part: Bytes::new(),
         _turn: turn,
     };
@@ -65,7 +77,7 @@ pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotRes
 impl Sending {
     async fn respond(mut self) -> Option<(Result<SnapshotResponse, Status>, Self)> {
         if self.part.is_empty() {
-            match self.encode().await {
+            match self.next_part().await {
                 Ok(part) if part.is_empty() => return None,
                 Ok(part) => self.part = part.into(),
                 Err(error) => {
@@ -93,24 +105,33 @@ impl Sending {
         Some((Ok(response), self))
     }
 
-    /// Encodes the next part, which is empty at the end. The digest is a part of its own.
-    async fn encode(&mut self) -> io::Result<Vec<u8>> {
-        let (Some(mut export), left) = (self.export.take(), self.left) else {
+    /// Returns the next part, which is empty at the end, and begins to encode the one after it.
+    async fn next_part(&mut self) -> io::Result<Vec<u8>> {
+        let Some(next) = self.next.take() else {
             return Ok(Vec::new());
         };
-        let encode = move || {
-            let mut part = export.next().transpose()?.unwrap_or_default();
-            while part.len() < PART_BYTES
-                && (part.len() as u64) < left
-                && let Some(more) = export.next()
-            {
-                part.extend(more?);
-            }
-            // At the end, the export is dropped on this thread.
-            io::Result::Ok(((!part.is_empty()).then_some(export), part))
-        };
-        let part;
-        (self.export, part) = task::run_blocking(encode).await?;
-        Ok(part)
+        let Part { bytes, rest } = next.await.map_err(io::Error::other)??;
+        let left = self.left.saturating_sub(bytes.len() as u64);
+        self.next = rest.map(|export| begin_part(export, left));
+        Ok(bytes)
     }
+}
+
+/// Encodes the next part on another thread. `left` is the size of `export` without the digest, which is a
+/// part of its own.
+fn begin_part(mut export: Export, left: u64) -> JoinHandle<io::Result<Part>> {
+    let encode = move || {
+        // The last pages usually go beyond the size of a part.
+        let mut bytes = Vec::with_capacity(PART_BYTES + PART_BYTES / 2);
+        for pages in export.by_ref() {
+            bytes.extend(pages?);
+            if bytes.len() as u64 >= left.min(PART_BYTES as u64) {
+                break;
+            }
+        }
+        // At the end, the export is dropped on this thread.
+        let rest = (!bytes.is_empty()).then_some(export);
+        Ok(Part { bytes, rest })
+    };
+    task::spawn_for_request(turns::inherit(task::run_blocking(encode)))
 }
