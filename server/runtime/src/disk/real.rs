@@ -248,6 +248,14 @@ pub fn opened(file: File) -> Arc<dyn DiskFile> {
     Arc::new(RealFile { file, is_direct })
 }
 
+#[cfg(target_os = "linux")]
+fn is_on_tmpfs(file: &File) -> bool {
+    /// See statfs(2).
+    const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
+
+    rustix::fs::fstatfs(file).is_ok_and(|found| found.f_type == TMPFS_MAGIC)
+}
+
 struct RealFile {
     file: File,
     is_direct: bool,
@@ -292,7 +300,13 @@ impl DiskFile for RealFile {
 
         // If the data is not in the page cache, this also starts to read it.
         let (bytes, buffers) = (buffer.len(), &mut [io::IoSliceMut::new(buffer)]);
-        preadv2(&self.file, buffers, offset, ReadWriteFlags::NOWAIT) == Ok(bytes)
+        match preadv2(&self.file, buffers, offset, ReadWriteFlags::NOWAIT) {
+            // tmpfs refuses the flag, but has no device to wait for.
+            Err(Errno::OPNOTSUPP) if is_on_tmpfs(&self.file) => {
+                self.file.read_exact_at(buffer, offset).is_ok()
+            }
+            read => read == Ok(bytes),
+        }
     }
 
     /// Other systems cannot tell whether a read would wait.
@@ -334,5 +348,22 @@ impl DiskFile for RealFile {
 
     fn truncate(&self, len: u64) -> DiskFuture<'_, ()> {
         Box::pin(async move { self.file.set_len(len) })
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use rustix::fs::{MemfdFlags, memfd_create};
+
+    use super::*;
+
+    #[test]
+    fn a_file_on_tmpfs_counts_as_cached() {
+        let file = File::from(memfd_create("values", MemfdFlags::CLOEXEC).unwrap());
+        file.write_all_at(b"abcd", 0).unwrap();
+        let (file, mut buffer) = (opened(file), [0; 3]);
+        assert!(file.read_cached(1, &mut buffer));
+        assert_eq!(&buffer, b"bcd");
+        assert!(!file.read_cached(2, &mut buffer), "beyond the end");
     }
 }
