@@ -12,6 +12,9 @@ use crate::{
     },
 };
 
+/// Room for what usually follows a large value in a command: its lease, and the other branch of a transaction.
+const ROOM_AFTER_VALUE_BYTES: usize = 256;
+
 const KEY: u8 = 1;
 const INTERVAL: u8 = 2;
 const FROM: u8 = 3;
@@ -192,6 +195,10 @@ pub(super) fn encode_put(request: &PutRequest, out: &mut Vec<u8>) {
     } = request;
     put_flags(out, [*prev_kv, *ignore_value, *ignore_lease]);
     put_bytes(out, key);
+    if value.len() > out.capacity() - out.len() {
+        // Otherwise the next field would make the buffer grow again, and copy the value.
+        out.reserve(value.len() + ROOM_AFTER_VALUE_BYTES);
+    }
     put_bytes(out, value);
     encode_lease(*lease, out);
 }
