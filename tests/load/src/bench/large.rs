@@ -29,6 +29,8 @@ pub(super) const SMALL_PUTS: &str = "values of 8 KiB, then small puts";
 pub(super) const KUBERNETES: &str = "like Kubernetes";
 pub(super) const CATCH_UP: &str = "a member has missed 1 %";
 
+const SIZE_PEAK: Metric = "`DB SIZE` at its peak, MB";
+
 const EQUAL_BYTES: RangeInclusive<usize> = 8192..=8192;
 const OBJECT_BYTES: RangeInclusive<usize> = 1_000..=10_000;
 
@@ -43,7 +45,7 @@ const SMALL_PUTS_S: f64 = 30.0;
 
 /// Kubernetes compacts at this interval. A short run has [`COMPACTIONS_MIN`] instead.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
-const COMPACTIONS_MIN: u32 = 4;
+const COMPACTIONS_MIN: u32 = 10;
 
 /// A list of this many keys is read at this interval.
 const LIST_KEYS: u64 = 5_000;
@@ -156,7 +158,7 @@ fn update(
     trial: &mut Trial<'_>,
     cluster: &Cluster,
     all: &Load,
-) -> Result<[(Metric, f64); 8], LoadError> {
+) -> Result<[(Metric, f64); 9], LoadError> {
     let updates = Load {
         workload: Workload::Update,
         clients: CLIENTS,
@@ -176,12 +178,13 @@ fn update(
     );
     let watchers = Watchers::start(&endpoint, crowd)?;
     let interval = COMPACTION_INTERVAL.min(duration / COMPACTIONS_MIN);
-    let (mut disk_peak, before) = (0, written_bytes(trial));
+    let (mut disk_peak, mut size_peak, before) = (0, 0, written_bytes(trial));
     let outcome = run_while(&cluster.target(), &updates, |_| {
         let (start, mut next_compaction) = (Instant::now(), interval / 2);
         while start.elapsed() < duration {
             thread::sleep(LIST_INTERVAL);
             disk_peak = disk_peak.max(allocated_bytes(&cluster.data_dir()));
+            size_peak = size_peak.max(call::status(&endpoint)?.db_size.unsigned_abs());
             Call::List(LIST_KEYS).ask(&endpoint)?;
             if start.elapsed() >= next_compaction {
                 next_compaction += interval;
@@ -205,6 +208,7 @@ fn update(
         (ANONYMOUS, megabytes(cluster.anonymous_bytes())),
         (DISK, megabytes(allocated_bytes(&cluster.data_dir()))),
         (DISK_PEAK, megabytes(disk_peak)),
+        (SIZE_PEAK, megabytes(size_peak)),
     ])
 }
 
