@@ -233,18 +233,11 @@ pub(super) async fn steps(
     // The memory is released when the response was sent, or is dropped.
     let rest = (encoding, reservation, context.node.values().clone());
     let parts = stream::try_unfold(rest, move |mut rest| async move {
-        // Stored values are read on this thread, and encoding what is between them costs less than a change
-        // of threads.
-        let is_cheap = rest.0.has_references() && rest.0.has_short_step();
         // At the end, the rest is dropped on the other thread, too.
         let next = move || rest.0.next().map(|step| (step, rest));
-        let next = match (is_slow, is_cheap) {
-            (true, false) => task::run_blocking(next).await,
-            (true, true) => {
-                tokio::task::yield_now().await;
-                next()
-            }
-            (false, _) => next(),
+        let next = match is_slow {
+            true => task::run_blocking(next).await,
+            false => next(),
         };
         let Some((step, rest)) = next else {
             return Ok::<_, Status>(None);

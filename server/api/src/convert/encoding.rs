@@ -227,13 +227,7 @@ impl Encoding {
         self.size.stored_max > 0
     }
 
-    /// Whether the next step neither selects nor drops many pairs.
-    pub(in super::super) fn has_short_step(&self) -> bool {
-        let is_deferred = |part: &Part| matches!(part, Part::Deferred { .. });
-        self.size.bytes > 0 && self.ended.is_empty() && !self.parts.iter().any(is_deferred)
-    }
-
-    /// Returns the stored values. Takes long if there are many keys.
+    /// Returns these values. Takes long if there are many keys.
     pub(in super::super) fn references(&self) -> Vec<Reference> {
         let mut all = Vec::new();
         for part in &self.parts {
