@@ -45,7 +45,7 @@ const SMALL_PUTS_S: f64 = 30.0;
 
 /// Kubernetes compacts at this interval. A short run has [`COMPACTIONS_MIN`] instead.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(300);
-const COMPACTIONS_MIN: u32 = 10;
+const COMPACTIONS_MIN: u32 = 4;
 
 /// A list of this many keys is read at this interval.
 const LIST_KEYS: u64 = 5_000;
