@@ -2,6 +2,8 @@
 
 use std::{fs, time::Duration};
 
+use tokio::net::TcpStream;
+
 use crate::harness::{Cluster, FAST, Member, QUORATE, eventually, peers, run};
 
 /// Connections have to be stable for 5 s before members can be changed.
@@ -14,6 +16,13 @@ fn flags() -> Vec<&'static str> {
 /// Waits until the member is live, and gives this reason for not being ready.
 async fn waits(member: &Member, reason: &str) {
     member.wait_for_log(reason).await;
+    // An earlier process may have logged it.
+    let listens = async || {
+        TcpStream::connect(("127.0.0.1", member.client_port()))
+            .await
+            .ok()
+    };
+    eventually("the member listens", LIMIT, listens).await;
     let says = async || {
         let (status, page) = member.client().http_get("/readyz").await;
         (status.contains("503") && page.contains(reason)).then_some(())
