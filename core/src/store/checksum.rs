@@ -9,15 +9,24 @@ const POLYNOMIAL: u32 = 0x82f6_3b78;
 /// x^8, the factor for one byte.
 const ONE_BYTE: u32 = 1 << (31 - 8);
 
-/// The factors for 1, 2, 4, … bytes.
-const FACTORS: [u32; 32] = {
-    let mut factors = [ONE_BYTE; 32];
-    let mut power = 1;
-    while power < factors.len() {
-        factors[power] = multiply(factors[power - 1], factors[power - 1]);
+/// The products of a factor with each value of each group of four bits. Multiplication is linear, so
+/// they add up to its product with any checksum.
+type Products = [[u32; 16]; 8];
+
+/// Those of the factors for 1, 2, 4, … bytes.
+static PRODUCTS: [Products; 32] = {
+    let (mut all, mut factor, mut power) = ([[[0; 16]; 8]; 32], ONE_BYTE, 0);
+    while power < all.len() {
+        let mut entry = 0;
+        while entry < 8 * 16 {
+            let (group, value) = (entry / 16, entry % 16);
+            all[power][group][value] = multiply(factor, (value as u32) << (4 * group));
+            entry += 1;
+        }
+        factor = multiply(factor, factor);
         power += 1;
     }
-    factors
+    all
 };
 
 /// Multiplies modulo the polynomial.
@@ -32,9 +41,15 @@ const fn multiply(mut left: u32, mut right: u32) -> u32 {
 }
 
 /// Returns the checksum of the data of `sum`, followed by `bytes` bytes with the checksum `next`.
-pub(super) fn append(sum: u32, bytes: u32, next: u32) -> u32 {
-    let powers = (0..).zip(FACTORS).filter(|(bit, _)| bytes >> bit & 1 == 1);
-    powers.fold(sum, |sum, (_, factor)| multiply(factor, sum)) ^ next
+pub(super) fn append(mut sum: u32, mut bytes: u32, next: u32) -> u32 {
+    while bytes != 0 {
+        let groups = PRODUCTS[bytes.trailing_zeros() as usize].iter().enumerate();
+        sum = groups.fold(0, |product, (group, products)| {
+            product ^ products[(sum >> (4 * group)) as usize % 16]
+        });
+        bytes &= bytes - 1;
+    }
+    sum ^ next
 }
 
 #[cfg(test)]
