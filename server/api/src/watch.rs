@@ -56,7 +56,7 @@ impl Watch for WatchService {
         let session = Session::open(self.0.clone(), caller, request);
         let large = session.large.clone();
         let responses: Self::WatchStream =
-            Box::pin(stream::unfold(Some(session), Session::respond));
+            Box::pin(stream::unfold(Some(Box::new(session)), Session::respond));
         let mut response = Response::new(responses);
         response.extensions_mut().insert(large);
         Ok(response)
@@ -129,10 +129,11 @@ impl Session {
         }
     }
 
-    /// Returns the next response, or the end of the stream. Used with [`stream::unfold`].
+    /// Returns the next response, or the end of the stream. Used with [`stream::unfold`], which moves
+    /// this future for each response. So large parts of it are boxed.
     async fn respond(
-        session: Option<Self>,
-    ) -> Option<(Result<WatchResponse, Status>, Option<Self>)> {
+        session: Option<Box<Self>>,
+    ) -> Option<(Result<WatchResponse, Status>, Option<Box<Self>>)> {
         let mut session = session?;
         loop {
             session.requests_first = !session.requests_first;
@@ -142,7 +143,7 @@ impl Session {
                 tokio::task::yield_now().await;
             }
             match session.step().await {
-                Step::Request(Some(Ok(request))) => session.take(request).await,
+                Step::Request(Some(Ok(request))) => Box::pin(session.take(request)).await,
                 Step::Request(Some(Err(status))) => {
                     return Some((Err(to_grpc_go_status(status)), None));
                 }
