@@ -18,6 +18,7 @@ use std::{
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_proto::etcdserverpb::{TxnRequest, kv_client::KvClient};
+use tokio::time::timeout;
 
 use self::{link::Link, requests::Kind, run::Run};
 use crate::{
@@ -30,6 +31,9 @@ use crate::{
 const WRITE_LIMIT: Duration = Duration::from_millis(100);
 const EVENT_LIMIT: Duration = Duration::from_secs(1);
 const QUANTILE: f64 = 0.99;
+
+/// The load fails if no write is acknowledged for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(180);
 
 /// Shares of the objects. The rest are ConfigMaps.
 const LEASES_PERCENT: u64 = 13;
@@ -164,7 +168,8 @@ impl ApiServers {
                 ..Default::default()
             };
             let send = async |channel| KvClient::new(channel).txn(txn.clone()).await;
-            let (answer, _) = link.call("fill the store", send).await?;
+            let answer = timeout(SILENCE_MAX, link.call("fill the store", send)).await;
+            let (answer, _) = answer.map_err(|_| silent())??;
             let revision = answer.into_inner().header.map_or(0, |it| it.revision);
             let objects = numbers.map(|number| Object { number, revision });
             Ok(objects.collect::<VecDeque<_>>())
@@ -184,4 +189,8 @@ impl ApiServers {
     fn below(&self, limit: usize) -> usize {
         self.numbers.borrow_mut().below(limit as u64) as usize
     }
+}
+
+fn silent() -> LoadError {
+    LoadError(format!("no member has answered for {SILENCE_MAX:?}"))
 }

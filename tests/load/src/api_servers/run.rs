@@ -10,9 +10,10 @@ use futures_util::{StreamExt as _, TryStreamExt as _, future::try_join_all, stre
 use tokio::time::{sleep, timeout};
 
 use super::{
-    ApiServers, Fault, Object, QUANTILE, Report, WRITE_LIMIT,
+    ApiServers, Fault, Object, QUANTILE, Report, SILENCE_MAX, WRITE_LIMIT,
     link::Link,
     requests::{self, Kind},
+    silent,
     watcher::Watcher,
 };
 use crate::{LoadError, Recorder, Target, Usage, data};
@@ -85,7 +86,8 @@ impl<'a> Run<'a> {
     }
 
     pub(super) async fn conduct(self) -> Result<Report, LoadError> {
-        let (first, events) = (self.revision().await?, RefCell::default());
+        let first = timeout(SILENCE_MAX, self.revision()).await;
+        let (first, events) = (first.map_err(|_| silent())??, RefCell::default());
         let links = self.links.as_flattened();
         let watcher = |kind| Watcher::new(kind, first, &events, self.at(MEASURED_FROM));
         let kinds = Kind::ALL.into_iter().cycle().take(links.len());
@@ -105,6 +107,7 @@ impl<'a> Run<'a> {
         let (usage, last) = tokio::select! {
             done = load => done?,
             failed = watch => failed?,
+            () = until(|| data::uptime() - self.last_answer.get() > SILENCE_MAX) => return Err(silent()),
         };
         // Each revision has one event, and each API server watches all keys.
         let expected = API_SERVERS as u64 * last.abs_diff(first);
