@@ -246,11 +246,11 @@ points! {
     // Streams to followers, and confirmations.
     /// A stream of append requests cannot be opened.
     AppendStreamFails = "append-stream-fails",
-    /// A stream of append requests ends, because its next entries are purged.
+    /// [Retired](Self::is_retired).
     AppendGap = "append-gap",
     /// A stream of append requests is dropped, because an answer is overdue.
     AppendUnanswered = "append-unanswered",
-    /// The Raft library has confirmed a read too early. The read waits for a later answer.
+    /// [Retired](Self::is_retired).
     ReadLacksWitness = "read-lacks-witness",
     /// The only member leads, but gets a read before it has applied an entry of its term.
     SoleMemberBehind = "sole-member-behind",
@@ -330,6 +330,11 @@ impl Point {
     /// Returns the point with this name.
     pub fn named(name: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|point| point.name() == name)
+    }
+
+    /// Whether no code has this point any more. Plans may still name it.
+    pub const fn is_retired(self) -> bool {
+        matches!(self, Self::AppendGap | Self::ReadLacksWitness)
     }
 }
 

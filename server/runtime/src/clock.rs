@@ -147,6 +147,16 @@ impl openraft_rt::Instant for Instant {
     fn now() -> Self {
         now()
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        let since_start = self.since_start.checked_add(duration)?;
+        Some(Self { since_start })
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        let since_start = self.since_start.checked_sub(duration)?;
+        Some(Self { since_start })
+    }
 }
 
 /// Error of a [`timeout`] that has expired.

@@ -1,6 +1,6 @@
 //! Checks the digest at the end of a snapshot.
 
-use sha2::{Digest as _, Sha256};
+use quorate_crypto::Sha256;
 
 /// Length of the digest, which follows a number of whole blocks.
 pub const DIGEST_BYTES: u64 = 32;
@@ -43,7 +43,7 @@ impl DigestCheck {
             return Err(DigestError::Missing);
         }
         Ok(Self {
-            content: Sha256::new(),
+            content: Sha256::default(),
             left: file_bytes - DIGEST_BYTES,
             expected: Vec::new(),
         })
@@ -64,7 +64,7 @@ impl DigestCheck {
     pub fn finish(self) -> Result<(), DigestError> {
         let hex = |digest: &[u8]| digest.iter().map(|byte| format!("{byte:02x}")).collect();
         let (expected, found): (String, String) =
-            (hex(&self.expected), hex(&self.content.finalize()));
+            (hex(&self.expected), hex(&self.content.finish()));
         match expected == found {
             true => Ok(()),
             false => Err(DigestError::Wrong { expected, found }),

@@ -13,12 +13,12 @@ use quorate_core::{
     values::{NotLoaded, Reference},
     versions::{KeyVersion, KeyVersions},
 };
+use quorate_crypto::Sha256;
 use quorate_proto::{
     authpb, core_requests,
     etcdserverpb::{AlarmMember, AlarmType},
     pair,
 };
-use sha2::{Digest as _, Sha256};
 
 use crate::{
     bolt::{
@@ -97,7 +97,7 @@ impl Export {
         Ok(Self {
             database: Database::new(all, magic)?,
             read: Arc::new(|reference| Err(io::Error::other(NotLoaded(reference)))),
-            digest: Some(Sha256::new()),
+            digest: Some(Sha256::default()),
         })
     }
 
@@ -119,7 +119,7 @@ impl Iterator for Export {
     fn next(&mut self) -> Option<Self::Item> {
         let mut digest = self.digest.take()?;
         let Some(part) = self.database.next_part(&self.read) else {
-            return Some(Ok(digest.finalize().to_vec()));
+            return Some(Ok(digest.finish()));
         };
         if let Ok(part) = &part {
             digest.update(part);

@@ -307,13 +307,14 @@ mod tests {
     };
 
     fn case() -> Case {
-        Case::of_seed(7, Focus::Crashes, parse("leader-restore").ok())
+        Case::of_seed(7, Focus::Crashes, parse("read-without-quorum").ok())
     }
 
     #[test]
     fn child_process_gets_all_parameters() {
         let line = case().child_arguments("o".as_ref()).join(" ");
-        let expected = "run --seed 7 --focus crashes --mutant leader-restore --coverage --out o";
+        let expected =
+            "run --seed 7 --focus crashes --mutant read-without-quorum --coverage --out o";
         assert_eq!(line, expected);
         assert_eq!(
             Case::of_file("a.toml", None).command(),
@@ -366,7 +367,7 @@ mod tests {
             "seed 7  FAILED  leadership: n1 and n2 both lead in term 1",
             "\n    2.000000000 n2 leads term=1",
             &format!(
-                "cargo sim run --plan {} --mutant leader-restore",
+                "cargo sim run --plan {} --mutant read-without-quorum",
                 plan.display()
             ),
         ] {

@@ -89,7 +89,7 @@ impl Coverage {
 
     /// Returns the points that no run has reached.
     pub(super) fn missing(&self) -> Vec<&'static str> {
-        let names = Point::ALL.iter().map(|point| point.name());
+        let names = point_names();
         let is_missing = |name: &&str| !self.reached.contains_key(&format!("point/{name}"));
         names.filter(is_missing).collect()
     }
@@ -109,7 +109,8 @@ impl Coverage {
     /// Returns one line with the number of points reached and the names of the others.
     pub(super) fn points(&self) -> String {
         let missing = self.missing();
-        let (all, reached) = (Point::ALL.len(), Point::ALL.len() - missing.len());
+        let all = point_names().count();
+        let reached = all - missing.len();
         match missing.as_slice() {
             [] => format!("{reached} of {all} points reached"),
             _ => format!(
@@ -122,9 +123,7 @@ impl Coverage {
     /// Returns a table of points, one of faults and one of operations.
     pub(super) fn tables(&self) -> String {
         // Also list the points that were not reached.
-        let points = Point::ALL
-            .iter()
-            .map(|point| format!("point/{}", point.name()));
+        let points = point_names().map(|name| format!("point/{name}"));
         let others = self
             .reached
             .keys()
@@ -149,6 +148,12 @@ impl Coverage {
         }
         text
     }
+}
+
+/// Iterates over the names of the points that runs can reach.
+fn point_names() -> impl Iterator<Item = &'static str> {
+    let points = Point::ALL.iter().filter(|point| !point.is_retired());
+    points.map(|point| point.name())
 }
 
 #[cfg(test)]

@@ -6,6 +6,10 @@ use clap::{Parser, Subcommand};
 use quorate_load::{Load, Outcome, Target, bench};
 use serde_json::{Value, json};
 
+/// The generator shares the CPU with the servers. The system's allocator would take a fifth of its time.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Load generator for servers with etcd's v3 API
 #[derive(Parser)]
 #[command(name = "quorate-load", max_term_width = 100)]

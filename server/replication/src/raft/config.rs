@@ -60,6 +60,7 @@ pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
     Config {
         cluster_name: "quorate".to_owned(),
         // The modules `heartbeat` and `election` have these timers.
+        enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
         heartbeat_interval: millis(heartbeat_patience) - 1,
@@ -68,8 +69,7 @@ pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
         // How long a member gives no vote after a message of its leader, as in etcd, and how long a leader
         // accepts proposals without answers of a majority.
         election_timeout_max: millis(timeout),
-        // A restarted leader must be elected again. If it resumed its term after losing an unsynced
-        // tail, it would write other entries under log ids that followers already have.
+        // A restarted leader asks for pre-votes like any other member.
         enable_leader_restore: Some(false),
         // A follower whose log is shorter than what it has acknowledged has an older copy of its
         // data directory. It stops when it detects this (see `admission`). Until then, the leader
@@ -86,7 +86,7 @@ pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
         max_payload_entries: options.append_entries_max,
         install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
         // The log's flusher forms the batches.
-        api_batch_linger_ms: 0,
+        api_batch_linger_ms: Some(0),
         ..Default::default()
     }
     .validate()

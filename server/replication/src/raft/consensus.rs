@@ -32,7 +32,6 @@ use super::{
     snapshot::{receive::Receiver, send::Transfers},
     traffic::{Tap, TracedService},
     types::{Callback, EncodedProposal, TypeConfig},
-    witnesses::Witnesses,
 };
 use crate::{peers::Peers, replica::Replica, values::repair};
 
@@ -56,7 +55,6 @@ pub struct Consensus {
     pub(super) disks: Disks,
     pub(super) reach: Reach,
     pub(super) verdict: Verdict,
-    pub(super) witnesses: Witnesses,
     pub(super) tap: Tap,
     /// The last term in which this member has started to transfer its leadership.
     pub(super) transferred_term: Arc<AtomicU64>,
@@ -104,7 +102,6 @@ impl Consensus {
                 disks: Disks::default(),
                 reach: Reach::default(),
                 acknowledged: Acknowledged::shown_by(log_store.saved_vote()),
-                witnesses: Witnesses::default(),
                 log_store: log_store.clone(),
                 transfers: Transfers::new(storage.state_files()),
                 tap,
@@ -131,11 +128,11 @@ impl Consensus {
                 log_store: network.log_store,
                 disks: network.disks,
                 reach: network.reach,
-                witnesses: network.witnesses,
                 tap,
                 raft,
                 transferred_term: Arc::default(),
             };
+            consensus.forget_leader().await;
             consensus.spawn_tasks(options.heartbeat_interval, peers);
             if is_founder {
                 let _ = consensus.raft.trigger().elect(false).await;

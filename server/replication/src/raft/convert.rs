@@ -11,8 +11,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use openraft::{
     entry::RaftEntry as _,
     raft::{
-        AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
-        VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+        VoteResponse,
     },
 };
 use prost::Message as _;
@@ -279,21 +279,21 @@ pub(super) fn append_from_wire(
 
 /// Whether the entries are not consecutive, or do not follow `prev_log_id`. openraft checks this
 /// only in debug builds, and otherwise appends them.
-pub(super) fn has_gap(request: &AppendEntriesRequest<TypeConfig>) -> bool {
+fn has_gap(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let first = request.prev_log_id.map_or(0, |log_id| log_id.index + 1);
     (first..)
         .zip(&request.entries)
         .any(|(index, entry)| entry.log_id.index != index)
 }
 
-pub(super) fn appended_to_wire(result: StreamAppendResult<TypeConfig>) -> peer::AppendResponse {
+pub(super) fn appended_to_wire(result: AppendResult<TypeConfig>) -> peer::AppendResponse {
     use peer::append_response::Result as Wire;
     let result = match result {
         Ok(log_id) => Wire::Matched(peer::Matched {
             log_id: log_id.map(log_id_to_wire),
         }),
-        Err(StreamAppendError::Conflict(log_id)) => Wire::Conflict(log_id_to_wire(log_id)),
-        Err(StreamAppendError::HigherVote(vote)) => Wire::HigherVote(vote_to_wire(&vote)),
+        Err(AppendError::Conflict { log_id, hint: _ }) => Wire::Conflict(log_id_to_wire(log_id)),
+        Err(AppendError::HigherVote(vote)) => Wire::HigherVote(vote_to_wire(&vote)),
     };
     peer::AppendResponse {
         result: Some(result),
@@ -303,15 +303,16 @@ pub(super) fn appended_to_wire(result: StreamAppendResult<TypeConfig>) -> peer::
 
 pub(super) fn appended_from_wire(
     wire: peer::AppendResponse,
-) -> Result<StreamAppendResult<TypeConfig>, Malformed> {
+) -> Result<AppendResult<TypeConfig>, Malformed> {
     use peer::append_response::Result as Wire;
     Ok(
         match wire.result.ok_or(Malformed("empty append response"))? {
             Wire::Matched(matched) => Ok(matched.log_id.map(log_id_from_wire)),
-            Wire::Conflict(log_id) => Err(StreamAppendError::Conflict(log_id_from_wire(log_id))),
-            Wire::HigherVote(vote) => {
-                Err(StreamAppendError::HigherVote(vote_from_wire(Some(vote))?))
-            }
+            Wire::Conflict(log_id) => Err(AppendError::Conflict {
+                log_id: log_id_from_wire(log_id),
+                hint: None,
+            }),
+            Wire::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(Some(vote))?)),
         },
     )
 }
@@ -320,7 +321,7 @@ pub(super) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> peer::V
     peer::VoteRequest {
         vote: Some(vote_to_wire(&request.vote)),
         last_log_id: request.last_log_id.map(log_id_to_wire),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
         ..peer::VoteRequest::default()
     }
 }
@@ -329,9 +330,7 @@ pub(super) fn vote_request_from_wire(
     wire: peer::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig>, Malformed> {
     let last_log_id = wire.last_log_id.map(log_id_from_wire);
-    let mut request = VoteRequest::new(vote_from_wire(wire.vote)?, last_log_id);
-    request.leadership_transfer = wire.leadership_transfer;
-    Ok(request)
+    Ok(VoteRequest::new(vote_from_wire(wire.vote)?, last_log_id))
 }
 
 pub(super) fn vote_response_to_wire(response: &VoteResponse<TypeConfig>) -> peer::VoteResponse {

@@ -1,11 +1,9 @@
 //! Heartbeats of a leader.
 //!
-//! openraft waits for the answer to a heartbeat only until the next one is due. If a round trip
-//! takes longer than that, no heartbeat ever counts: an idle leader can confirm no reads, and
-//! appears to have lost its majority. This happens on links between continents with the default
-//! `--heartbeat-interval`, where etcd works. Therefore, openraft's own heartbeats are disabled, and
-//! [`send`] sends them. openraft's interval only serves as the timeout for answers; it is 0.4
-//! election timeouts (see [`config`](super::config)).
+//! openraft uses its heartbeat interval as the time limit for answers, too. On links between continents,
+//! a round trip takes longer than the default `--heartbeat-interval`, and etcd works there. Therefore,
+//! openraft's own heartbeats are disabled, and [`send`] sends them. openraft's interval only serves as
+//! the time limit; it is 0.4 election timeouts (see [`config`](super::config)).
 
 use std::time::Duration;
 

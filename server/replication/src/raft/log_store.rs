@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 use super::{
     convert,
     election::Voting,
-    types::{Entry, LogId, Payload, TypeConfig, Vote},
+    types::{Entry, LogId, TypeConfig, Vote},
 };
 
 #[cfg(test)]
@@ -208,19 +208,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(start, end, usize::MAX).await
     }
 
-    /// Used for replication. openraft sometimes resumes a stream at entries that have been purged
-    /// since, and this method has no way to say so. It then returns a [stand-in](Payload::purged).
-    /// When `network` sees that entry, it ends the stream to the follower.
+    /// Used for replication.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let entries = self.read(start, end, READ_BYTES_MAX).await?;
-        let is_read = entries.first().is_some_and(|it| it.log_id.index == start);
-        match self.with_state(|state| state.purged) {
-            Some(purged) if !is_read && start <= purged.index => Ok(vec![Entry {
-                log_id: convert::log_id(convert::term_of(&purged), start),
-                payload: Payload::purged(),
-            }]),
-            _ => Ok(entries),
-        }
+        self.read(start, end, READ_BYTES_MAX).await
     }
 
     /// Used to apply entries. Reads the log in parts, because a large log may not fit into memory.

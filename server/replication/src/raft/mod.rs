@@ -13,7 +13,7 @@
 //!   `transfer`: makes another member the leader. `failover`: replaces one whose process is gone.
 //!   `disks`: finds out whether the disk of this member is too slow for a leader. `reach`: replaces a leader
 //!   that its followers cannot answer or call. `election`: when this member stands.
-//! * `read_index`: what must be applied before a linearizable read. `witnesses`: who has confirmed it.
+//! * `read_index`: what must be applied before a linearizable read.
 //! * `divergence`: stops a member whose committed entries are not those of its leader.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
@@ -50,7 +50,6 @@ mod traffic;
 mod transfer;
 mod types;
 mod unapplied;
-mod witnesses;
 
 pub use config::ConsensusOptions;
 pub use consensus::{Consensus, NotAccepted};

@@ -28,7 +28,6 @@ use super::{
     },
     traffic::{Tap, TracedPeer},
     types::{TypeConfig, Vote},
-    witnesses::Witnesses,
 };
 use crate::{
     peers::{PeerMetrics, Peers},
@@ -36,7 +35,6 @@ use crate::{
 };
 
 mod append;
-mod tether;
 
 /// Pause between two attempts to reach a peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -49,7 +47,6 @@ pub(super) struct Network {
     pub(super) transfers: Transfers,
     pub(super) tap: Tap,
     pub(super) acknowledged: Acknowledged,
-    pub(super) witnesses: Witnesses,
     pub(super) disks: Disks,
     pub(super) reach: Reach,
     pub(super) log_store: LogStore,
@@ -67,7 +64,6 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             replica: self.replica.clone(),
             metrics: self.peers.metrics().of(target),
             acknowledged: self.acknowledged.clone(),
-            witnesses: self.witnesses.clone(),
             disks: self.disks.clone(),
             reach: self.reach.clone(),
             log_store: self.log_store.clone(),
@@ -94,7 +90,6 @@ pub(super) struct Link {
     replica: Arc<Replica>,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
-    witnesses: Witnesses,
     disks: Disks,
     reach: Reach,
     log_store: LogStore,
@@ -231,7 +226,7 @@ impl NetSnapshot<TypeConfig> for Link {
         let answer = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),
-            sent = send => sent,
+            sent = self.peer.audited(send) => sent,
         };
         let mut answer = answer.map_err(broken)?;
         if answer.leader_id.term > vote.leader_id.term {

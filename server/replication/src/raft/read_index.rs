@@ -5,21 +5,20 @@
 //! read began. This is certain if a majority was still in the leader's term afterwards. A member
 //! shows this in one of two ways:
 //!
-//! * It answers a request that was sent after the read began; see [`witnesses`](super::witnesses).
+//! * It answers a request or a snapshot that was sent after the read began.
 //! * It asks for the read index itself, with its term. So no heartbeat is needed if both members
 //!   together are a majority, as in a cluster of three.
 
-use openraft::{ReadPolicy, async_runtime::watch::WatchReceiver as _, errors::RaftError};
-use quorate_core::{members::majority, probe};
+use openraft::{ReadPolicy, errors::RaftError};
+use quorate_core::members::majority;
 use quorate_ids::{Index, MemberId, Term};
-use quorate_runtime::{BoxFuture, clock};
+use quorate_runtime::BoxFuture;
 
 use super::{
     consensus::Consensus,
     convert,
     traffic::Basis,
     types::{LogId, Membership},
-    witnesses::Round,
 };
 
 /// Log position that must be applied before a linearizable read.
@@ -48,36 +47,18 @@ impl Consensus {
             if self.leaders.is_stopped() {
                 return Err(ReadIndexError::Stopped);
             }
-            let round = self.witnesses.begin_round();
             // This sends the heartbeats.
             match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
                 Ok(linearizer) => {
                     // Its term is that of the confirmed leader.
-                    let log_id = linearizer.read_log_id().log_id();
-                    let (term, index) = (convert::term_of(log_id), convert::entry_index(log_id));
-                    self.wait_for_witnesses(term, round).await?;
+                    let log_id = *linearizer.read_log_id().log_id();
+                    let (term, index) = (convert::term_of(&log_id), convert::entry_index(&log_id));
                     Ok(ReadIndex { term, index })
                 }
                 Err(RaftError::APIError(_)) => Err(ReadIndexError::NotLeader),
                 Err(RaftError::Fatal(_)) => Err(ReadIndexError::Stopped),
             }
         })
-    }
-
-    /// Waits until a majority has been in `term` since `round` began.
-    async fn wait_for_witnesses(&self, term: Term, round: Round) -> Result<(), ReadIndexError> {
-        let is_witness = |id| id == self.member_id() || self.witnesses.has(id, term, round);
-        let are_enough = || {
-            let metrics = self.leaders.server_metrics.borrow_watched();
-            is_majority(metrics.membership_config.membership(), is_witness)
-        };
-        if are_enough() {
-            return Ok(());
-        }
-        probe!(ReadLacksWitness);
-        let enough = self.while_led_by(self.member_id(), self.witnesses.until(are_enough));
-        let enough = Box::pin(clock::timeout(self.election_timeout(), enough)).await;
-        enough.ok().flatten().ok_or(ReadIndexError::NotLeader)
     }
 
     /// Returns the term of the durable vote. This member has not helped to elect a leader of a later

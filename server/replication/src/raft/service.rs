@@ -9,7 +9,7 @@ use futures_util::{
     Stream, StreamExt as _,
     stream::{self, BoxStream},
 };
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use quorate_ids::Term;
 use quorate_proto::peer::{self, snapshot_request::Part};
 use quorate_storage::Progress;
@@ -27,6 +27,7 @@ use super::{
     progress::Acknowledged,
     reach::Reach,
     snapshot::{receive::Receiver, send::Transfers},
+    transfer,
 };
 use crate::{peers::PeersMetrics, replica::Replica};
 
@@ -115,7 +116,7 @@ impl RaftService {
         });
         let refusal = stream::once(async move { higher_vote.get().copied() })
             .filter_map(future::ready)
-            .map(|own| Ok(Err(StreamAppendError::HigherVote(own))));
+            .map(|own| Ok(Err(AppendError::HigherVote(own))));
         let answers = self.raft.stream_append(Box::pin(requests)).chain(refusal);
         let (disks, reach) = (self.disks.clone(), self.reach.clone());
         let to_wire = move |answer: Result<_, _>| {
@@ -134,12 +135,16 @@ impl RaftService {
         request: peer::VoteRequest,
     ) -> Result<peer::VoteResponse, Status> {
         self.verdict.check()?;
+        let is_transfer = request.leadership_transfer;
         let request = convert::vote_request_from_wire(request)?;
         let candidate = request.vote.leader_id;
         self.acknowledged
             .note_term(candidate.voted_for, Term(candidate.term));
-        let answer = self.raft.vote(request).await.map_err(stopped)?;
-        Ok(convert::vote_response_to_wire(&answer))
+        let answer = match is_transfer {
+            true => transfer::vote_despite_leader(&self.raft, request).await,
+            false => self.raft.vote(request).await,
+        };
+        Ok(convert::vote_response_to_wire(&answer.map_err(stopped)?))
     }
 
     /// Handles a pre-vote request, which does not change this member's state.

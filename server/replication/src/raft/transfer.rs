@@ -5,12 +5,21 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use openraft::{async_runtime::watch::WatchReceiver as _, raft::VoteRequest};
+use openraft::{
+    async_runtime::watch::WatchReceiver as _,
+    errors::RaftError,
+    raft::{TransferLeaderRequest, VoteRequest, VoteResponse},
+};
 use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
 use quorate_runtime::BoxFuture;
 
-use super::{consensus::Consensus, convert, types::Vote};
+use super::{
+    applier::Raft,
+    consensus::Consensus,
+    convert,
+    types::{TypeConfig, Vote},
+};
 
 /// An ID that no member has.
 const NOBODY: MemberId = MemberId(0);
@@ -62,9 +71,28 @@ impl Consensus {
     pub(super) async fn resign(&self, term: Term) {
         // A leader steps down only by voting for another member. Wasting a vote is always safe.
         let longer_log = convert::log_id(term.next(), 0);
-        let mut request = VoteRequest::new(Vote::new(term.next().get(), NOBODY), Some(longer_log));
-        request.leadership_transfer = true;
+        let request = VoteRequest::new(Vote::new(term.next().get(), NOBODY), Some(longer_log));
         // This fails only if Raft has stopped.
-        let _ = self.raft.vote(request).await;
+        let _ = vote_despite_leader(&self.raft, request).await;
     }
+
+    /// Lets this member vote at once after its start. openraft first waits for an election timeout, for
+    /// leaders that answer reads without asking a majority. Ours always ask.
+    pub(super) async fn forget_leader(&self) {
+        if let Some(vote) = self.log_store.saved_vote() {
+            let request = TransferLeaderRequest::new(vote, NOBODY, None);
+            // This fails only if Raft has stopped.
+            let _ = self.raft.handle_transfer_leader(request).await;
+        }
+    }
+}
+
+/// Handles a request for this member's vote, even if its leader is still in contact.
+pub(super) async fn vote_despite_leader(
+    raft: &Raft,
+    mut request: VoteRequest<TypeConfig>,
+) -> Result<VoteResponse<TypeConfig>, RaftError<TypeConfig>> {
+    // The peer protocol does not say which leader hands over.
+    request.leadership_transfer_from = Some(raft.with_raft_state(|state| *state.vote_ref()).await?);
+    raft.vote(request).await
 }

@@ -29,6 +29,8 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, MemberId>;
     type Vote = openraft::Vote<Self::LeaderId>;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<MemberId, ()>;
     type Payload = Payload;
     type Entry = openraft::Entry<leader_id_std::CommittedLeaderId<u64>, Self::Payload>;
     type AsyncRuntime = Runtime;
@@ -69,17 +71,6 @@ pub(super) struct Payload {
     pub(super) proposal: Option<EncodedProposal>,
 }
 
-impl Payload {
-    /// Stands in for that of an entry that is purged, and must never be sent. No proposal is empty.
-    pub(super) fn purged() -> Self {
-        Self::normal(EncodedProposal(Bytes::new()))
-    }
-
-    pub(super) fn is_purged(&self) -> bool {
-        self.proposal.as_ref().is_some_and(|it| it.0.is_empty())
-    }
-}
-
 impl fmt::Display for Payload {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match (&self.membership, &self.proposal) {
@@ -92,8 +83,7 @@ impl fmt::Display for Payload {
 
 impl RaftPayload for Payload {
     type D = EncodedProposal;
-    type NodeId = MemberId;
-    type Node = ();
+    type Membership = Membership;
 
     fn blank() -> Self {
         Self::default()

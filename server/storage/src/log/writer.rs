@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, io, sync::Arc};
 
-use bytes::BytesMut;
+use bytes::{BufMut as _, BytesMut};
 use quorate_core::probe;
 use quorate_runtime::{
     clock,
@@ -26,6 +26,9 @@ use super::{
     synced::Synced,
     vote_copy, zeros,
 };
+
+/// Size of a page of the page cache, and of a block of most file systems.
+const PAGE_BYTES: u64 = 4096;
 
 /// The end of the log, where the next batch is written.
 #[derive(Debug)]
@@ -119,13 +122,14 @@ impl Writer {
         let opening = active.is_empty().then(|| Record::State(self.state.clone()));
         let all = opening.iter().chain(records);
         let crc = encode_batch(active.seed, self.link, all, &mut self.buffer);
-        let bytes = self.buffer.split().freeze();
+        let file_bytes = active.offset + self.buffer.len() as u64;
         let place = BatchPlace {
             segment: active.id,
             offset: active.offset,
-            end: active.offset + (bytes.len() - END_BYTES) as u64,
+            end: file_bytes - END_BYTES as u64,
         };
-        let file_bytes = active.offset + bytes.len() as u64;
+        self.buffer.put_bytes(0, active.padding(file_bytes));
+        let bytes = self.buffer.split().freeze();
         if file_bytes > active.file_bytes {
             self.extend(file_bytes).await?;
         }
@@ -255,6 +259,16 @@ impl ActiveSegment {
 
     fn is_empty(&self) -> bool {
         self.offset == SEGMENT_HEADER_BYTES
+    }
+
+    /// Number of zeros that fill the page of a write up to `end`, if that write is the first to reach it.
+    /// The system may have evicted that page, and would otherwise read it from the disk first.
+    fn padding(&self, end: u64) -> usize {
+        let page_end = end.next_multiple_of(PAGE_BYTES);
+        match page_end > (self.offset + END_BYTES as u64).next_multiple_of(PAGE_BYTES) {
+            true => page_end.min(self.file_bytes).saturating_sub(end) as usize,
+            false => 0,
+        }
     }
 
     fn has_room(&self, batch_bytes: usize) -> bool {

@@ -13,7 +13,7 @@ use quorate_runtime::clock::{self, Instant};
 use self::bucket::{Bucket, Entry, Need};
 pub(super) use self::sweep::Sweep;
 use super::{
-    file::{Index, ValueFile, space_bytes},
+    file::{HEADER_BYTES, Index, ValueFile, space_bytes},
     numbers::Numbers,
 };
 
@@ -57,6 +57,14 @@ pub(super) struct FileUse {
     pub(super) used_bytes: u64,
     /// Contains the buckets of all its values.
     pub(super) buckets: RangeInclusive<i64>,
+}
+
+impl FileUse {
+    /// The space that replacing the file would free.
+    pub(super) fn free_bytes(&self) -> u64 {
+        let needed = HEADER_BYTES as u64 + self.used_bytes;
+        self.file.bytes.saturating_sub(needed)
+    }
 }
 
 /// Where a value can be read.

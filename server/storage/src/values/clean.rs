@@ -1,7 +1,7 @@
 //! Frees the space of values that nobody needs.
 //!
-//! A sweep finds these values. A file is replaced when at least half of it is free, so cleaning copies
-//! at most one byte for each byte that it frees.
+//! A sweep finds these values. A file is replaced when at least half of it is free. The emptiest files are
+//! replaced earlier while all files together have too much free space.
 
 use std::{
     collections::BTreeSet, io, ops::RangeInclusive, sync::atomic::Ordering::Relaxed, time::Duration,
@@ -12,7 +12,7 @@ use quorate_runtime::{BoxFuture, clock, disk::Disk};
 
 use super::{
     Values,
-    catalog::{FileUse, Sweep},
+    catalog::{Catalog, FileUse, Sweep},
     file::{self, Index},
     too_many_files,
     write::Batch,
@@ -33,6 +33,10 @@ const SWEEP_REST: Duration = Duration::from_millis(1);
 /// Files with less than this part of the full size (1/4) are merged when there are this many.
 const SMALL_DIVISOR: u64 = 4;
 const SMALL_FILES_MAX: usize = 8;
+
+/// All files together may have this part (1/4) of their used space free, and one full file more. Otherwise the
+/// emptiest one is a fifth free, so cleaning copies at most four bytes for each byte that it frees.
+const FREE_DIVISOR: u64 = 4;
 
 /// Disk space that puts must leave for cleaning, in full files.
 const RESERVED_FILES: u64 = 8;
@@ -248,8 +252,16 @@ impl Values {
         // Merging frees no space, but needs some.
         let merges = !self.is_short_of_space()
             && intact.filter(|it| is_small(it)).count() >= SMALL_FILES_MAX;
+        // On a full disk, these would free little for the space that they need.
+        let emptiest = match self.0.space.is_out() {
+            true => BTreeSet::new(),
+            false => emptiest(&catalog, self.0.options.file_bytes),
+        };
         let is_wasteful = |it: &&FileUse| {
-            2 * it.used_bytes <= it.file.bytes || it.file.is_damaged() || merges && is_small(it)
+            2 * it.used_bytes <= it.file.bytes
+                || it.file.is_damaged()
+                || merges && is_small(it)
+                || emptiest.contains(&it.file.number)
         };
         let mut files: Vec<FileUse> = catalog.files().filter(is_wasteful).cloned().collect();
         files.sort_by_key(|it| *it.buckets.start());
@@ -303,4 +315,24 @@ impl Values {
             probe!(ValueFileRemoved);
         }
     }
+}
+
+/// Returns the numbers of the emptiest files that have to be replaced to meet [`FREE_DIVISOR`].
+fn emptiest(catalog: &Catalog, full_file_bytes: u64) -> BTreeSet<u32> {
+    let intact = || catalog.files().filter(|it| !it.file.is_damaged());
+    let used: u64 = intact().map(|it| it.used_bytes).sum();
+    let free: u64 = intact().map(FileUse::free_bytes).sum();
+    let mut excess = free.saturating_sub((used / FREE_DIVISOR).saturating_add(full_file_bytes));
+    if excess == 0 {
+        return BTreeSet::new();
+    }
+    let share = |it: &FileUse| it.free_bytes() as f64 / it.file.bytes as f64;
+    let mut files: Vec<&FileUse> = intact().collect();
+    files.sort_by(|a, b| share(b).total_cmp(&share(a)));
+    let needed = files.into_iter().take_while(|it| {
+        let is_needed = excess > 0;
+        excess = excess.saturating_sub(it.free_bytes());
+        is_needed
+    });
+    needed.map(|it| it.file.number).collect()
 }

@@ -21,7 +21,7 @@ const PREFIX: &str = "values-";
 const MAGIC: &[u8; 8] = b"QUORAVAL";
 const FORMAT: u32 = 1;
 
-const HEADER_BYTES: usize = 16;
+pub(super) const HEADER_BYTES: usize = 16;
 
 /// Size of an entry of the index.
 const ENTRY_BYTES: usize = 32;

@@ -236,6 +236,27 @@ fn space_is_freed_when_neither_a_view_nor_a_checkpoint_needs_it() {
 }
 
 #[test]
+fn the_emptiest_files_are_replaced_until_a_fifth_of_all_space_is_free() {
+    run(async {
+        let mut member = Member::with(1, 0..400).await;
+        // The first 20 files lose three values each, and the other 20 lose four.
+        let is_overwritten = |key: &u32| key % 10 < 3 + key / 200;
+        member.put((0..400).filter(is_overwritten));
+        member.compact();
+        let revision = member.state.revision();
+        member.values.write_up_to(revision).await.unwrap();
+        member.clean(u64::MAX).await.unwrap();
+
+        let is_kept = |number| member.disk.content(&file::name(number)).is_some();
+        assert!((1..=20).all(is_kept));
+        // Of the 140 free places, 100 and one full file may stay.
+        assert_eq!((21..=40).filter(|it| !is_kept(*it)).count(), 8);
+        assert_eq!(member.restart().await, []);
+        assert_eq!(member.unreadable(&member.state), []);
+    });
+}
+
+#[test]
 fn cleaning_loses_nothing_if_a_write_fails_and_the_power_does() {
     for seed in 0..20 {
         run(async {

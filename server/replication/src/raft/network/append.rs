@@ -2,11 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, Ordering},
-    },
-    task::Poll,
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -16,7 +12,7 @@ use openraft::{
     base::{BoxFuture, BoxStream},
     errors::{RPCError, Unreachable},
     network::{NetStreamAppend, RPCOption},
-    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
 use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
@@ -26,19 +22,10 @@ use quorate_storage::Progress;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::{
-    Link, RETRY_INTERVAL, RpcError, malformed, tether::Tether, timed_out, unreachable, within,
-};
+use super::{Link, RpcError, malformed, timed_out, unreachable, within};
 use crate::{
     peers::PeerMetrics,
-    raft::{
-        convert,
-        disks::Disks,
-        progress::Acknowledged,
-        reach::Reach,
-        types::TypeConfig,
-        witnesses::{Round, Witnesses},
-    },
+    raft::{convert, disks::Disks, progress::Acknowledged, reach::Reach, types::TypeConfig},
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -107,7 +94,6 @@ impl Heartbeats {
 struct Request {
     sent_at: Instant,
     term: Term,
-    round: Round,
     is_heartbeat: bool,
 }
 
@@ -121,11 +107,10 @@ impl Unanswered {
         self.0.lock().expect("no holder of this lock panics")
     }
 
-    fn sent(&self, request: &Append, round: Round) {
+    fn sent(&self, request: &Append) {
         self.lock().push_back(Request {
             sent_at: clock::now(),
             term: convert::term_of_vote(&request.vote),
-            round,
             is_heartbeat: request.entries.is_empty(),
         });
     }
@@ -133,6 +118,11 @@ impl Unanswered {
     /// Removes the oldest request and returns it.
     fn answered(&self) -> Option<Request> {
         self.lock().pop_front()
+    }
+
+    /// Whether the stream of requests, which has the other handle, is gone.
+    fn is_closed(&self) -> bool {
+        Arc::strong_count(&self.0) == 1
     }
 
     /// Age of the oldest request.
@@ -145,7 +135,7 @@ impl NetStreamAppend<TypeConfig> for Link {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _option: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, AppendAnswer>, RpcError>>
     where
         S: Stream<Item = Append> + OptionalSend + Unpin + 'static,
@@ -153,8 +143,15 @@ impl NetStreamAppend<TypeConfig> for Link {
         let link = &*self;
         Box::pin(async move {
             let answers: BoxStream<'s, _> = match &link.heartbeats {
-                None => link.open(link.within_term(input)).await?,
-                Some(heartbeats) => Box::pin(input.then(|request| heartbeats.send(link, request))),
+                None => link.open(input).await?,
+                Some(heartbeats) => {
+                    // openraft sends no further heartbeat until this one has ended.
+                    let limit = option.hard_ttl();
+                    Box::pin(input.then(move |request| async move {
+                        let answer = clock::timeout(limit, heartbeats.send(link, request)).await;
+                        answer.unwrap_or_else(|_| Err(timed_out("heartbeat")))
+                    }))
+                }
             };
             Ok(answers)
         })
@@ -162,21 +159,6 @@ impl NetStreamAppend<TypeConfig> for Link {
 }
 
 impl Link {
-    /// Ends the requests when this member enters another term. openraft would look for the next one in
-    /// the log of the new leader, which may be shorter, and fail one of its assertions.
-    fn within_term<S>(&self, mut input: S) -> impl Stream<Item = Append> + use<S>
-    where
-        S: Stream<Item = Append> + Unpin,
-    {
-        let log_store = self.log_store.clone();
-        let term = move || log_store.saved_vote().map(|vote| vote.leader_id.term);
-        let first = term();
-        stream::poll_fn(move |cx| match term() == first {
-            true => input.poll_next_unpin(cx),
-            false => Poll::Ready(None),
-        })
-    }
-
     /// Starts to send requests. Returns their answers, in order.
     fn open(
         &self,
@@ -185,22 +167,11 @@ impl Link {
         let patience = self.append_patience;
         let unanswered = Unanswered::default();
         let sent = unanswered.clone();
-        let gap = Arc::new(AtomicBool::new(false));
-        let found = gap.clone();
-        let (tether, input) = Tether::new(input);
-        let whole = input.take_while(move |request| {
-            let is_purged = request.entries.iter().any(|it| it.payload.is_purged());
-            let has_gap = is_purged || convert::has_gap(request);
-            probe!(AppendGap if has_gap);
-            found.fetch_or(has_gap, Ordering::Relaxed);
-            std::future::ready(!has_gap)
-        });
         let (log_store, metrics) = (self.log_store.clone(), self.metrics.clone());
-        let (disks, witnesses) = (self.disks.clone(), self.witnesses.clone());
-        let replica = self.replica.clone();
-        let requests = whole.map(move |request| {
+        let (disks, replica) = (self.disks.clone(), self.replica.clone());
+        let requests = input.map(move |request| {
             let term = request.vote.leader_id.term;
-            sent.sent(&request, witnesses.round());
+            sent.sent(&request);
             let mut request = convert::append_to_wire(request);
             request.leader_durable = log_store
                 .durable_in(Term(term))
@@ -212,30 +183,18 @@ impl Link {
         });
         Box::pin(async move {
             let answers = within(patience, "append", self.peer.append(requests)).await;
-            let answers = match self.counted(answers) {
-                Ok(answers) => answers,
-                Err(error) => {
-                    // openraft backs off only while it polls the stream of requests. A call that
-                    // fails earlier would be retried without any pause while the peer is down.
-                    probe!(AppendStreamFails);
-                    drop(tether);
-                    clock::sleep(RETRY_INTERVAL).await;
-                    return Err(error);
-                }
-            };
+            probe!(AppendStreamFails if answers.is_err());
+            let answers = self.counted(answers)?;
             let answers = AppendAnswers {
                 member_id: self.member_id,
                 peer_id: self.peer_id,
                 metrics: self.metrics.clone(),
                 acknowledged: self.acknowledged.clone(),
-                witnesses: self.witnesses.clone(),
                 disks: self.disks.clone(),
                 reach: self.reach.clone(),
                 answers,
                 unanswered,
                 patience,
-                gap,
-                _requests: tether,
             };
             let stream = stream::unfold(
                 Some(answers),
@@ -251,18 +210,14 @@ struct AppendAnswers<A> {
     peer_id: MemberId,
     metrics: Arc<PeerMetrics>,
     acknowledged: Acknowledged,
-    witnesses: Witnesses,
     disks: Disks,
     reach: Reach,
     answers: A,
     unanswered: Unanswered,
     patience: Duration,
-    /// Whether the requests ended because the next entries are purged.
-    gap: Arc<AtomicBool>,
-    _requests: Tether<Append>,
 }
 
-type AppendAnswer = Result<StreamAppendResult<TypeConfig>, RpcError>;
+type AppendAnswer = Result<AppendResult<TypeConfig>, RpcError>;
 
 impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswers<A> {
     /// Returns the next answer and the rest of the stream. An error or a refusal ends the stream.
@@ -279,12 +234,6 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                         self.metrics.round_trips.observe_time(round_trip);
                     }
                     let answer = convert::appended_from_wire(answer);
-                    if let (Some(request), Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) =
-                        (request, &answer)
-                    {
-                        self.witnesses
-                            .note(self.peer_id, request.term, request.round);
-                    }
                     return Some(match answer {
                         Ok(Ok(matched)) => {
                             if let Some(Request { term, .. }) = request {
@@ -294,35 +243,29 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                             }
                             (Ok(Ok(matched)), Some(self))
                         }
-                        Ok(Err(StreamAppendError::HigherVote(vote))) => {
+                        Ok(Err(AppendError::HigherVote(vote))) => {
                             let vote = super::deposing(vote, self.member_id, self.peer_id);
-                            (Ok(Err(StreamAppendError::HigherVote(vote))), None)
+                            (Ok(Err(AppendError::HigherVote(vote))), None)
                         }
                         Ok(Err(refused)) => (Ok(Err(refused)), None),
                         Err(error) => (Err(malformed(error)), None),
                     });
-                }
-                // After an error, openraft checks the log again, and sends a snapshot.
-                Ok(None) if self.gap.load(Ordering::Relaxed) => {
-                    let error = Unreachable::from_string("the next entries are purged");
-                    return Some((Err(RPCError::Unreachable(error)), None));
                 }
                 Ok(None) => return None,
                 Ok(Some(Err(status))) => {
                     self.metrics.sent_failures.increment();
                     return Some((Err(unreachable(&status)), None));
                 }
-                Err(_) => {
-                    if self
-                        .unanswered
-                        .oldest()
-                        .is_some_and(|age| age >= self.patience)
-                    {
+                Err(_) => match self.unanswered.oldest() {
+                    Some(age) if age >= self.patience => {
                         probe!(AppendUnanswered);
                         self.metrics.sent_failures.increment();
                         return Some((Err(timed_out("append")), None));
                     }
-                }
+                    // openraft waits for the end of the answers, which a silent peer never sends.
+                    None if self.unanswered.is_closed() => return None,
+                    _ => {}
+                },
             }
         }
     }

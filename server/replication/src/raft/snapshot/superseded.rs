@@ -3,7 +3,7 @@
 //! openraft removes them only if the log has an entry at the snapshot's index. For a shorter log, it asserts that
 //! no entry has a newer term. That can be false, because a later leader can commit entries of an earlier term.
 
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use quorate_ids::Term;
 use quorate_storage::LogPosition;
 
@@ -21,7 +21,7 @@ pub(super) async fn truncate(raft: &Raft, log: &LogStore, leader: Vote, snapshot
             leader_commit: None,
         };
         let answer = raft.append_entries(conflicting).await;
-        let is_conflict = matches!(answer, Ok(AppendEntriesResponse::Conflict));
+        let is_conflict = matches!(answer, Ok(Err(AppendError::Conflict { .. })));
         if !is_conflict || log.progress().last == Some(last) {
             return;
         }

@@ -1,5 +1,5 @@
 //! Lets the simulator check why a read or a keep-alive counts as confirmed. What is reported here is
-//! collected apart from the [witnesses](crate::raft::witnesses) that the member itself relies on.
+//! collected apart from what Raft itself relies on.
 
 use std::{
     collections::VecDeque,
@@ -135,12 +135,7 @@ impl AuditedStream {
         }))
     }
 
-    /// The requests and the answers have one reference each.
-    pub(super) fn sent(self: &Arc<Self>, request: &AppendRequest) {
-        assert!(
-            Arc::strong_count(self) > 1,
-            "a request is sent, although nobody reads its answer"
-        );
+    pub(super) fn sent(&self, request: &AppendRequest) {
         let term = request.vote.as_ref().map_or(0, |vote| vote.term);
         self.unanswered().push_back((term, self.audit.moment()));
     }

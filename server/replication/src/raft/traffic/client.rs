@@ -12,7 +12,10 @@ use quorate_proto::peer::{
 use tonic::{Response, Status, Streaming};
 
 use super::{End, Tap, audit::AuditedStream, text};
-use crate::peers::{PeerClient, Peers};
+use crate::{
+    peers::{PeerClient, Peers},
+    raft::types::Vote,
+};
 
 /// The connection to a peer, which traces Raft's messages.
 pub(in crate::raft) struct TracedPeer {
@@ -105,6 +108,20 @@ impl TracedPeer {
                 audited.iter().for_each(|it| it.arrived(answer));
             }
         }))
+    }
+
+    /// Runs the transfer of a snapshot, which ends with the peer's vote. Like the answer to a heartbeat, this
+    /// can confirm a read.
+    pub(in crate::raft) async fn audited<E>(
+        &self,
+        transfer: impl Future<Output = Result<Vote, E>>,
+    ) -> Result<Vote, E> {
+        let audit = self.tap.audit.as_ref().map(|it| (it, it.moment()));
+        let vote = transfer.await?;
+        if let Some((audit, sent)) = audit {
+            audit.accepted(self.peer_id.get(), vote.leader_id.term, sent);
+        }
+        Ok(vote)
     }
 
     /// Sends a snapshot. Only its head is traced.
