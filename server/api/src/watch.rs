@@ -129,8 +129,8 @@ impl Session {
         }
     }
 
-    /// Returns the next response, or the end of the stream. Used with [`stream::unfold`], which moves
-    /// this future for each response. So large parts of it are boxed.
+    /// Returns the next response, or the end of the stream. [`stream::unfold`] moves this future in
+    /// memory for each response, so the session and the handling of requests are boxed to keep it small.
     async fn respond(
         session: Option<Box<Self>>,
     ) -> Option<(Result<WatchResponse, Status>, Option<Box<Self>>)> {

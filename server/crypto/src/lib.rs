@@ -14,7 +14,7 @@ pub fn default_provider() -> rustls::crypto::CryptoProvider {
     rustls::crypto::ring::default_provider()
 }
 
-/// Computes a SHA-256 digest. On processors without SHA instructions, this is faster than `sha2`.
+/// Computes a SHA-256 digest. Unlike `sha2`, it uses assembly on processors without SHA instructions.
 pub struct Sha256(digest::Context);
 
 impl Default for Sha256 {

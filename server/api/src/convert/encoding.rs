@@ -227,7 +227,7 @@ impl Encoding {
         self.size.stored_max > 0
     }
 
-    /// Returns these values. Takes long if there are many keys.
+    /// Returns the references to the stored values in the message. Takes long if there are many keys.
     pub(in super::super) fn references(&self) -> Vec<Reference> {
         let mut all = Vec::new();
         for part in &self.parts {

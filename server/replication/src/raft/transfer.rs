@@ -76,8 +76,8 @@ impl Consensus {
         let _ = vote_despite_leader(&self.raft, request).await;
     }
 
-    /// Lets this member vote at once after its start. openraft first waits for an election timeout, for
-    /// leaders that answer reads without asking a majority. Ours always ask.
+    /// Lets this member vote at once after its start. openraft would refuse votes for one election
+    /// timeout, to protect reads that rely on the leader's lease. Quorate has no such reads.
     pub(super) async fn forget_leader(&self) {
         if let Some(vote) = self.log_store.saved_vote() {
             let request = TransferLeaderRequest::new(vote, NOBODY, None);

@@ -262,7 +262,8 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                         self.metrics.sent_failures.increment();
                         return Some((Err(timed_out("append")), None));
                     }
-                    // openraft waits for the end of the answers, which a silent peer never sends.
+                    // All requests are answered, and no more will follow. openraft waits until this
+                    // stream ends, but an unreachable peer would never close it.
                     None if self.unanswered.is_closed() => return None,
                     _ => {}
                 },
