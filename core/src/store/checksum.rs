@@ -13,7 +13,7 @@ const ONE_BYTE: u32 = 1 << (31 - 8);
 /// they add up to its product with any checksum.
 type Products = [[u32; 16]; 8];
 
-/// Those of the factors for 1, 2, 4, … bytes.
+/// The products of the factors for 1, 2, 4, … bytes.
 static PRODUCTS: [Products; 32] = {
     let (mut all, mut factor, mut power) = ([[[0; 16]; 8]; 32], ONE_BYTE, 0);
     while power < all.len() {

@@ -2,8 +2,8 @@
 //!
 //! openraft uses its heartbeat interval as the time limit for answers, too. On links between continents,
 //! a round trip takes longer than the default `--heartbeat-interval`, and etcd works there. Therefore,
-//! openraft's own heartbeats are disabled, and [`send`] sends them. openraft's interval only serves as
-//! the time limit; it is 0.4 election timeouts (see [`config`](super::config)).
+//! openraft's own heartbeats are disabled, and [`send`] sends them. openraft's interval is set to
+//! 0.4 election timeouts, and serves only as the time limit (see [`config`](super::config)).
 
 use std::time::Duration;
 
