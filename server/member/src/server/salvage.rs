@@ -210,15 +210,22 @@ fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
 async fn read_logs(
     sources: &[Source],
     checkpoint: Option<LogPosition>,
-) -> Result<(Remains, BTreeSet<Option<MemberId>>), StorageError> {
+) -> Result<(Remains, BTreeSet<Option<MemberId>>), SalvageError> {
     let (mut all, mut complete) = (Remains::default(), BTreeSet::new());
     let first_index = checkpoint.map_or(0, |it| it.index);
-    for Source { disk, identity, .. } in sources {
-        let (remains, has_lost_end) = Remains::read(&**disk, first_index).await?;
-        all.merge(remains);
+    for source in sources {
+        let Source { disk, identity, .. } = source;
+        let (mut remains, has_lost_end) = Remains::read(&**disk, first_index).await?;
         if let Some(position) = newest_checkpoint(&**disk).await? {
-            all.note_committed(position);
+            remains.note_committed(position);
         }
+        if remains.contradicts(&all) {
+            return Err(SalvageError::Unrelated {
+                directory: source.path.clone(),
+                problem: "has committed other entries than another directory",
+            });
+        }
+        all.merge(remains);
         let is_doubtful = |it: &Identity| it.repair.is_some() || it.refused.is_some();
         if !has_lost_end && !identity.as_ref().is_some_and(is_doubtful) {
             complete.insert(identity.as_ref().map(|it| it.owner.member_id));

@@ -1,6 +1,6 @@
 //! What can still be read of damaged logs, and which of it continues a state.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use quorate_runtime::disk::Disk;
 
@@ -110,6 +110,18 @@ impl Remains {
         }
     }
 
+    /// Whether the committed entries of both cannot be in one log. A majority that was set back commits
+    /// other entries in the place of those that it has lost.
+    pub fn contradicts(&self, other: &Self) -> bool {
+        let (own, others) = (self.committed_ranges(), other.committed_ranges());
+        own.iter().any(|(term, range)| {
+            others.iter().any(|(other_term, other)| {
+                other_term < term && other.end() >= range.start()
+                    || other_term > term && other.start() <= range.end()
+            })
+        })
+    }
+
     /// The last entry that is known to have existed.
     pub fn last(&self) -> Option<LogPosition> {
         let committed = self.committed.last_key_value();
@@ -124,7 +136,12 @@ impl Remains {
         let next = reached.map_or(0, |it| it.index + 1);
         let split = self.runs.iter().filter_map(|run| {
             let (before, rest) = run.split_at(run.partition_point(|entry| entry.index < next));
-            (rest.first()?.index == next).then(|| (before.last(), rest))
+            let (before, first) = (before.last(), rest.first()?);
+            let joins = match before {
+                Some(before) => Some(before.position()) == reached,
+                None => reached.is_none_or(|it| it.term <= first.term),
+            };
+            (first.index == next && joins).then_some((before, rest))
         });
         let marks = self.committed_with_predecessors();
         let is_committed = |it: &LogEntry| marks.get(&it.term) >= Some(&it.index);
@@ -133,13 +150,24 @@ impl Remains {
         let last = |rest: &[LogEntry]| rest.last().map(LogEntry::position);
         let is_current =
             |rest: &[LogEntry]| last(rest).map(|it| it.term) >= self.last().map(|it| it.term);
-        let joining = split.filter(|(before, rest)| match before {
-            Some(before) => Some(before.position()) == reached,
-            None => has_one_voter || reached.is_none_or(|it| it.term == rest[0].term),
+        let joining = split.filter(|(before, rest)| {
+            before.is_some() || has_one_voter || reached.is_none_or(|it| it.term == rest[0].term)
         });
         let newest = joining.map(|(_, rest)| rest).max_by_key(|rest| last(rest));
         let uncommitted = newest.filter(|rest| has_one_voter || is_current(rest));
         committed.or(uncommitted).unwrap_or_default()
+    }
+
+    /// For each term, the indexes that are known to be committed in it.
+    fn committed_ranges(&self) -> BTreeMap<u64, RangeInclusive<u64>> {
+        let marks = self.committed_with_predecessors().into_iter();
+        let mut ranges: BTreeMap<_, _> = marks.map(|(term, last)| (term, last..=last)).collect();
+        for entry in self.runs.iter().flatten() {
+            if let Some(range) = ranges.get_mut(&entry.term) {
+                *range = entry.index.min(*range.start())..=*range.end();
+            }
+        }
+        ranges
     }
 
     /// Completes `committed`: whatever precedes a committed entry in a log is committed, too.
@@ -209,5 +237,28 @@ mod tests {
         assert_eq!(reach(&remains(&runs, at(2, 1)), false), Some(at(2, 1)));
         assert_eq!(reach(&remains(&runs, at(2, 1)), true), Some(at(2, 3)));
         assert_eq!(reach(&remains(&runs[..1], at(2, 1)), false), Some(at(2, 3)));
+    }
+
+    #[test]
+    fn logs_contradict_each_other_only_in_committed_entries() {
+        let later = remains(&[(0, &[1, 2, 3, 3, 3])], at(3, 4));
+        let earlier = |committed| remains(&[(0, &[1, 2, 2, 2])], at(2, committed));
+        for (committed, expected) in [(1, false), (2, true), (3, true)] {
+            assert_eq!(later.contradicts(&earlier(committed)), expected);
+            assert_eq!(earlier(committed).contradicts(&later), expected);
+        }
+        assert!(!later.contradicts(&later));
+        let checkpoint = |position| remains(&[], position);
+        assert!(checkpoint(at(3, 3)).contradicts(&earlier(3)));
+        assert!(!checkpoint(at(3, 4)).contradicts(&earlier(3)));
+    }
+
+    #[test]
+    fn committed_entries_of_another_history_do_not_continue_a_state() {
+        let other = remains(&[(1, &[2, 2, 2])], at(2, 3));
+        assert_eq!(other.after(Some(at(2, 1)), false).len(), 2);
+        for reached in [at(3, 0), at(3, 1), at(1, 1)] {
+            assert!(other.after(Some(reached), false).is_empty(), "{reached:?}");
+        }
     }
 }
