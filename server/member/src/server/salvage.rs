@@ -222,7 +222,7 @@ async fn read_logs(
         if remains.contradicts(&all) {
             return Err(SalvageError::Unrelated {
                 directory: source.path.clone(),
-                problem: "has committed other entries than another directory",
+                problem: "has committed entries that contradict another directory",
             });
         }
         all.merge(remains);

@@ -34,8 +34,8 @@ const SWEEP_REST: Duration = Duration::from_millis(1);
 const SMALL_DIVISOR: u64 = 4;
 const SMALL_FILES_MAX: usize = 8;
 
-/// The free space in all files may be this part (1/4) of their used space, plus one full file. Beyond that, at least
-/// a fifth of the emptiest file is free, so cleaning copies at most four bytes for each byte that it frees.
+/// Cleaning begins when the free space in all files exceeds a quarter of their used space plus one full file. Then at
+/// least a fifth of the emptiest file is free, so cleaning copies at most four bytes for each byte that it frees.
 const FREE_DIVISOR: u64 = 4;
 
 /// Disk space that puts must leave for cleaning, in full files.
