@@ -16,6 +16,7 @@ use crate::testing::{disk, run};
 mod corruption;
 mod faults;
 mod model;
+mod pages;
 mod property;
 mod space;
 
