@@ -1,9 +1,15 @@
 //! A member whose data directory was replaced by an older copy. Votes and acknowledged entries are
-//! missing in the copy, so the member must not take part in the cluster.
+//! missing in the copy, so the member must not take part in the cluster, and a salvage must not mix
+//! what it has written since with what was lost.
 
-use std::{fs, time::Duration};
+use std::{fs, process::Command, time::Duration};
 
-use crate::harness::{Cluster, FAST, Writers, assert_kept, copy_directory, eventually, run};
+use crate::{
+    harness::{
+        Cluster, FAST, Member, QUORATE, Writers, assert_kept, copy_directory, eventually, run,
+    },
+    snapshots::{execute, text},
+};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -29,16 +35,16 @@ fn a_member_with_an_older_copy_of_its_directory_is_refused() {
         fs::rename(&data_dir, &newest).expect("replace the directory");
         fs::rename(&copy, &data_dir).expect("replace the directory");
 
-        let text = "is outdated or incomplete";
+        let reason = "is outdated or incomplete";
         let line = cluster.members[old].fails_to_start().await;
-        assert!(line.contains(text), "{line}");
+        assert!(line.contains(reason), "{line}");
         assert!(line.contains("`etcdctl member remove "), "{line}");
         // Together with the member that was down, it would be a majority without these writes.
         cluster.members[leader].kill();
         cluster.members[behind].start();
         let line = cluster.members[old].fails_to_start().await;
         assert!(line.contains("refused at an earlier start"), "{line}");
-        assert!(line.contains(text), "{line}");
+        assert!(line.contains(reason), "{line}");
 
         fs::remove_dir_all(&data_dir).expect("replace the directory");
         fs::rename(&newest, &data_dir).expect("replace the directory");
@@ -53,4 +59,73 @@ fn a_member_with_an_older_copy_of_its_directory_is_refused() {
             assert_kept(&acknowledged, &cluster.members[member]).await;
         }
     });
+}
+
+/// No member can notice this while the third is down. Both histories usually go on in the same term.
+#[test]
+fn a_salvage_does_not_combine_the_histories_before_and_after_a_majority_was_set_back() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        for member in &mut cluster.members {
+            member.kill();
+            copy_directory(
+                &member.data_dir(),
+                &member.data_dir().with_extension("copy"),
+            );
+        }
+        write_and_stop(&mut cluster, 3, "first/", 10).await;
+        for member in &cluster.members[..2] {
+            let data_dir = member.data_dir();
+            fs::remove_dir_all(&data_dir).expect("replace the directory");
+            fs::rename(data_dir.with_extension("copy"), data_dir).expect("replace the directory");
+        }
+        write_and_stop(&mut cluster, 2, "second/", 50).await;
+
+        let salvage = async |name: &str, members: &[Member]| {
+            let output = directory.join(name);
+            let mut export = Command::new(QUORATE);
+            export.args(["export", "--salvage", "--output", text(&output)]);
+            export.args(members.iter().map(Member::data_dir));
+            let said = execute(export).await.unwrap_or_else(|said| said);
+            let mut inspect = Command::new(QUORATE);
+            inspect.args(["inspect", text(&output), "keys"]);
+            execute(inspect).await.map_err(|_| said)
+        };
+        let refusal = salvage("all", &cluster.members).await.expect_err("no file");
+        assert!(refusal.contains("entries that contradict"), "{refusal}");
+        let (majority, third) = cluster.members.split_at(2);
+        let keys = salvage("third", third).await.expect("a snapshot");
+        assert!(
+            keys.contains("first/") && !keys.contains("second/"),
+            "{keys}"
+        );
+        let keys = salvage("majority", majority).await.expect("a snapshot");
+        assert!(
+            keys.contains("second/") && !keys.contains("first/"),
+            "{keys}"
+        );
+    });
+}
+
+/// Runs the first `members` members for `keys` puts.
+async fn write_and_stop(cluster: &mut Cluster, members: usize, prefix: &str, keys: usize) {
+    cluster.members[..members]
+        .iter_mut()
+        .for_each(Member::start);
+    cluster.leader().await;
+    let client = cluster.members[0].client();
+    for number in 0..keys {
+        let key = format!("{prefix}{number}");
+        eventually("a put", LIMIT, async || client.put(&key, "").await.ok()).await;
+    }
+    for member in &cluster.members[..members] {
+        eventually("the member has all writes", LIMIT, async || {
+            let kvs = member.client().local(prefix).await.ok()?;
+            (kvs.len() == keys).then_some(())
+        })
+        .await;
+    }
+    for member in &mut cluster.members[..members] {
+        assert!(member.stop().await.success());
+    }
 }

@@ -118,7 +118,10 @@ pub async fn salvage(directories: Vec<(PathBuf, Arc<dyn Disk>)>) -> Result<Salva
     sources.sort_by_key(|it| std::cmp::Reverse(it.checkpoint()));
     let first = sources.first().ok_or(SalvageError::NothingLeft)?;
     let values = AnyValues(sources.iter().map(|it| it.files.values.clone()).collect());
-    let (remains, complete) = read_logs(&sources, first.checkpoint()).await?;
+    // Entries before the newest checkpoint are not applied, but they reveal a history that has ended earlier.
+    let checkpoints = sources.iter().map(Source::checkpoint);
+    let oldest = checkpoints.min_by_key(|it| it.map(|it| it.index)).flatten();
+    let (remains, complete) = read_logs(&sources, oldest).await?;
     let mut replay = Replay {
         state: first.state(first.files.checkpoints.latest()).await?,
         reached: first.checkpoint(),
@@ -222,7 +225,7 @@ async fn read_logs(
         if remains.contradicts(&all) {
             return Err(SalvageError::Unrelated {
                 directory: source.path.clone(),
-                problem: "has committed entries that contradict another directory",
+                problem: "has log entries that contradict another directory",
             });
         }
         all.merge(remains);

@@ -110,16 +110,10 @@ impl Remains {
         }
     }
 
-    /// Whether the committed entries of both cannot be in one log. A majority that was set back commits
-    /// other entries in the place of those that it has lost.
+    /// Whether both cannot be parts of one history. A majority that was set back commits other entries
+    /// in the place of those that it has lost, possibly in the same term.
     pub fn contradicts(&self, other: &Self) -> bool {
-        let (own, others) = (self.committed_ranges(), other.committed_ranges());
-        own.iter().any(|(term, range)| {
-            others.iter().any(|(other_term, other)| {
-                other_term < term && other.end() >= range.start()
-                    || other_term > term && other.start() <= range.end()
-            })
-        })
+        self.has_other_terms(other) || self.has_other_payloads(other)
     }
 
     /// The last entry that is known to have existed.
@@ -156,6 +150,28 @@ impl Remains {
         let newest = joining.map(|(_, rest)| rest).max_by_key(|rest| last(rest));
         let uncommitted = newest.filter(|rest| has_one_voter || is_current(rest));
         committed.or(uncommitted).unwrap_or_default()
+    }
+
+    /// Whether the terms of the committed entries of both do not fit in one log.
+    fn has_other_terms(&self, other: &Self) -> bool {
+        let (own, others) = (self.committed_ranges(), other.committed_ranges());
+        own.iter().any(|(term, range)| {
+            others.iter().any(|(other_term, other)| {
+                other_term < term && other.end() >= range.start()
+                    || other_term > term && other.start() <= range.end()
+            })
+        })
+    }
+
+    /// Whether two different entries have the same term and index. The first entry does not count: each
+    /// founder writes it by itself, and releases encode it differently.
+    fn has_other_payloads(&self, other: &Self) -> bool {
+        let differs = |own: &LogEntry, run: &[LogEntry]| {
+            let found = run.binary_search_by_key(&own.index, |it| it.index);
+            found.is_ok_and(|at| run[at].term == own.term && run[at].payload != own.payload)
+        };
+        let mut entries = self.runs.iter().flatten().filter(|it| it.index > 0);
+        entries.any(|own| other.runs.iter().any(|run| differs(own, run)))
     }
 
     /// For each term, the indexes that are known to be committed in it.
@@ -251,6 +267,19 @@ mod tests {
         let checkpoint = |position| remains(&[], position);
         assert!(checkpoint(at(3, 3)).contradicts(&earlier(3)));
         assert!(!checkpoint(at(3, 4)).contradicts(&earlier(3)));
+    }
+
+    #[test]
+    fn different_entries_of_one_term_contradict_each_other() {
+        let log = || remains(&[(0, &[1, 2, 2, 2])], at(2, 1));
+        for (index, expected) in [(0, false), (1, true), (3, true)] {
+            let mut other = log();
+            other.runs[0][index].payload = Bytes::from_static(b"other");
+            assert_eq!(log().contradicts(&other), expected, "{index}");
+        }
+        let mut replaced = remains(&[(0, &[1, 2, 3])], at(2, 1));
+        replaced.runs[0][2].payload = Bytes::from_static(b"other");
+        assert!(!log().contradicts(&replaced));
     }
 
     #[test]
