@@ -32,13 +32,16 @@ const DISK_TIMEOUT: Duration = Duration::from_millis(200);
 /// Number of damaged values that a report names.
 const DAMAGED_NAMED_MAX: usize = 5;
 
+/// The name of the alarm NOSPACE in a report.
+pub(crate) const NO_SPACE: &str = "NOSPACE";
+
 impl Node {
     /// Returns the state of this member. It has a hash if the revision is positive and can be read.
     pub async fn report(&self, hash_revision: i64) -> ReportResponse {
         let (status, view) = (self.status(), self.view());
         let alarms = view.alarms().map(|alarm| match alarm.kind {
             AlarmKind::Corrupt => "CORRUPT".to_owned(),
-            AlarmKind::NoSpace => "NOSPACE".to_owned(),
+            AlarmKind::NoSpace => NO_SPACE.to_owned(),
         });
         ReportResponse {
             header: Some(ResponseHeader {

@@ -120,6 +120,18 @@ impl Proposer {
         Ok((outcome.revision, outcome.result?))
     }
 
+    /// Sends a command of this member to another member that leads in `term`. It may be lost.
+    pub(super) fn send_unanswered(&self, leader: MemberId, term: Term, command: &Command) {
+        let mut encoded = Vec::new();
+        encode_command(&Author::Member, command, &mut encoded);
+        let proposal = peer::Proposal {
+            request_id: self.replica.proposals.new_id(),
+            command: encoded.into(),
+            term: term.get(),
+        };
+        self.forwarder.forward(leader, proposal);
+    }
+
     async fn propose_encoded(
         &self,
         client: Option<SocketAddr>,

@@ -32,7 +32,7 @@ use quorate_storage::Space;
 
 pub use self::quota::{lease_cost, put_cost};
 use self::{
-    others::{FullDisk, Others},
+    others::{FullDisk, Others, ReportedLeader},
     quota::Quota,
 };
 use super::{NodeError, Setup, proposals::Proposer, reads::Reads};
@@ -137,7 +137,11 @@ impl SpaceGuard {
                 self.look_for_own_alarm(&mut own).await;
                 probe!(AlarmAppliedLate if own.is_settled && self.is_raised() && !was_raised);
             }
+            // With a full log, this member cannot find out whether the alarm is that of its previous process.
+            let is_reported = others.leader().is_some_and(|it| it.has_alarm);
+            own.is_own |= is_reported && !own.is_settled && self.is_full_alone();
             if let Some(action) = self.look_at_space(&mut own) {
+                self.tell_unknown_leader(others.leader(), action);
                 self.set_own_alarm(action, &mut own).await;
             }
             if self.consensus.leading_term().is_some() {
@@ -167,6 +171,15 @@ impl SpaceGuard {
                 "the disk is full, and the other members go on without this one; free space, extend the \
                  disk, or replace the member"
             );
+        }
+    }
+
+    /// Changes the alarm of this member through a leader that it knows only from a report.
+    fn tell_unknown_leader(&self, reported: Option<ReportedLeader>, action: AlarmAction) {
+        let known = self.consensus.leadership().leader;
+        if let Some(ReportedLeader { id, term, .. }) = reported.filter(|it| Some(it.id) != known) {
+            let alarm = self.alarm;
+            (self.proposer).send_unanswered(id, term, &Command::Alarm { action, alarm });
         }
     }
 

@@ -8,10 +8,12 @@ use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_core::members::majority;
-use quorate_ids::MemberId;
+use quorate_ids::{MemberId, Term};
 use quorate_proto::insight::{ReportRequest, ReportResponse};
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock::{self, Instant};
+
+use crate::report::NO_SPACE;
 
 /// Plenty of space is this much beside that for a checkpoint. Half of it may be reserved for cleaning.
 const PLENTY_BYTES: u64 = 512 << 20;
@@ -32,6 +34,16 @@ pub(super) enum FullDisk {
     StopsAll,
 }
 
+/// What a leader says of itself. A member whose log is full can save no vote and no entry, so it learns of
+/// no new leader and no alarm through Raft.
+#[derive(Clone, Copy)]
+pub(super) struct ReportedLeader {
+    pub(super) id: MemberId,
+    pub(super) term: Term,
+    /// Whether NOSPACE is raised for any member.
+    pub(super) has_alarm: bool,
+}
+
 pub(super) struct Others {
     replica: Arc<Replica>,
     consensus: Consensus,
@@ -39,6 +51,7 @@ pub(super) struct Others {
     asked_at: Option<Instant>,
     /// How many more checks may find no majority with space before the alarm is raised. At 0, it is raised.
     credit: u32,
+    leader: Option<ReportedLeader>,
 }
 
 impl Others {
@@ -49,13 +62,14 @@ impl Others {
             peers,
             asked_at: None,
             credit: 0,
+            leader: None,
         }
     }
 
     /// Call this regularly, also while there is space, so that no old answer is used.
     pub(super) async fn judge(&mut self, is_full: bool) -> Option<FullDisk> {
         if !is_full {
-            (self.asked_at, self.credit) = (None, 0);
+            (self.asked_at, self.credit, self.leader) = (None, 0, None);
             return None;
         }
         if self.asked_at.is_none_or(|at| at.elapsed() >= ASK_INTERVAL) {
@@ -71,24 +85,41 @@ impl Others {
         })
     }
 
-    async fn ask(&self) -> bool {
+    /// The leader among those that have answered at the last check.
+    pub(super) fn leader(&self) -> Option<ReportedLeader> {
+        self.leader
+    }
+
+    async fn ask(&mut self) -> bool {
         let voters: Vec<MemberId> =
             (self.replica).with_state(|it| it.members().voters().map(MemberId).collect());
         let own_id = self.consensus.member_id();
         if !voters.contains(&own_id) {
             return true;
         }
+        let (peers, patience) = (&self.peers, self.consensus.election_timeout() / 2);
         let ask = |id: MemberId| async move {
-            let mut rpc = self.peers.get(id)?.rpc();
+            let mut rpc = peers.get(id)?.rpc();
             let answer = rpc.report(ReportRequest { hash_revision: 0 });
-            let answer = clock::timeout(self.consensus.election_timeout() / 2, answer).await;
+            let answer = clock::timeout(patience, answer).await;
             Some(answer.ok()?.ok()?.into_inner())
         };
         let others = voters.iter().copied().filter(|id| *id != own_id);
         let answers = join_all(others.map(ask)).await;
+        let leaders = answers.iter().flatten().filter_map(as_leader);
+        self.leader = leaders.max_by_key(|it| it.term);
         let able = answers.iter().flatten().filter(|it| is_able(it));
         able.count() >= majority(voters.len())
     }
+}
+
+fn as_leader(report: &ReportResponse) -> Option<ReportedLeader> {
+    let header = report.header.as_ref()?;
+    (report.leader == header.member_id).then(|| ReportedLeader {
+        id: MemberId(header.member_id),
+        term: Term(header.raft_term),
+        has_alarm: report.alarms.iter().any(|it| it == NO_SPACE),
+    })
 }
 
 fn is_able(report: &ReportResponse) -> bool {

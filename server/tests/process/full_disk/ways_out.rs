@@ -66,6 +66,50 @@ fn one_of_three_members_fails_alone() {
     });
 }
 
+/// The third member has a full log. The cluster needs it while the second one has little space.
+#[test]
+fn the_alarm_of_a_full_log_is_raised_and_cleared_after_an_election_and_a_restart() {
+    const ROOMY_MIB: u32 = 2000;
+    const TIGHT_MIB: u32 = 500;
+    run(async |directory| {
+        let (second, third) = (directory.join("m2"), directory.join("m3"));
+        let Some(needed) = Mounted::new(&second, ROOMY_MIB) else {
+            return;
+        };
+        let _full = Mounted::new(&third, LOG_MIB + 8);
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        is_prepared(&third).await;
+        let client = cluster.members[0].client().clone();
+        for _ in 0..PUTS_MAX / 2 {
+            put_is_taken(&client).await;
+        }
+        eventually("a full log", LIMIT, async || {
+            let (_, page) = cluster.members[2].client().http_get("/readyz").await;
+            page.contains("the log is stalled").then_some(())
+        })
+        .await;
+
+        // Raft does not tell the third member of the new leader, because it cannot save its vote.
+        let leader = cluster.leader().await;
+        let other = cluster.members[1 - leader].id().await;
+        let moved = cluster.members[leader].client().move_leader(other).await;
+        moved.expect("both have the log");
+        needed.resize(TIGHT_MIB);
+        alarm_is(&client, true).await;
+        needed.resize(ROOMY_MIB);
+        alarm_is(&client, false).await;
+
+        needed.resize(TIGHT_MIB);
+        alarm_is(&client, true).await;
+        cluster.members[2].kill();
+        needed.resize(ROOMY_MIB);
+        cluster.members[2].start();
+        alarm_is(&client, false).await;
+        put_is_taken(&client).await;
+        drop(cluster);
+    });
+}
+
 #[test]
 fn a_learner_fails_alone() {
     run(async |directory| {
