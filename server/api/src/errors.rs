@@ -47,6 +47,8 @@ pub enum ApiError {
     TokenUnavailable,
     /// Other responses use all memory below `--memory-limit`.
     NoMemory,
+    /// The member sends as many snapshots as it may.
+    TooManySnapshots,
     /// A response that is too large for a gRPC message.
     ResponseTooLarge,
 }
@@ -164,6 +166,10 @@ fn code_and_text(error: &ApiError) -> (Code, &'static str) {
         ApiError::NoMemory => (
             Code::ResourceExhausted,
             "quorate: no memory for the response; read fewer keys at once, or raise --memory-limit",
+        ),
+        ApiError::TooManySnapshots => (
+            Code::ResourceExhausted,
+            "quorate: too many snapshots at once; stop clients that hang, or ask another member",
         ),
         ApiError::ResponseTooLarge => (
             Code::Unknown,

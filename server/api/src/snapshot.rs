@@ -47,10 +47,10 @@ struct Part {
 /// Begins a snapshot of the state that this member has applied.
 ///
 /// # Errors
-/// [`ApiError::NoMemory`], or the state does not fit into a snapshot.
+/// [`ApiError::TooManySnapshots`], or the state does not fit into a snapshot.
 pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotResponse>, Status> {
     let turn = context.node.memory().snapshot().await;
-    let turn = turn.ok_or(ApiError::NoMemory)?;
+    let turn = turn.ok_or(ApiError::TooManySnapshots)?;
     let (view, began) = (context.node.view(), clock::now());
     let export = task::run_blocking(move || Export::new(&view)).await;
     let export =

@@ -65,6 +65,11 @@ const EXPECTED: &[(ApiError, i32, &str)] = &[
         "quorate: no memory for the response; read fewer keys at once, or raise --memory-limit",
     ),
     (
+        ApiError::TooManySnapshots,
+        8,
+        "quorate: too many snapshots at once; stop clients that hang, or ask another member",
+    ),
+    (
         ApiError::ResponseTooLarge,
         2,
         "quorate: the request was executed, but its response is larger than 4 GiB",
