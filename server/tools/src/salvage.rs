@@ -80,8 +80,8 @@ fn describe(losses: &Losses, revision: i64, compact_revision: i64) -> Vec<String
     }
     if losses.may_lack_more {
         lines.push(format!(
-            "possibly writes after revision {revision}: the end of a log is damaged, or these are too few \
-             of the voters; add the directories of other members if there are any"
+            "possibly writes after revision {revision}: the end of a log or an identity is damaged, or these \
+             are too few of the voters; add the directories of other members if there are any"
         ));
     }
     lines

@@ -45,7 +45,7 @@ pub struct Losses {
     pub entries: Option<RangeInclusive<Index>>,
     /// The value that the first of them needs, if that is why it was not applied.
     pub needed_value: Option<Unreadable>,
-    /// Whether there may have been further entries, because no majority of the voters has the end of its log.
+    /// Whether there may have been further entries, because too few voters are known to have the end of their log.
     pub may_lack_more: bool,
     /// The keys that are left out, with the revisions of their lost values.
     pub keys: Vec<(Bytes, i64)>,
@@ -137,8 +137,7 @@ pub async fn salvage(directories: Vec<(PathBuf, Arc<dyn Disk>)>) -> Result<Salva
     let reached = reached.ok_or(SalvageError::NothingLeft)?;
     let last = remains.last().filter(|last| last.index > reached.index);
     let voters: Vec<MemberId> = state.members().voters().map(MemberId).collect();
-    let is_complete = |id: &&MemberId| complete.contains(&Some(**id)) || complete.contains(&None);
-    let witnesses = voters.iter().filter(is_complete).take(complete.len());
+    let witnesses = voters.iter().filter(|id| complete.contains(id));
     let mut losses = Losses {
         entries: last.map(|last| reached.entry_index().next()..=last.entry_index()),
         needed_value,
@@ -208,12 +207,12 @@ fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
     Ok(())
 }
 
-/// Also returns the IDs of the members that have all entries which they have acknowledged. `None` stands for
-/// one whose ID is unknown.
+/// Also returns the IDs of the members that have all entries which they have acknowledged. Without its
+/// identity, a member does not count: an earlier start may have recorded only there that the log has lost its end.
 async fn read_logs(
     sources: &[Source],
     checkpoint: Option<LogPosition>,
-) -> Result<(Remains, BTreeSet<Option<MemberId>>), SalvageError> {
+) -> Result<(Remains, BTreeSet<MemberId>), SalvageError> {
     let (mut all, mut complete) = (Remains::default(), BTreeSet::new());
     let first_index = checkpoint.map_or(0, |it| it.index);
     for source in sources {
@@ -230,8 +229,11 @@ async fn read_logs(
         }
         all.merge(remains);
         let is_doubtful = |it: &Identity| it.repair.is_some() || it.refused.is_some();
-        if !has_lost_end && !identity.as_ref().is_some_and(is_doubtful) {
-            complete.insert(identity.as_ref().map(|it| it.owner.member_id));
+        if let Some(identity) = identity
+            && !has_lost_end
+            && !is_doubtful(identity)
+        {
+            complete.insert(identity.owner.member_id);
         }
     }
     Ok((all, complete))
