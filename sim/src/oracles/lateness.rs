@@ -72,6 +72,8 @@ pub(super) struct Lateness<'a> {
     troubles: &'a Troubles,
     /// The leader of each term, and when it was first seen.
     leaders: BTreeMap<u64, (u64, u64)>,
+    /// The member and the time of each start of a process.
+    starts: Vec<(u64, u64)>,
     hindered: Vec<Hindered>,
     /// See [`reports`].
     reports: Vec<Report>,
@@ -88,6 +90,10 @@ impl<'a> Lateness<'a> {
             What::Leader { member, term } => Some((term, (member, record.at_ns))),
             _ => None,
         };
+        let start = |record: &Record| match record.what {
+            What::Started { member } => Some((member, record.at_ns)),
+            _ => None,
+        };
         let records = history.records().iter();
         let (reports, mut hindered) = (reports(history), hindered(history));
         hindered.extend(without_appends(&reports, clocks));
@@ -95,6 +101,7 @@ impl<'a> Lateness<'a> {
             ledger,
             clocks,
             troubles,
+            starts: records.clone().filter_map(start).collect(),
             leaders: records.rev().filter_map(leader).collect(),
             hindered,
             reports,
@@ -166,11 +173,11 @@ impl<'a> Lateness<'a> {
     ) -> u64 {
         let (from_ns, to_ns) = (before.at_ns, entry.at_ns);
         // A leader that is not recorded was in office only briefly, so its time is ignored.
-        let Some((leader, _)) = self.leaders.get(&entry.term) else {
+        let Some((leader, since_ns)) = self.leaders.get(&entry.term) else {
             return 0;
         };
         let counted_ns = |from_ns, to_ns| self.clocks.counted_ns(*leader, from_ns, to_ns);
-        if self.is_replaced(entry.term, to_ns) {
+        if self.is_replaced(entry.term, to_ns) || self.has_restarted(*leader, *since_ns..to_ns) {
             0
         } else if !self.troubles.overlap(from_ns, to_ns) {
             counted_ns(life.renewed_ns.clamp(from_ns, to_ns), to_ns)
@@ -213,6 +220,12 @@ impl<'a> Lateness<'a> {
     fn is_replaced(&self, term: u64, at_ns: u64) -> bool {
         let mut later = self.leaders.range(term + 1..);
         later.any(|(_, (_, since_ns))| *since_ns <= at_ns)
+    }
+
+    /// A new process does not lead in the old term, but may be the first to apply its committed entries.
+    fn has_restarted(&self, leader: u64, during_ns: Range<u64>) -> bool {
+        let mut starts = self.starts.iter();
+        starts.any(|(member, at_ns)| *member == leader && during_ns.contains(at_ns))
     }
 
     fn is_hindered(&self, from_ns: u64, to_ns: u64) -> bool {
