@@ -88,7 +88,8 @@ impl Lease for LeaseService {
             context: self.0.clone(),
             caller,
         };
-        let answer = move |request| keep_alives.clone().answer(request);
+        // Boxed, because `buffered` moves each future several times.
+        let answer = move |request| Box::pin(keep_alives.clone().answer(request));
         let answers = request.into_inner().map(answer);
         let answers: ResponseStream<_> = Box::pin(answers.buffered(KEEP_ALIVES_AT_ONCE));
         let session = Some((answers, over));

@@ -102,7 +102,7 @@ impl Leases {
                             _ => LeaseAnswer::Unavailable,
                         };
                     }
-                    LeaseAnswer::Replicate => self.upkeep.propose_renewals(term).await,
+                    LeaseAnswer::Replicate => Box::pin(self.upkeep.propose_renewals(term)).await,
                     // The lease has expired, but its keys remain readable until the expiry is
                     // replicated, which may fail. Like etcd, do not report the lease as gone before
                     // that.
@@ -113,7 +113,7 @@ impl Leases {
                     // yet: a leader with a slow disk may be the last member to apply what it has
                     // committed.
                     LeaseAnswer::Gone if !is_newest => {
-                        if self.reads.barrier().await.is_err() {
+                        if Box::pin(self.reads.barrier()).await.is_err() {
                             return LeaseAnswer::Unavailable;
                         }
                         probe!(LeaseAppliedLate if self.replica.with_state(|it| it.has_lease(id)));
@@ -123,7 +123,7 @@ impl Leases {
                     answer => return answer,
                 }
                 // If the proposal was refused, try again.
-                let _ = clock::timeout(RETRY_INTERVAL, replicated).await;
+                let _ = Box::pin(clock::timeout(RETRY_INTERVAL, replicated)).await;
             }
         };
         clock::timeout(self.consensus.election_timeout(), ask)
@@ -156,7 +156,7 @@ impl Leases {
                 }
                 let Some(leader) = self.consensus.leadership().leader else {
                     let found = self.consensus.wait_for_leader();
-                    self.stopping.unless_raised(found).await;
+                    Box::pin(self.stopping.unless_raised(found)).await;
                     continue;
                 };
                 match clock::timeout(self.consensus.election_timeout(), ask(leader)).await {
@@ -165,7 +165,7 @@ impl Leases {
                     Ok(LeaseAnswer::Unavailable | LeaseAnswer::Replicate) | Err(_) => {}
                 }
                 let pause = clock::sleep(RETRY_INTERVAL);
-                self.consensus.while_led_by(leader, pause).await;
+                Box::pin(self.consensus.while_led_by(leader, pause)).await;
             }
         };
         clock::timeout(self.request_timeout, attempts)
