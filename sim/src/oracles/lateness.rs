@@ -72,7 +72,7 @@ pub(super) struct Lateness<'a> {
     troubles: &'a Troubles,
     /// The leader of each term, and when it was first seen.
     leaders: BTreeMap<u64, (u64, u64)>,
-    /// The member and the time of each start of a process.
+    /// Each start of a member: its number and the time in nanoseconds.
     starts: Vec<(u64, u64)>,
     hindered: Vec<Hindered>,
     /// See [`reports`].

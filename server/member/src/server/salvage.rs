@@ -45,7 +45,7 @@ pub struct Losses {
     pub entries: Option<RangeInclusive<Index>>,
     /// The value that the first of them needs, if that is why it was not applied.
     pub needed_value: Option<Unreadable>,
-    /// Whether there may have been further entries, because too few voters are known to have the end of their log.
+    /// Whether later entries may be lost, because fewer than a majority of the voters have a provably complete log.
     pub may_lack_more: bool,
     /// The keys that are left out, with the revisions of their lost values.
     pub keys: Vec<(Bytes, i64)>,
@@ -118,7 +118,7 @@ pub async fn salvage(directories: Vec<(PathBuf, Arc<dyn Disk>)>) -> Result<Salva
     sources.sort_by_key(|it| std::cmp::Reverse(it.checkpoint()));
     let first = sources.first().ok_or(SalvageError::NothingLeft)?;
     let values = AnyValues(sources.iter().map(|it| it.files.values.clone()).collect());
-    // Entries before the newest checkpoint are not applied, but they reveal a history that has ended earlier.
+    // Entries before the newest checkpoint are not applied, but they are compared between the directories.
     let checkpoints = sources.iter().map(Source::checkpoint);
     let oldest = checkpoints.min_by_key(|it| it.map(|it| it.index)).flatten();
     let (remains, complete) = read_logs(&sources, oldest).await?;
@@ -207,8 +207,8 @@ fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
     Ok(())
 }
 
-/// Also returns the IDs of the members that have all entries which they have acknowledged. Without its
-/// identity, a member does not count: an earlier start may have recorded only there that the log has lost its end.
+/// Also returns the IDs of the members that have all entries which they have acknowledged. A member with a damaged
+/// identity file does not count, because that file may have been the only record that its log is incomplete.
 async fn read_logs(
     sources: &[Source],
     checkpoint: Option<LogPosition>,

@@ -137,7 +137,7 @@ impl SpaceGuard {
                 self.look_for_own_alarm(&mut own).await;
                 probe!(AlarmAppliedLate if own.is_settled && self.is_raised() && !was_raised);
             }
-            // With a full log, this member cannot find out whether the alarm is that of its previous process.
+            // With a full log, this member cannot check for an alarm from before its restart, so it assumes one.
             let is_reported = others.leader().is_some_and(|it| it.has_alarm);
             own.is_own |= is_reported && !own.is_settled && self.is_full_alone();
             if let Some(action) = self.look_at_space(&mut own) {

@@ -34,8 +34,8 @@ pub(super) enum FullDisk {
     StopsAll,
 }
 
-/// What a leader says of itself. A member whose log is full can save no vote and no entry, so it learns of
-/// no new leader and no alarm through Raft.
+/// A leader, according to its own report. A member with a full log cannot save votes or entries, so Raft
+/// does not tell it about a new leader or an alarm.
 #[derive(Clone, Copy)]
 pub(super) struct ReportedLeader {
     pub(super) id: MemberId,

@@ -110,7 +110,7 @@ impl Remains {
         }
     }
 
-    /// Whether both cannot be parts of one history. A majority that was set back commits other entries
+    /// Whether the two logs have different histories. A majority that was set back commits other entries
     /// in the place of those that it has lost, possibly in the same term.
     pub fn contradicts(&self, other: &Self) -> bool {
         self.has_other_terms(other) || self.has_other_payloads(other)
@@ -152,7 +152,7 @@ impl Remains {
         committed.or(uncommitted).unwrap_or_default()
     }
 
-    /// Whether the terms of the committed entries of both do not fit in one log.
+    /// Whether the two logs have committed entries whose terms cannot occur in one log.
     fn has_other_terms(&self, other: &Self) -> bool {
         let (own, others) = (self.committed_ranges(), other.committed_ranges());
         own.iter().any(|(term, range)| {
@@ -163,8 +163,8 @@ impl Remains {
         })
     }
 
-    /// Whether two different entries have the same term and index. The first entry does not count: each
-    /// founder writes it by itself, and releases encode it differently.
+    /// Whether the two logs have different entries with the same term and index. Index 0 is skipped, because
+    /// each founding member writes that entry itself, and its encoding depends on the release.
     fn has_other_payloads(&self, other: &Self) -> bool {
         let differs = |own: &LogEntry, run: &[LogEntry]| {
             let found = run.binary_search_by_key(&own.index, |it| it.index);
