@@ -109,7 +109,8 @@ fn changes_keys(command: &Command) -> bool {
         | Command::Members(_)
         | Command::MemberAttributes(_)
         | Command::ClusterVersion { .. }
-        | Command::Downgrade { .. } => false,
+        | Command::Downgrade { .. }
+        | Command::Quota(_) => false,
     }
 }
 

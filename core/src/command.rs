@@ -7,6 +7,7 @@ use crate::{
     auth::{AuthRequest, Author},
     kv::LeaseId,
     members::MemberChange,
+    quota::QuotaChange,
     request::{DeleteRangeRequest, PutRequest, TxnRequest},
     validate::Valid,
     version::Version,
@@ -115,6 +116,8 @@ pub enum Command {
         /// The version to which the members will be downgraded. `None` cancels the downgrade.
         target: Option<Version>,
     },
+    /// Set, delete or mark the quota of a prefix.
+    Quota(QuotaChange),
 }
 
 impl Command {
@@ -124,6 +127,7 @@ impl Command {
         match self {
             Self::Members(_) | Self::Downgrade { .. } => Some(Version::MEMBER_CHANGES),
             Self::BoundedTxn { .. } => Some(Version::BOUNDED_TXN),
+            Self::Quota(_) => Some(Version::QUOTAS),
             Self::Put(_)
             | Self::DeleteRange(_)
             | Self::Txn(_)

@@ -1,6 +1,6 @@
 //! The reasons why a request can fail. The server maps them to etcd's status codes and messages.
 
-use crate::{auth::AuthError, members::MemberError, version::DowngradeError};
+use crate::{auth::AuthError, members::MemberError, quota::QuotaError, version::DowngradeError};
 
 /// Why a request was rejected. A rejected command changes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
@@ -57,4 +57,7 @@ pub enum Error {
     /// An error about users, roles or permissions.
     #[error(transparent)]
     Auth(#[from] AuthError),
+    /// An error about the quota of a prefix.
+    #[error(transparent)]
+    Quota(#[from] QuotaError),
 }

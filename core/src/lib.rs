@@ -28,6 +28,7 @@ mod machine;
 pub mod members;
 pub mod outline;
 pub mod probe;
+pub mod quota;
 pub mod request;
 pub mod response;
 pub mod selection;

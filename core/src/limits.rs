@@ -40,6 +40,12 @@ pub const TXN_READ_KEYS_MAX: usize = 64;
 /// Number of compactions whose hashes are kept (the same as in etcd).
 pub const COMPACTION_HASHES_MAX: usize = 10;
 
+/// Maximum number of quotas for prefixes. Each one adds to the metrics of every member.
+pub const QUOTAS_MAX: usize = 256;
+
+/// Maximum length in bytes of the prefix of a quota.
+pub const QUOTA_PREFIX_BYTES_MAX: usize = 1024;
+
 /// Maximum nesting depth of transactions. etcd limits it only through protobuf's recursion limit of
 /// 100 messages, two for each level. Log entries are decoded recursively and need a limit of their
 /// own.

@@ -11,6 +11,7 @@ use crate::{
     lease::LeaseChange,
     members::{Member, MemberChange},
     probe,
+    quota::QuotaChange,
     request::{PutRequest, TxnRequest},
     response::Response,
     stamp::{Actor, Stamp},
@@ -181,6 +182,13 @@ impl StateMachine {
         self.0.store.remove_compacted(keys_max)
     }
 
+    /// Counts about `versions_max` of the versions that a prefix had when its quota was set. Returns
+    /// whether there are more to count. This affects only [`Usage`](crate::quota::Usage), so replicas may
+    /// call it at any time.
+    pub fn count_step(&mut self, versions_max: usize) -> bool {
+        self.0.store.count_step(versions_max)
+    }
+
     /// Adds the members that form the cluster, if they are incomplete. Checkpoints up to version 4
     /// contain no peer URLs.
     pub fn complete_members(&mut self, founders: impl IntoIterator<Item = Member>) {
@@ -223,16 +231,16 @@ impl StateMachine {
         load: Load<'_>,
     ) -> Result<Response, ReadError> {
         match *command {
-            Command::Put(ref request) => self.put(request, effects, load),
+            Command::Put(ref request) => self.put(command, request, effects, load),
             Command::DeleteRange(ref request) => {
                 let response = self.write(effects, |write| write.delete_range(request));
                 Ok(Response::DeleteRange(response))
             }
-            Command::Txn(ref request) => self.txn(request, u64::MAX, effects, load),
+            Command::Txn(ref request) => self.txn(command, request, u64::MAX, effects, load),
             Command::BoundedTxn {
                 ref request,
                 keys_max,
-            } => self.txn(request, keys_max, effects, load),
+            } => self.txn(command, request, keys_max, effects, load),
             Command::Compact { revision } => {
                 self.0.store.compact(revision)?;
                 Ok(Response::Compact)
@@ -280,7 +288,13 @@ impl StateMachine {
                 Ok(Response::ClusterVersion)
             }
             Command::Downgrade { target } => Ok(self.set_downgrade(target)?),
+            Command::Quota(ref change) => Ok(self.change_quota(change)?),
         }
+    }
+
+    fn change_quota(&mut self, change: &QuotaChange) -> Result<Response, Error> {
+        self.0.store.quotas.apply(change)?;
+        Ok(Response::Quota)
     }
 
     fn change_auth(&mut self, request: AuthRequest) -> Result<Response, Error> {
@@ -339,6 +353,7 @@ impl StateMachine {
     /// order.
     fn put(
         &mut self,
+        command: &Command,
         request: &PutRequest,
         effects: &mut Effects,
         load: Load<'_>,
@@ -348,6 +363,7 @@ impl StateMachine {
         if keeps && !self.0.store.contains(&request.key) {
             return Err(Error::KeyNotFound.into());
         }
+        self.check_quotas(command, &request.key)?;
         let value = txn::written_value(request, &self.0.store, load)?;
         Ok(Response::Put(
             self.write(effects, |write| write.put(request, &value)),
@@ -356,6 +372,7 @@ impl StateMachine {
 
     fn txn(
         &mut self,
+        command: &Command,
         request: &TxnRequest,
         keys_max: u64,
         effects: &mut Effects,
@@ -363,7 +380,13 @@ impl StateMachine {
     ) -> Result<Response, ReadError> {
         let taken = TxnPlan::decide(request, &self.0.store, keys_max, load)?;
         taken.check(&self.0.store, &self.0.leases)?;
+        taken.check_written(&|key| self.check_quotas(command, key))?;
         Ok(Response::Txn(self.write(effects, |write| taken.run(write))))
+    }
+
+    /// Comes after all other checks of a command.
+    fn check_quotas(&self, command: &Command, key: &[u8]) -> Result<(), Error> {
+        Ok(self.0.store.quotas.check(command, key)?)
     }
 
     fn grant(&mut self, id: LeaseId, ttl_s: i64, effects: &mut Effects) -> Result<Response, Error> {

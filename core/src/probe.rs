@@ -324,6 +324,20 @@ points! {
     DiskFullAlone = "disk-full-alone",
     /// Values that a checkpoint refers to are freed, because there is no space for the next one.
     ValuesFreedEarly = "values-freed-early",
+
+    // Shared clusters.
+    /// A put is refused because its prefix is full.
+    PrefixFull = "prefix-full",
+    /// A full prefix has room again.
+    PrefixHasRoom = "prefix-has-room",
+    /// The keys of a new quota need more than one step to count.
+    PrefixCountedInSteps = "prefix-counted-in-steps",
+    /// A write waits for its turn.
+    WriteWaits = "write-waits",
+    /// A leader hands over to a member with a higher priority.
+    PreferredTakesOver = "preferred-takes-over",
+    /// A learner accepts a call that only a serving one answers.
+    LearnerServes = "learner-serves",
 }
 
 impl Point {

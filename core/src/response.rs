@@ -57,6 +57,8 @@ pub enum Response {
     ClusterVersion,
     /// A downgrade was started or cancelled.
     Downgrade,
+    /// A quota was set, deleted or marked.
+    Quota,
 }
 
 /// The result of a range read. In a transaction, `revision` is the revision that the read saw.

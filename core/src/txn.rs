@@ -124,6 +124,18 @@ impl<'a> TxnPlan<'a> {
         Ok(())
     }
 
+    /// Calls `check` with the key of each put, in execution order.
+    pub(crate) fn check_written(
+        &self,
+        check: &impl Fn(&[u8]) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        self.steps.iter().try_for_each(|step| match step {
+            Step::Put(request, _) => check(&request.key),
+            Step::Txn(nested) => nested.check_written(check),
+            Step::Op(_) => Ok(()),
+        })
+    }
+
     /// Executes the transaction, which must have passed [`Self::check`].
     pub(crate) fn run(&self, write: &mut Write<'_>) -> AppliedTxn {
         let mut response = self.run_nested(write);

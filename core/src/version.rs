@@ -50,11 +50,14 @@ impl Version {
     /// Proposals have the wall clock of the leader, and checkpoints have [stamps](crate::stamp).
     pub const STAMPS: Self = Self::new(3, 5, 8);
 
+    /// Adds [`Command::Quota`](crate::Command::Quota), and checkpoints have [quotas](crate::quota).
+    pub const QUOTAS: Self = Self::new(3, 5, 9);
+
     /// The newest version that this code supports.
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::STAMPS;
+    pub const LATEST: Self = Self::QUOTAS;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

@@ -3,7 +3,7 @@
 mod auth;
 mod values;
 
-use std::{ops::Bound, sync::Arc};
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 
@@ -17,6 +17,7 @@ use crate::{
     lease::table::LeaseTable,
     limits::{self, LEASE_BATCH_BYTES_MAX, LEASE_BATCH_KEY_BYTES},
     members::Members,
+    quota::{Quota, Usage},
     request::{PageRequest, RangeRequest, TxnRequest},
     response::{HashKv, LeaseInfo, Page, RangeResponse},
     selection::{AppliedTxn, Selection},
@@ -231,7 +232,22 @@ impl View {
     /// Whether all members can apply a command.
     pub fn supports(&self, command: &Command) -> bool {
         let since = command.since();
-        since.is_none() || since <= self.cluster_version
+        // A restored cluster has quotas before its version is raised. Older members cannot read such a state.
+        let has_quotas = || matches!(command, Command::Quota(_)) && !self.store.quotas.is_empty();
+        since.is_none() || since <= self.cluster_version || has_quotas()
+    }
+
+    /// Iterates over the quotas, ordered by prefix, with their usage on this member.
+    pub fn quotas(&self) -> impl Iterator<Item = (&Quota, Usage)> {
+        self.store.quotas.iter()
+    }
+
+    /// The limit of each prefix that has a quota, in bytes.
+    pub fn quota_limits(&self) -> BTreeMap<Bytes, u64> {
+        let limits = self
+            .quotas()
+            .map(|(it, _)| (it.prefix.clone(), it.limit_bytes));
+        limits.collect()
     }
 
     /// A number that differs between clusters, never 0. It is fixed when the cluster version reaches

@@ -33,6 +33,12 @@ impl View {
     ///
     /// The result of a command does not depend on this.
     pub fn is_expensive(&self, command: &Command, keys_max: usize) -> bool {
+        self.weight(command, keys_max).is_none()
+    }
+
+    /// Returns how many keys a command could read or change; `None` if it
+    /// [is expensive](Self::is_expensive).
+    pub fn weight(&self, command: &Command, keys_max: usize) -> Option<usize> {
         // Larger ranges are read after the command was applied.
         let mut budget = Budget {
             left: Some(keys_max),
@@ -63,9 +69,10 @@ impl View {
             | Command::Members(_)
             | Command::MemberAttributes(_)
             | Command::ClusterVersion { .. }
-            | Command::Downgrade { .. } => budget.spend(1),
+            | Command::Downgrade { .. }
+            | Command::Quota(_) => budget.spend(1),
         }
-        budget.is_spent()
+        budget.left.map(|left| keys_max - left)
     }
 
     /// Whether the ranges of a transaction have more than `keys_max` keys together. Visits at most

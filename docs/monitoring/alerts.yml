@@ -123,6 +123,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.job }}: the alarm {{ $labels.alarm_type }} is raised; writes may be refused."
+      - alert: QuoratePrefixNearQuota
+        expr: |
+          max without (instance, pod) (
+            100 * quorate_prefix_size_bytes{job=~".*etcd.*"} / quorate_prefix_quota_bytes{job=~".*etcd.*"}
+          ) >= 80
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }}: {{ $labels.prefix }} uses {{ $value }} % of its quota. Delete keys and compact, or raise it."
       - alert: QuorateMembersDiffer
         expr: increase(quorate_hash_mismatches_total{job=~".*etcd.*"}[1h]) > 0
         labels: {severity: critical}

@@ -13,6 +13,7 @@ const CLIENT_PROTOS: &[&str] = &[
     "proto/lock.proto",
     "proto/election.proto",
     "proto/health.proto",
+    "proto/quota.proto",
     "proto/insight.proto",
 ];
 

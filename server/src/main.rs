@@ -64,6 +64,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
             run_member(iter::once(format!("--replace={member}").into()).chain(flags.flags))
         }
         Subcommand::Migrate(command) => finish(tools::run(tools::migrate::run(*command))),
+        Subcommand::Quota(command) => finish(tools::run(tools::quota::run(*command))),
         Subcommand::Register(command) => exit(tools::run(tools::register::run(*command))),
         Subcommand::Restore(command) => finish(tools::run(tools::restore::run(command))),
         Subcommand::Services(command) => finish(tools::run(tools::services::run(*command))),
@@ -201,6 +202,9 @@ fn exit(result: Result<ExitCode, impl fmt::Display>) -> ExitCode {
 
 /// Prints an error as a single line. Used before logging is initialized.
 fn refuse(error: &impl fmt::Display, code: ExitCode) -> ExitCode {
-    let _ = writeln!(io::stderr(), "quorate: {error}");
+    let text = error.to_string();
+    // Errors of members that etcd does not have begin with the name already.
+    let text = text.strip_prefix("quorate: ").unwrap_or(&text);
+    let _ = writeln!(io::stderr(), "quorate: {text}");
     code
 }

@@ -20,6 +20,7 @@ use quorate_core::{
     auth::{AuthRequest, Author, Credential},
     kv::{Event, KeyRange, LeaseId},
     members::{MemberChange, Rules},
+    quota::QuotaChange,
     request::{DeleteRangeRequest, PutRequest},
     stamp::Stamp,
 };
@@ -31,10 +32,10 @@ use self::small_member::{copy_directory, with_member};
 mod small_member;
 
 /// The sample in the current formats.
-const NEWEST: &str = "v11";
+const NEWEST: &str = "v12";
 
 const SUPPORTED: &[&str] = &[
-    "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11",
+    "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12",
 ];
 
 fn sample(version: &str) -> PathBuf {
@@ -75,6 +76,9 @@ fn describe(node: &Node) -> String {
     say(format!("version {version:?}"));
     for alarm in state.alarms() {
         say(format!("alarm {:?} of {:x}", alarm.kind, alarm.member_id));
+    }
+    for (quota, _) in state.quotas() {
+        say(format!("{quota:?}"));
     }
     for (id, ttl_s, _) in state.leases() {
         let keys = state.lease(id).map_or(0, |lease| lease.keys.len());
@@ -185,11 +189,21 @@ fn commands() -> Vec<Command> {
         .map(|request| Command::Auth(Valid::<AuthRequest>::check(request).expect("valid"))),
     );
     commands.push(put("old", "before the compaction".to_owned(), None));
+    // The leader marks the prefixes with a limit of 1 as full.
+    let quota = |prefix: &'static str, limit_bytes| {
+        Command::Quota(QuotaChange::Set {
+            prefix: prefix.into(),
+            limit_bytes,
+        })
+    };
+    commands.extend([quota("o", 1), quota("b/", 1 << 20), quota("d", 1 << 30)]);
     for number in 0..60 {
         commands.push(put("a", format!("{number}").repeat(40), None));
         commands.push(put("b/c", format!("value {number}"), Some(lease)));
     }
     commands.push(Command::Compact { revision: 110 });
+    commands.push(quota("a", 1));
+    commands.push(Command::Quota(QuotaChange::Delete { prefix: "d".into() }));
     commands.push(put("d", "deleted".to_owned(), None));
     let delete = DeleteRangeRequest {
         range: KeyRange::Key("d".into()),

@@ -171,6 +171,7 @@ mod simulated {
             let removed_stopped = plan.cluster.spares == 0 || cluster.runs_only(&core);
             removed_stopped
                 && cluster.has_final_version()
+                && cluster.has_preferred_leader(&core)
                 && !injector.has_second_cluster()
                 && recorder.is_settled(&core)
         };

@@ -28,6 +28,7 @@ def fill(store, running):
         store.put("/config/shop/database", json.dumps(DATABASE | change))
     store.put("/config/shop/features", "checkout:\n  enabled: true\n  rollout: 25\nsearch: classic\n")
     store.put_all((f"/sessions/eu/{number:08x}", "x" * 200) for number in range(4000))
+    store.set_quota("/sessions/", 4 << 20)
     for number, name in enumerate(["cart", "cart", "search", "web", "web", "web"]):
         lease = store.grant(120 + 60 * number)
         store.put(

@@ -128,6 +128,15 @@ class Store:
         self.put(raw(name) + f"/{lease:x}".encode(), value, lease=lease)
         return lease
 
+    def set_quota(self, text, limit):
+        """A new cluster refuses this until it has its version."""
+
+        def is_set():
+            with contextlib.suppress(RuntimeError):
+                return self.call("quorate/quota/set", prefix=b64(text), limit_bytes=limit)
+
+        eventually("the quota is set", is_set)
+
     def add_user(self, name, *permissions):
         """Adds a user and a role with this name, which is also the password."""
         self.call("auth/user/add", name=name, password=name)

@@ -122,6 +122,16 @@ class Activity(Case):
         self.follow("/during/pause")
         self.shows("Created at revision")
 
+    def test_it_shows_quotas(self):
+        self.store.put_all([("/big/files/1", "x" * 10_000), ("/small/1", "")])
+        for text, limit in [("/big/files/", 1024), ("/unused/", 2048)]:
+            self.store.set_quota(text, limit)
+        eventually("it is full", lambda: self.store.call("quorate/quota/list")["quotas"][0].get("is_full"))
+        self.open("activity")
+        rows = self.region("Largest prefixes").locator("tbody tr")
+        expect(rows.first).to_contain_text("9.8 KiBFull")
+        expect(rows.last).to_have_text("/unused/0 % of 2 KiB")
+
     def test_it_shows_a_watcher_that_does_not_read(self):
         self.open("activity")
         self.shows("No watcher lags")

@@ -5,6 +5,7 @@ use crate::{
     command::Command,
     kv::{KeyRange, LeaseId},
     lease::table::LeaseTable,
+    quota::QuotaChange,
     request::{DeleteRangeRequest, Op, PutRequest, TxnRequest},
 };
 
@@ -39,6 +40,7 @@ impl AuthTable {
             Command::Compact { .. }
             | Command::Alarm { .. }
             | Command::Auth(_)
+            | Command::Quota(QuotaChange::Set { .. } | QuotaChange::Delete { .. })
             | Command::Downgrade { .. } => self.authorize_admin(author),
             Command::LeaseRenew { .. }
             | Command::LeaseExpire { .. }
@@ -46,6 +48,7 @@ impl AuthTable {
             | Command::Authenticate { .. }
             | Command::Members(_)
             | Command::MemberAttributes(_)
+            | Command::Quota(QuotaChange::Mark(_))
             | Command::ClusterVersion { .. } => self.authorize_member(author),
         }
     }

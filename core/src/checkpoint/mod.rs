@@ -4,14 +4,14 @@
 //! checkpoint = chunk+
 //! chunk      = record+
 //! records    = head, compaction hash*, member*, removed member*, downgrade?,
-//!              origin?, alarm*, auth*, leases settled?, lease*, stamp*, (key, version+)*
+//!              origin?, quota*, alarm*, auth*, leases settled?, lease*, stamp*, (key, version+)*
 //! ```
 //!
 //! Chunks have no lengths, checksums or end mark. Whoever stores them has to return them complete,
 //! undamaged and in order, as `quorate-storage` does. The oldest versions of the layout have all
 //! three, which `read/frames.rs` describes.
 //!
-//! Compaction hashes are ordered by revision, members and leases by ID, and keys by their bytes.
+//! Compaction hashes are ordered by revision, members and leases by ID, and quotas and keys by their bytes.
 //! The records of alarms, users and roles are described in `auth.rs`. Only the *logical* versions
 //! of a key are written, oldest first, so the bytes do not depend on how many compacted versions a
 //! replica has removed. The keys of leases and the event log are not written, because they follow
@@ -71,6 +71,8 @@ mod tag {
     pub(super) const STORED_PUT: u8 = 21;
     /// From cluster version 3.5.8 on.
     pub(super) const STAMP: u8 = 22;
+    /// From cluster version 3.5.9 on.
+    pub(super) const QUOTA: u8 = 23;
 }
 
 /// Continues the hash of a checkpoint, which contains the whole replicated state.

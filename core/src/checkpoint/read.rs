@@ -7,11 +7,12 @@ use super::{
 use crate::{
     codec::{
         DecodeError, decode_attributes, decode_cluster_version, decode_lease_id, decode_member,
-        decode_version, wire::Reader,
+        decode_quota, decode_version, wire::Reader,
     },
     limits::LEASE_TTL_MAX_S,
     machine::StateMachine,
     members::{Member, Role},
+    quota::Quota,
     response::HashKv,
     store::{
         NEVER_COMPACTED, Store,
@@ -66,6 +67,7 @@ enum Progress {
     RemovedMembers,
     Downgrade,
     Origin,
+    Quotas,
     Alarms,
     Auth,
     Users,
@@ -210,6 +212,10 @@ impl Restore {
                 self.state.origin_nonce = Some(reader.u64()?);
                 self.advance(Progress::Origin)
             }
+            tag::QUOTA => {
+                self.advance(Progress::Quotas)?;
+                self.add_quota(decode_quota(reader)?)
+            }
             tag::ALARM => self.read_auth(Progress::Alarms, tag, reader),
             tag::AUTH => self.read_auth(Progress::Auth, tag, reader),
             tag::USER | tag::CREDENTIAL_REVISION | tag::USER_ROLE => {
@@ -317,6 +323,13 @@ impl Restore {
         }
         members.insert(member.id, member);
         Ok(())
+    }
+
+    fn add_quota(&mut self, quota: Quota) -> Result<(), DecodeError> {
+        match self.state.store.quotas.restore(quota) {
+            true => Ok(()),
+            false => Err(DecodeError::Inconsistent("a quota is invalid")),
+        }
     }
 
     fn read_removed_member(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::{CHECKPOINT_VERSION, MAGIC, auth, tag};
 use crate::{
     codec::{
-        encode_lease, encode_member, put_version,
+        encode_lease, encode_member, encode_quota, put_version,
         wire::{put_bytes, put_i64, put_len, put_u64},
     },
     kv::LeaseId,
@@ -126,6 +126,10 @@ impl Checkpoint {
         if let Some(nonce) = view.origin_nonce {
             out.push(tag::ORIGIN);
             put_u64(out, nonce);
+        }
+        for (quota, _) in view.quotas() {
+            out.push(tag::QUOTA);
+            encode_quota(quota, out);
         }
         auth::write_alarms(&view.alarms, out);
     }

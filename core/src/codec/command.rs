@@ -9,6 +9,7 @@ use super::{
         encode_auth,
     },
     members::{decode_attributes, decode_member_change, encode_attributes, encode_member_change},
+    quota::{decode_quota_change, encode_quota_change},
     request::{
         decode_delete_range, decode_put, decode_txn, encode_delete_range, encode_put, encode_txn,
     },
@@ -19,6 +20,7 @@ use crate::{
     command::{Command, Renewal},
     kv::LeaseId,
     limits::{LEASE_BATCH_MAX, TXN_DEPTH_MAX},
+    quota::QuotaChange,
     request::{DeleteRangeRequest, PutRequest, TxnRequest},
     validate::Valid,
     version::Version,
@@ -45,6 +47,7 @@ const LEASES_SETTLED: u8 = 14;
 const MEMBERS: u8 = 15;
 const DOWNGRADE: u8 = 16;
 const BOUNDED_TXN: u8 = 17;
+const QUOTA: u8 = 18;
 
 /// Appends the encoding of an author and a command.
 pub fn encode_command(author: &Author, command: &Command, out: &mut Vec<u8>) {
@@ -110,12 +113,20 @@ pub fn encode_command(author: &Author, command: &Command, out: &mut Vec<u8>) {
             out.push(MEMBERS);
             encode_member_change(change, out);
         }
-        Command::ClusterVersion { version } => {
-            out.push(CLUSTER_VERSION);
-            put_version(out, *version);
-        }
+        Command::ClusterVersion { version } => encode_cluster_version(*version, out),
         Command::Downgrade { target } => encode_downgrade(*target, out),
+        Command::Quota(change) => encode_quota_command(change, out),
     }
+}
+
+fn encode_quota_command(change: &QuotaChange, out: &mut Vec<u8>) {
+    out.push(QUOTA);
+    encode_quota_change(change, out);
+}
+
+fn encode_cluster_version(version: Version, out: &mut Vec<u8>) {
+    out.push(CLUSTER_VERSION);
+    put_version(out, version);
 }
 
 fn encode_bounded_txn(request: &TxnRequest, keys_max: u64, out: &mut Vec<u8>) {
@@ -247,6 +258,7 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, DecodeError> {
                 target: is_started.then(|| decode_version(reader)).transpose()?,
             }
         }
+        QUOTA => Command::Quota(decode_quota_change(reader)?),
         ALARM => Command::Alarm {
             action: decode_alarm_action(reader)?,
             alarm: decode_alarm(reader)?,

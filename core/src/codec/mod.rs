@@ -18,6 +18,7 @@
 mod auth;
 mod command;
 mod members;
+mod quota;
 mod request;
 pub(crate) mod wire;
 
@@ -31,6 +32,7 @@ pub(crate) use self::{
     },
     command::{decode_cluster_version, decode_lease_id, decode_version, put_version},
     members::{decode_attributes, decode_member, encode_member},
+    quota::{decode_quota, encode_quota},
     request::{decode_lease, encode_lease},
 };
 use crate::{command::Proposal, error::Error, version::Version};

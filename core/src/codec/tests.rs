@@ -6,6 +6,7 @@ use crate::{
     limits::{LEASE_BATCH_MAX, TXN_DEPTH_MAX},
     machine::StateMachine,
     members::{Member, MemberChange, Role},
+    quota::{Quota, QuotaChange},
     request::{
         Compare, CompareTarget, DeleteRangeRequest, Op, PutRequest, RangeRequest, Relation, Sort,
         SortOrder, SortTarget, TxnRequest,
@@ -148,6 +149,16 @@ fn commands() -> Vec<Command> {
             request: Valid::<TxnRequest>::check(txn, 128).unwrap(),
             keys_max: 300,
         },
+        Command::Quota(QuotaChange::Set {
+            prefix: "a".into(),
+            limit_bytes: 300,
+        }),
+        Command::Quota(QuotaChange::Delete { prefix: "a".into() }),
+        Command::Quota(QuotaChange::Mark(Quota {
+            prefix: "a".into(),
+            limit_bytes: 300,
+            is_full: true,
+        })),
     ]
 }
 
@@ -179,6 +190,9 @@ fn the_layout_does_not_change() {
         "1001 05332e352e30",
         "1000",
         "11ac02 02010171030501010171020401780201030161 05d8040003020400000001020001 6b0000",
+        "1200 0161ac02",
+        "1201 0161",
+        "1202 0161ac0201",
     ];
     for (command, expected) in commands().iter().zip(expected) {
         let expected = format!("00{}", expected.replace(' ', ""));

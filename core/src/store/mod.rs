@@ -11,6 +11,7 @@ mod compaction_hashes;
 mod hash;
 pub(crate) mod history;
 mod log;
+mod quotas;
 mod range;
 pub(crate) mod record;
 mod size;
@@ -26,6 +27,7 @@ use self::{
     compaction_hashes::CompactionHashes,
     history::History,
     log::EventLog,
+    quotas::Quotas,
     record::{Record, Revision},
     size::Size,
     stamps::Stamps,
@@ -57,6 +59,7 @@ pub(crate) struct Store {
     sweep: Option<usize>,
     pub(crate) compaction_hashes: CompactionHashes,
     pub(crate) stamps: Stamps,
+    pub(crate) quotas: Quotas,
 }
 
 /// The result of [`Store::change`].
@@ -88,6 +91,7 @@ impl Store {
             sweep: None,
             compaction_hashes: CompactionHashes::default(),
             stamps: Stamps::default(),
+            quotas: Quotas::default(),
         }
     }
 
@@ -233,6 +237,7 @@ impl Store {
             let record = change(before);
             let prev = history.and_then(|history| history.live_at(record.at().main - 1));
             self.size.add(&record);
+            self.quotas.add(&record);
             changed = Some(Change {
                 record: record.clone(),
                 before: before.cloned(),
@@ -245,7 +250,10 @@ impl Store {
 
     /// Adds a key from a checkpoint, which must be greater than all others.
     pub(crate) fn restore_key(&mut self, history: History) {
-        history.from(0).for_each(|version| self.size.add(version));
+        for version in history.from(0) {
+            self.size.add(version);
+            self.quotas.add(version);
+        }
         self.keys.append(history);
     }
 

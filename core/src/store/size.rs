@@ -9,6 +9,11 @@ const VERSION_OVERHEAD_BYTES: usize = 128;
 /// a file.
 const REFERENCE_OVERHEAD_BYTES: u64 = 72;
 
+/// The size of a version: key, value and overhead.
+pub(super) fn version_bytes(record: &Record) -> u64 {
+    (record.key().len() + record.value_bytes() + VERSION_OVERHEAD_BYTES) as u64
+}
+
 /// The sum of some versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Size {
@@ -29,8 +34,7 @@ impl Size {
     }
 
     fn change(&mut self, record: &Record, change: impl Fn(&mut u64, u64)) {
-        let bytes = record.key().len() + record.value_bytes() + VERSION_OVERHEAD_BYTES;
-        change(&mut self.bytes, bytes as u64);
+        change(&mut self.bytes, version_bytes(record));
         if record.is_stored() {
             change(&mut self.stored_bytes, record.value_bytes() as u64);
             change(&mut self.stored_values, 1);

@@ -12,6 +12,7 @@ impl Store {
         self.invariant_histories();
         self.invariant_log();
         self.invariant_stamps();
+        self.invariant_quotas();
     }
 
     /// Checks the histories and the totals. After physical compaction, no compacted version may

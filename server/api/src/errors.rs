@@ -1,7 +1,10 @@
 //! Maps every error to etcd's gRPC code and exact text. Clients match on both.
 
 use quorate_auth::{JwtError, PasswordError};
-use quorate_core::{Error, auth::AuthError, members::MemberError, version::DowngradeError};
+use quorate_core::{
+    Error, auth::AuthError, escape, members::MemberError, quota::QuotaError,
+    version::DowngradeError,
+};
 use quorate_node::NodeError;
 use quorate_storage::Unreadable;
 use tonic::{Code, Status};
@@ -9,6 +12,10 @@ use tonic::{Code, Status};
 /// What to do if a damaged value is not repaired.
 pub(super) const LOST_VALUE_REMEDY: &str =
     "if no member has it, overwrite or delete the key, and then compact at the current revision";
+
+/// What to do if a prefix is full.
+const FULL_PREFIX_REMEDY: &str = "delete keys there and compact the history, and puts work again by \
+                                  themselves; or raise it with quorate quota set";
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -104,6 +111,10 @@ impl From<ApiError> for Status {
             ApiError::Node(NodeError::DamagedValue(value)) => {
                 let value = value.name();
                 Self::new(code, format!("{text}; it is {value}; {LOST_VALUE_REMEDY}"))
+            }
+            ApiError::Node(NodeError::PrefixFull(prefix)) => {
+                let prefix = escape(&prefix);
+                Self::new(code, format!("{text}: {prefix}; {FULL_PREFIX_REMEDY}"))
             }
             _ => Self::new(code, text),
         }
@@ -215,6 +226,35 @@ fn of_core(error: Error) -> (Code, &'static str) {
         Error::Member(error) => of_members(error),
         Error::Auth(error) => of_auth(error),
         Error::Downgrade(error) => of_downgrade(error),
+        Error::Quota(error) => of_quota(error),
+    }
+}
+
+/// Not part of etcd's API, like the errors below.
+const FULL_PREFIX: (Code, &str) = (
+    Code::ResourceExhausted,
+    "quorate: a prefix has reached its quota",
+);
+
+fn of_quota(error: QuotaError) -> (Code, &'static str) {
+    match error {
+        QuotaError::InvalidPrefix => (
+            Code::InvalidArgument,
+            "quorate: the prefix of a quota must have 1 to 1024 bytes; for all keys, use --quota-backend-bytes",
+        ),
+        QuotaError::ZeroLimit => (
+            Code::InvalidArgument,
+            "quorate: the limit of a quota must not be 0; for no limit, delete the quota",
+        ),
+        QuotaError::TooMany => (
+            Code::FailedPrecondition,
+            "quorate: there may be at most 256 quotas; delete another one first",
+        ),
+        QuotaError::NotFound => (
+            Code::NotFound,
+            "quorate: this prefix has no quota; see quorate quota list",
+        ),
+        QuotaError::Full(_) => FULL_PREFIX,
     }
 }
 
@@ -320,6 +360,7 @@ fn of_node(error: &NodeError) -> (Code, &'static str) {
             Code::Unavailable,
             "quorate: a value is damaged on this member's disk, and was not repaired yet; try another member, but a write may have taken effect",
         ),
+        NodeError::PrefixFull(_) => FULL_PREFIX,
         NodeError::TooManyValues => (
             Code::InvalidArgument,
             "quorate: the transaction would compare more than 256 MiB of values; compare fewer keys, or their revisions",

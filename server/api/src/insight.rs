@@ -174,6 +174,7 @@ impl Insight for InsightService {
             lagging_count: lagging_count as u64,
             watchers: watches.counts().watchers as u64,
             slow: node.metrics().requests.slow(limit),
+            flows: node.busiest_flows(),
         }))
     }
 

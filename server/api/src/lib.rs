@@ -23,6 +23,7 @@ mod login;
 mod maintenance;
 mod metadata;
 mod permission;
+mod prefix_quotas;
 mod queue;
 mod quota;
 mod range_stream;
@@ -60,7 +61,7 @@ use quorate_proto::{
         watch_server::WatchServer,
     },
     health::health_server::HealthServer,
-    insight::insight_server::InsightServer,
+    insight::{insight_server::InsightServer, quotas_server::QuotasServer},
     v3electionpb::election_server::ElectionServer,
     v3lockpb::lock_server::LockServer,
 };
@@ -123,6 +124,7 @@ pub fn services(
         .with(limited!(LockServer, lock::LockService::new))
         .with(limited!(ElectionServer, election::ElectionService::new))
         .with(limited!(InsightServer, insight::InsightService::new))
+        .with(limited!(QuotasServer, prefix_quotas::QuotasService::new))
         .with(limited!(HealthServer, health::HealthService::new))
         .with(limited!(
             ReflectionServer,

@@ -86,7 +86,7 @@ impl Maintenance for MaintenanceService {
         stages::begin("transferring leadership");
         self.0
             .node
-            .transfer_leader(MemberId(target))
+            .move_leader(MemberId(target))
             .await
             .map_err(ApiError::from)?;
         Ok(Response::new(MoveLeaderResponse { header: None }))

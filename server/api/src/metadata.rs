@@ -14,10 +14,10 @@ const LEADERLESS_PERIODS_MAX: u32 = 3;
 /// Checks the metadata of a call, in etcd's order, and returns the caller.
 ///
 /// # Errors
-/// This member is a learner, `client-api-version` is not UTF-8, or the caller requires a leader and
-/// there is none.
+/// This member is a learner that does not serve, `client-api-version` is not UTF-8, or the caller requires
+/// a leader and there is none.
 pub(super) fn check<T>(context: &Context, request: &Request<T>) -> Result<Caller, ApiError> {
-    if context.node.is_learner() {
+    if context.node.refuses_clients() {
         return Err(ApiError::NotSupportedForLearner);
     }
     check_at_learner(context, request)
@@ -38,7 +38,7 @@ pub(super) fn check_at_learner<T>(
 /// a stream that is refused. etcd accepts them, because it notices the crash only after an election timeout.
 pub(super) fn check_stream<T>(context: &Context, request: &Request<T>) -> Result<Caller, ApiError> {
     let node = &context.node;
-    if node.is_learner() {
+    if node.refuses_clients() {
         return Err(ApiError::NotSupportedForLearner);
     }
     let has_leader = || node.leader().is_some() || node.has_just_heard_leader();

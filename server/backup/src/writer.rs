@@ -1,10 +1,12 @@
 //! Writes backups, and removes old ones.
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
+use bytes::Bytes;
 use quorate_core::{View, kv::LeaseId};
 use quorate_snapshot::{DIGEST_BYTES, Export, ExportError, ReadValue};
 
@@ -55,6 +57,7 @@ struct Summary {
     compact_revision: i64,
     auth: (bool, u64),
     leases: Vec<(LeaseId, i64)>,
+    quotas: BTreeMap<Bytes, u64>,
 }
 
 impl Summary {
@@ -64,6 +67,7 @@ impl Summary {
             compact_revision: view.compact_revision(),
             auth: (view.auth_enabled(), view.auth_revision()),
             leases: view.leases().map(|(id, ttl_s, _)| (id, ttl_s)).collect(),
+            quotas: view.quota_limits(),
         }
     }
 }

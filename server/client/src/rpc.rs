@@ -169,6 +169,11 @@ unary!("quoratepb.Insight" {
     Always "Report" ReportRequest => ReportResponse,
     Always "Overview" OverviewRequest => OverviewResponse,
 });
+unary!("quoratepb.Quotas" {
+    Always "Set" SetQuotaRequest => SetQuotaResponse,
+    IfNotSent "Delete" DeleteQuotaRequest => DeleteQuotaResponse,
+    Always "List" ListQuotasRequest => ListQuotasResponse,
+});
 
 /// Like a [`RangeRequest`], but the response is a stream. Only its last message has a header.
 #[derive(Clone, Debug, PartialEq)]

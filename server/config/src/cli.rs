@@ -23,6 +23,7 @@ mod kv;
 mod migrate;
 mod overrides;
 mod parse;
+mod quota;
 mod reference;
 mod restore;
 mod services;
@@ -54,6 +55,7 @@ pub use kv::{
 };
 pub use migrate::MigrateCommand;
 pub use parse::{Invocation, Sources, help, parse};
+pub use quota::{QuotaAction, QuotaCommand};
 pub use reference::reference;
 pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
 pub use services::{RegisterCommand, ServiceFlags, ServicesCommand};
@@ -190,6 +192,15 @@ pub struct Options {
           alias = "experimental-max-learners",
           value_parser = go::integer::<usize>)]
     pub max_learners: usize,
+    /// While this member is a learner, answer all calls of clients; with --join, it is added as a learner
+    #[arg(long, value_name = "BOOL", help_heading = CLUSTERING, default_value_t = false,
+          action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    pub serve_as_learner: bool,
+    /// The healthy voter with the highest priority leads; 0 means only while no other one can
+    #[arg(long, value_name = "NUMBER", help_heading = CLUSTERING, default_value_t = 1,
+          allow_negative_numbers = true)]
+    pub leader_priority: u32,
 
     /// Data size at which writes are refused and an alarm is raised; 0 means 2 GiB, negative no
     /// limit

@@ -30,6 +30,10 @@ pub struct JoinConfig {
     pub urls: Vec<Url>,
     /// Name or ID, in hexadecimal, of a member that is removed first.
     pub replaced: Option<String>,
+    /// Whether it is added as a learner.
+    pub is_learner: bool,
+    /// `--max-learners`.
+    pub learners_max: usize,
 }
 
 /// The cluster that a member forms or joins at its first start.

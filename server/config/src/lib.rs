@@ -82,6 +82,10 @@ pub struct Config {
     pub join: Option<JoinConfig>,
     /// Whether a member without data chooses between founding, joining and replacing.
     pub auto_joins: bool,
+    /// Whether it answers all calls while it is a learner.
+    pub serves_as_learner: bool,
+    /// The healthy voter with the highest priority leads.
+    pub leader_priority: u32,
     /// Interval between heartbeats of the leader.
     pub heartbeat_interval: Duration,
     /// Time without contact to a leader after which a member starts an election.
@@ -233,6 +237,12 @@ pub enum ConfigError {
         "--auto-join needs --initial-cluster with all members, in place of --join and --discovery flags"
     )]
     AutoJoinWithoutList,
+    /// The member would get a vote.
+    #[error(
+        "--serve-as-learner cannot be used with --auto-join or `member replace`, which add a voter; \
+         use --join, after `etcdctl member remove` if it replaces a learner"
+    )]
+    LearnerAsVoter,
     /// No other member can dial this address.
     #[error(
         "--advertise-peer-address {0} is not the address of a host; give the one at which other members reach this one"
@@ -268,6 +278,9 @@ fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
     if options.auto_join && initial.list.is_none() {
         return Err(ConfigError::AutoJoinWithoutList);
     }
+    if options.serve_as_learner && (options.auto_join || options.replace.is_some()) {
+        return Err(ConfigError::LearnerAsVoter);
+    }
     Ok(())
 }
 
@@ -275,6 +288,8 @@ fn join(options: &Options) -> Option<JoinConfig> {
     options.join.clone().map(|urls| JoinConfig {
         urls: urls.0,
         replaced: options.replace.clone(),
+        is_learner: options.serve_as_learner,
+        learners_max: options.max_learners,
     })
 }
 
@@ -311,6 +326,8 @@ impl Config {
             initial,
             join,
             auto_joins: options.auto_join,
+            serves_as_learner: options.serve_as_learner,
+            leader_priority: options.leader_priority,
             heartbeat_interval,
             election_timeout,
             snapshot_count: options.snapshot_count.filter(|entries| *entries > 0),

@@ -8,7 +8,7 @@ pub mod units;
 use futures_util::future::join_all;
 use quorate_proto::insight::{Details, Member, OverviewResponse, ReportResponse};
 
-pub use self::checks::expired;
+pub use self::checks::{expired, is_tight};
 
 /// The report of a member, or why there is none.
 pub type Answer = Result<ReportResponse, NoReport>;

@@ -71,6 +71,17 @@ fn certificate(report: &mut ReportResponse, days: i64) {
     }];
 }
 
+fn prefix(report: &mut ReportResponse, used_bytes: u64, is_full: bool) {
+    let quota = Quota {
+        limit_bytes: 100,
+        used_bytes,
+        is_full,
+        ..Default::default()
+    };
+    report.applied_index += 1;
+    details(report).tight_quotas = [quota].into_iter().filter(is_tight).collect();
+}
+
 fn history(report: &mut ReportResponse, revision: i64, compacted: i64, keys: u64) {
     report.header.get_or_insert_default().revision = revision;
     (details(report).compact_revision, details(report).keys) = (compacted, keys);
@@ -89,6 +100,11 @@ fn each_check_begins_at_its_limit() {
         (|it| it.size_bytes = 80, "WARNING little-space"),
         (|it| it.size_bytes = 95, "FAILURE little-space"),
         (|it| (it.size_bytes, it.quota_bytes) = (95, 0), ""),
+        (|it| prefix(it, 79, false), ""),
+        (|it| prefix(it, 80, false), "WARNING prefix-quota"),
+        (|it| prefix(it, 1, true), "FAILURE prefix-quota"),
+        (|it| details(it).flows = vec![Flow { waiting: 99, ..Default::default() }], ""),
+        (|it| details(it).flows = vec![Flow { waiting: 100, ..Default::default() }], "NOTE busy-clients"),
         (|it| details(it).sync_s = 0.09, ""),
         (|it| details(it).sync_s = 0.1, "WARNING slow-disk"),
         (|it| details(it).disk_trouble = "stalled".to_owned(), "FAILURE slow-disk"),

@@ -297,6 +297,7 @@ impl Server {
     }
 
     async fn stop_member(mut self) {
+        self.node.consensus().withdraw_candidacy();
         self.hand_over_leadership().await;
         self.finish_calls().await;
         if self.node.consensus().disk_trouble().is_none() {

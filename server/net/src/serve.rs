@@ -138,7 +138,8 @@ pub fn serve(
                         cut: cut.clone(),
                         open: Open::new(&open, place),
                     };
-                    workers.spawn_on_next(Turns::default().scope(connection.serve(accepted)));
+                    let turns = Turns::new(accepted.remote());
+                    workers.spawn_on_next(turns.scope(connection.serve(accepted)));
                 }
                 Err(_) if is_stopping => break,
                 Err(error) => {

@@ -5,7 +5,7 @@ use std::future::Future;
 use http::Request;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
-use quorate_runtime::{Signal, task};
+use quorate_runtime::{Signal, task, turns};
 use tracing::debug;
 
 use super::connections::Open;
@@ -40,7 +40,7 @@ impl Upgrade {
     where
         F: Future<Output = ()> + Send,
     {
-        task::spawn_for_request(async move {
+        task::spawn_for_request(turns::inherit(async move {
             let Self {
                 switched,
                 cut,
@@ -54,6 +54,6 @@ impl Upgrade {
             };
             cut.unless_raised(session).await;
             drop(open);
-        });
+        }));
     }
 }

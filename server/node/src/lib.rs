@@ -2,11 +2,12 @@
 //!
 //! [`Node`] passes each call on to the part that is responsible for it:
 //!
-//! * `proposals`: proposes commands, sends them to the leader, and appends them there.
+//! * `proposals`: gives commands their turns, sends them to the leader, and appends them there.
 //! * `reads`: waits until a linearizable read is possible, or a restarted member has caught up.
 //! * `leases`: renews leases, and replicates their renewals and expiries.
 //! * `members`: the members of the cluster, their changes, and transfers of leadership.
-//! * `space`: refuses writes while the disk is full or the state has reached its quota.
+//! * `space`: refuses writes while the disk is full or the state has reached its quota, and marks full
+//!   prefixes.
 //! * `upkeep`: regular tasks, such as checkpoints, compactions and the check for corruption.
 //! * `leader_streams`: requests to the leader. `peer_calls`: requests from other members.
 //! * `load`: the sizes of queues. `metrics`: counts failed requests. `report`: all of this, for operators.
@@ -38,17 +39,16 @@ use quorate_replication::{
     raft::Consensus,
     replica::{LeaseTimes, Replica, WatchStream},
 };
-use quorate_runtime::{Signal, task};
+use quorate_runtime::{Signal, task, turns};
 use quorate_snapshot::ReadValue;
 use quorate_storage::Values;
-use tokio::sync::OwnedSemaphorePermit;
 
 use self::{
     leases::{LeaseUpkeep, Leases},
     members::Reconfiguration,
-    proposals::{HeavyCommands, LeaderLog, Proposer, check_values},
+    proposals::{Asked, HeavyCommands, LeaderLog, Proposer, check_values},
     reads::{CatchUp, Reads},
-    space::SpaceGuard,
+    space::{PrefixQuotas, SpaceGuard},
     upkeep::{
         AutoCompaction, Checkpoints, ClusterVersion, Compaction, Comparison, CorruptionCheck,
         Upkeep, ValueFiles,
@@ -70,7 +70,7 @@ pub use self::{
     },
     peer_calls::PeerCalls,
     proposals::within_value_limit,
-    space::{lease_cost, put_cost},
+    space::{lease_cost, put_cost, quotas_to_wire},
 };
 use crate::memory::{Memory, Reservation};
 
@@ -158,7 +158,8 @@ impl Node {
         AutoCompaction::start(&setup, &log);
         task::spawn(reads.clone().run());
         task::spawn(lease_upkeep.clone().run());
-        task::spawn(Upkeep::new(&setup, cluster_version.clone(), checkpoints.clone()).run());
+        let upkeep = Upkeep::new(&setup, cluster_version.clone(), checkpoints.clone());
+        task::spawn(upkeep.run(PrefixQuotas::new(&setup, log.clone())));
         ValueFiles::start(&setup);
         task::spawn(compaction.clone().run());
         task::spawn(proposer.clone().run());
@@ -337,24 +338,29 @@ impl Node {
         if command.reads_values() {
             Box::pin(check_values(&self.replica, command)).await?;
         }
-        match self.heavy_commands.turn(command).await? {
-            None => self.proposer.propose_for(client, author, command).await,
-            Some(turn) => Box::pin(self.propose_in_turn(turn, client, author, command)).await,
+        let keys = self.heavy_commands.weigh(command);
+        let asked = Asked {
+            address: client,
+            turn: turns::connection().zip(keys),
+        };
+        match keys {
+            Some(_) => self.proposer.propose_for(asked, author, command).await,
+            None => Box::pin(self.propose_heavy(asked, author, command)).await,
         }
     }
 
     /// Proposes a heavy command. Its turn lasts until it is applied, even if the client is gone.
-    async fn propose_in_turn(
+    async fn propose_heavy(
         &self,
-        turn: OwnedSemaphorePermit,
-        client: Option<SocketAddr>,
+        asked: Asked,
         author: &Author,
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
+        let turn = self.heavy_commands.turn().await?;
         let proposer = self.proposer.clone();
         let (author, command) = (author.clone(), command.clone());
         let proposed = task::spawn(async move {
-            let outcome = proposer.propose_for(client, &author, &command).await;
+            let outcome = proposer.propose_for(asked, &author, &command).await;
             drop(turn);
             outcome
         });
@@ -455,6 +461,12 @@ impl Node {
     /// Whether the disk of this member is full, and the others go on without it.
     pub fn is_disk_full(&self) -> bool {
         self.space.is_full_alone()
+    }
+
+    /// Whether the state has reached the memory limit of this member, which as a serving learner raises no
+    /// alarm.
+    pub fn outgrows_memory(&self) -> bool {
+        self.space.outgrows_memory()
     }
 
     /// Saves what the next start might not find elsewhere: repaired values, those of removed files, and the

@@ -1,5 +1,6 @@
 //! Current sizes and limits of a member's queues.
 
+use quorate_proto::insight::Flow;
 use quorate_replication::replica::Replica;
 
 use super::{
@@ -25,6 +26,16 @@ impl Node {
     /// Returns the sizes of the queues for requests.
     pub fn queues(&self) -> Vec<Load> {
         queues(&self.replica, &self.proposer, &self.reads, &self.leases)
+    }
+
+    /// Number of proposals that wait for a turn or for their outcome.
+    pub fn pending_proposals(&self) -> usize {
+        self.proposer.waiting() + self.replica.proposals.len()
+    }
+
+    /// Returns the few flows that have recently had most writes waiting for a turn.
+    pub fn busiest_flows(&self) -> Vec<Flow> {
+        self.proposer.busiest_flows()
     }
 
     /// Returns the sizes of all queues and collections. Takes O(watch streams).
@@ -65,6 +76,7 @@ fn queues(replica: &Replica, proposer: &Proposer, reads: &Reads, leases: &Leases
     };
     vec![
         limited("proposals", replica.proposals.len(), PROPOSALS_MAX),
+        limited("turns", proposer.waiting(), PROPOSALS_MAX),
         limited("forwarded", proposer.forwarded(), leader_streams::QUEUE_MAX),
         limited("keep-alives", leases.forwarded(), KEEP_ALIVES_MAX),
         unlimited("reads", reads.waiting()),

@@ -20,7 +20,7 @@ use quorate_runtime::{clock, task};
 use quorate_tls::Tls;
 use tonic::Code;
 
-use super::Node;
+use super::{Node, quotas_to_wire};
 
 /// Time limit for the report of another member, without and with a hash.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -101,6 +101,9 @@ impl Node {
             writes: requests.writes.counts(),
             ..Details::default()
         };
+        details.flows = self.busiest_flows();
+        details.tight_quotas = quotas_to_wire(view);
+        details.tight_quotas.retain(quorate_doctor::is_tight);
         let around = &self.surroundings;
         let free = clock::timeout(DISK_TIMEOUT, around.log.free_bytes()).await;
         details.disk_free_bytes = free.ok().and_then(Result::ok);

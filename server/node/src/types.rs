@@ -37,6 +37,9 @@ pub enum NodeError {
     /// The disk of this member is full, but the others take writes. Nothing was proposed.
     #[error("the disk is full")]
     DiskFull,
+    /// The command would put a key of this prefix, which has reached its quota. It had no effect.
+    #[error("a prefix has reached its quota")]
+    PrefixFull(Box<[u8]>),
     /// All members would have to read too many values to apply the command.
     #[error("the transaction compares too many values")]
     TooManyValues,
@@ -101,6 +104,11 @@ pub struct NodeOptions {
     pub checkpoint_entries: Option<u64>,
     /// Size of the state at which writes that need space are refused; `None` means no limit.
     pub quota_bytes: Option<u64>,
+    /// Maximum cost of the writes that the clients of this member have in the log at a time. A small put
+    /// costs a little more than 4,096.
+    pub log_window_max: u64,
+    /// `--serve-as-learner`.
+    pub serves_as_learner: bool,
     /// `--memory-limit`, bytes.
     pub memory_limit_bytes: u64,
     /// Memory of the state at which writes that need space are refused, bytes.

@@ -52,7 +52,7 @@ pub mod health {
     tonic::include_proto!("grpc.health.v1");
 }
 
-/// The service for the console and for `quorate doctor`.
+/// The services that etcd lacks: for quotas, the console and `quorate doctor`.
 #[allow(missing_docs, unused_qualifications, clippy::all)]
 pub mod insight {
     tonic::include_proto!("quoratepb");

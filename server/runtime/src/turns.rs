@@ -7,8 +7,12 @@
 use std::{
     cell::RefCell,
     future::Future,
+    net::SocketAddr,
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
     task::{Context, Poll},
 };
 
@@ -25,7 +29,21 @@ thread_local! {
 
 /// The turns of one connection. Clones share them.
 #[derive(Clone, Debug)]
-pub struct Turns(Arc<Semaphore>);
+pub struct Turns(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    connection: ConnectionId,
+    permits: Arc<Semaphore>,
+}
+
+/// Identifies a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ConnectionId {
+    number: u64,
+    /// The address of the client. `None` for Unix sockets.
+    pub remote: Option<SocketAddr>,
+}
 
 /// Permission to do slow work, until it is dropped.
 #[derive(Debug)]
@@ -33,13 +51,17 @@ pub struct Turn {
     _permit: Option<OwnedSemaphorePermit>,
 }
 
-impl Default for Turns {
-    fn default() -> Self {
-        Self(Arc::new(Semaphore::new(AT_ONCE_MAX)))
-    }
-}
-
 impl Turns {
+    /// Creates the turns of a new connection.
+    pub fn new(remote: Option<SocketAddr>) -> Self {
+        static CONNECTIONS: AtomicU64 = AtomicU64::new(0);
+        let number = CONNECTIONS.fetch_add(1, Relaxed);
+        Self(Arc::new(Shared {
+            connection: ConnectionId { number, remote },
+            permits: Arc::new(Semaphore::new(AT_ONCE_MAX)),
+        }))
+    }
+
     /// Runs the code that handles a request of this connection.
     pub fn scope<F: Future>(&self, request: F) -> Scope<F> {
         let turns = Some(self.clone());
@@ -53,13 +75,18 @@ pub fn inherit<F: Future>(request: F) -> Scope<F> {
     Scope { request, turns }
 }
 
+/// Returns the connection whose request is being handled, if there is one.
+pub fn connection() -> Option<ConnectionId> {
+    CURRENT.with_borrow(|turns| Some(turns.as_ref()?.0.connection))
+}
+
 /// Waits until the connection whose request is being handled may do slow work. Returns at once if no
 /// connection is known, as for work of the member itself.
 pub async fn turn() -> Turn {
     let Some(Turns(turns)) = CURRENT.with_borrow(Clone::clone) else {
         return Turn { _permit: None };
     };
-    let permit = turns.acquire_owned().await;
+    let permit = turns.permits.clone().acquire_owned().await;
     Turn {
         _permit: Some(permit.expect("the semaphore is never closed")),
     }
@@ -95,7 +122,7 @@ mod tests {
 
     #[test]
     fn each_connection_has_its_own_turns() {
-        let (busy, other) = (Turns::default(), Turns::default());
+        let (busy, other) = (Turns::new(None), Turns::new(None));
         let take = |turns: &Turns| turns.scope(turn()).now_or_never();
         let held: Vec<_> = (0..AT_ONCE_MAX).map(|_| take(&busy)).collect();
         assert!(held.iter().all(Option::is_some));

@@ -16,6 +16,9 @@ pub(crate) const META: &str = "meta";
 /// Times and authors of revisions, in blocks by their first revision. etcd ignores this bucket.
 pub(crate) const STAMPS: &str = "quorateStamps";
 
+/// The limit of each prefix that has a quota, as a big-endian number. etcd ignores this bucket, too.
+pub(crate) const QUOTAS: &str = "quorateQuotas";
+
 /// Keys in the bucket `auth`.
 pub(crate) const ENABLED: &[u8] = b"authEnabled";
 pub(crate) const REVISION: &[u8] = b"authRevision";

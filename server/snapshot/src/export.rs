@@ -85,8 +85,12 @@ impl Export {
             (buckets::MEMBERS_REMOVED, Vec::new()),
             (buckets::META, meta),
         ];
-        let stamps = Some((buckets::STAMPS, stamps(view, base))).filter(|(_, it)| !it.is_empty());
-        let small = small.into_iter().chain(stamps).map(|(name, mut content)| {
+        let own = [
+            (buckets::STAMPS, stamps(view, base)),
+            (buckets::QUOTAS, quotas(view)),
+        ];
+        let own = own.into_iter().filter(|(_, it)| !it.is_empty());
+        let small = small.into_iter().chain(own).map(|(name, mut content)| {
             content.sort_unstable();
             let elements: Box<dyn Elements> = Box::new(content);
             (name, elements)
@@ -254,6 +258,13 @@ fn stamps(view: &View, base: i64) -> Content {
     let blocks = view.stamp_blocks(base).into_iter();
     blocks
         .map(|(first, block)| (first.to_be_bytes().to_vec(), block))
+        .collect()
+}
+
+fn quotas(view: &View) -> Content {
+    let limits = view.quota_limits().into_iter();
+    limits
+        .map(|(prefix, bytes)| (prefix.into(), bytes.to_be_bytes().into()))
         .collect()
 }
 

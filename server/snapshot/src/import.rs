@@ -87,6 +87,7 @@ impl Snapshot {
         }
         // Each file contains all of these.
         self.data.leases.clear();
+        self.data.quotas.clear();
         self.data.auth = ImportedAuth::default();
         self.alarms.clear();
         self.members = EtcdMembers::default();
@@ -101,6 +102,7 @@ impl Snapshot {
                     (buckets::ROLES, _) => read_role(&mut data.auth, value),
                     (buckets::LEASE, _) => read_lease(data, value),
                     (buckets::STAMPS, _) => data.add_stamps(value).ok(),
+                    (buckets::QUOTAS, _) => read_quota(data, key, value),
                     (buckets::ALARM, _) => {
                         AlarmMember::decode(key).ok().map(|it| self.alarms.push(it))
                     }
@@ -212,6 +214,11 @@ fn read_role(auth: &mut ImportedAuth, value: &[u8]) -> Option<()> {
     };
     let name = String::from_utf8(role.name.to_vec()).ok()?;
     auth.roles.insert(name, content);
+    Some(())
+}
+
+fn read_quota(data: &mut Import, prefix: &[u8], value: &[u8]) -> Option<()> {
+    data.quotas.insert(prefix.to_vec().into(), number(value)?);
     Some(())
 }
 

@@ -1,5 +1,5 @@
 //! Causes each finding of `quorate doctor`, follows its advice, and sees it go. Further ones are in `corruption`,
-//! `dev`, `full_disk`, `peer_port`, `tls::expiry` and `upgrade`.
+//! `dev`, `full_disk`, `peer_port`, `sharing`, `tls::expiry` and `upgrade`.
 
 use std::{fs, process::Command, sync::Arc, time::Duration};
 

@@ -50,6 +50,7 @@ mod root_password;
 mod scenarios;
 mod second_founding;
 mod services;
+mod sharing;
 mod silent_clients;
 mod snapshot_count;
 mod snapshots;

@@ -13,6 +13,7 @@ use crate::{
     doctor,
     harness::{Cluster, FAST, Member, QUORATE, Writers, assert_kept, eventually, run},
     second_founding::assert_second_founding_is_refused,
+    sharing::{fill, quota, set_quota},
     snapshots::mistakes::assert_restored_founder_stays_alone,
 };
 
@@ -98,6 +99,8 @@ fn leadership_moves_between_this_version_and_the_newest_release() {
             member.serves().await;
         }
         for upgraded in 0..cluster.members.len() {
+            let said = quota(&cluster.members[0], "set q/ 1KiB").await;
+            assert!(said.is_err(), "an old member would not know it");
             cluster.members[upgraded].set_program(QUORATE.as_ref());
             kill_and_restart(&mut cluster, upgraded, &writers).await;
             for leader in 0..cluster.members.len() {
@@ -107,6 +110,8 @@ fn leadership_moves_between_this_version_and_the_newest_release() {
                 kill_and_restart(&mut cluster, leader, &writers).await;
             }
         }
+        set_quota(&cluster.members[0], "q/ 1KiB").await;
+        fill(cluster.members[1].client(), "q/a").await;
         let acknowledged = writers.stop().await;
         cluster.wait_until_caught_up().await;
         for member in &cluster.members {

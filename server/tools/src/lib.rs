@@ -16,6 +16,7 @@ pub mod kv;
 pub mod migrate;
 pub mod placement;
 mod progress;
+pub mod quota;
 pub mod register;
 pub mod restore;
 mod salvage;

@@ -12,8 +12,8 @@ use serde::Deserialize;
 
 use crate::{
     plan::{
-        Backups, Cluster, Limits, Plan, Programs, Schedule, Span, Suite, TimedFault, Weights,
-        Workload,
+        Backups, Cluster, Limits, Plan, Programs, Schedule, Sharing, Span, Suite, TimedFault,
+        Weights, Workload,
     },
     run::{Recording, RunError, run_recording},
 };
@@ -130,6 +130,7 @@ impl Case {
             },
             workload: self.workload(),
             auth: None,
+            sharing: Sharing::default(),
             backups: self.backups,
             schedule: Schedule {
                 run_ms: RUN_MS,

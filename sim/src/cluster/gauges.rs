@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use quorate_core::{Command, Entry, StateMachine, Version, auth::Author};
+use quorate_core::{Command, Entry, StateMachine, Version, auth::Author, quota::QuotaChange};
 
 use crate::{disk::SimDisk, history::Told, plan::Plan, recorder::Recorder};
 
@@ -40,6 +40,10 @@ impl Gauges {
             self.recorder
                 .told(self.member, Told::Expires(auth.token_ttl_s));
         }
+        if !self.plan.sharing.priorities.is_empty() {
+            let priority = self.plan.sharing.priority(self.member).into();
+            self.recorder.told(self.member, Told::Prefers(priority));
+        }
         if self.plan.cluster.release.is_none() {
             return;
         }
@@ -62,7 +66,9 @@ impl Gauges {
                     },
                 );
             }
-            Command::ClusterVersion { .. } => self.loaded(state),
+            Command::ClusterVersion { .. } | Command::Quota(QuotaChange::Set { .. }) => {
+                self.loaded(state)
+            }
             _ => {}
         }
         let knobs = &self.plan.knobs;
@@ -72,6 +78,9 @@ impl Gauges {
 
     /// Call this when the state comes from a checkpoint.
     pub(super) fn loaded(&self, state: &StateMachine) {
+        if let count @ 1.. = state.quotas().count() {
+            self.recorder.told(self.member, Told::Quotas(count as u64));
+        }
         if let Some(version) = self.plan.cluster.release.and(state.cluster_version()) {
             self.recorder.told(self.member, Told::Adopts(version));
         }

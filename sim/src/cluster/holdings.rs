@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use madsim::time::sleep;
+use quorate_core::escape;
 use quorate_node::{Load, Node};
 use quorate_replication::raft::RaftState;
 
@@ -47,7 +48,27 @@ pub(super) async fn tell(
         for load in node.load() {
             recorder.fill(number, load.name, load.now as u64);
         }
+        if state.leads {
+            tell_due_marks(number, &node, &recorder);
+        }
         sleep(POLL).await;
+    }
+}
+
+/// Has rules of its own, so that it does not share the bugs of the server.
+fn tell_due_marks(number: u64, node: &Node, recorder: &Recorder) {
+    for (quota, usage) in node.view().quotas() {
+        let is_wrong = match quota.is_full {
+            true => usage.bytes < quota.limit_bytes - quota.limit_bytes / 16,
+            false => usage.bytes >= quota.limit_bytes,
+        };
+        if is_wrong || !usage.is_complete {
+            let told = Told::Mismarks {
+                is_full: quota.is_full,
+                prefix: escape(&quota.prefix).into_owned(),
+            };
+            recorder.told(number, told);
+        }
     }
 }
 

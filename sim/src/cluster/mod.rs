@@ -131,6 +131,13 @@ impl Cluster {
         self.plan.cluster.release.is_none() || self.members.iter().all(has_it)
     }
 
+    /// Whether the leader has the highest priority among these members. True in plans without priorities.
+    pub fn has_preferred_leader(&self, members: &[u64]) -> bool {
+        let sharing = &self.plan.sharing;
+        let highest = members.iter().map(|it| sharing.priority(*it)).max();
+        sharing.priorities.is_empty() || self.leader().map(|it| sharing.priority(it)) >= highest
+    }
+
     /// Whether all queues of these members are empty.
     pub fn is_idle(&self, members: &[u64]) -> bool {
         let mut servers = members

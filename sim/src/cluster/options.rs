@@ -35,6 +35,15 @@ const SIGNING_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cluster/sign
 /// Maximum size of a large request without its value, bytes.
 const COMMAND_BYTES: u64 = 4 << 10;
 
+/// What a small write costs in the window of a member.
+const WRITE_COST: u64 = 4 << 10;
+
+/// The window of plans that do not lower it.
+const WINDOW_WRITES: u64 = 4_096;
+
+/// The longest probation is 64 times this, which is less than the time to recover.
+const LEADER_PROBATION: Duration = Duration::from_millis(200);
+
 /// The address of a member.
 pub fn ip(number: u64) -> IpAddr {
     let host = u8::try_from(number).expect("plans have fewer than 256 members");
@@ -193,7 +202,16 @@ fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {
         flags.push(format!("--listen-consul={}", consul_addr(number)));
     }
     flags.extend(auth_flags(plan));
+    flags.extend(sharing_flags(plan, number));
     flags
+}
+
+fn sharing_flags(plan: &Plan, number: u64) -> [String; 2] {
+    let serves = plan.sharing.serving_learners && number > plan.cluster.members;
+    [
+        format!("--leader-priority={}", plan.sharing.priority(number)),
+        format!("--serve-as-learner={serves}"),
+    ]
 }
 
 fn auth_flags(plan: &Plan) -> Vec<String> {
@@ -224,6 +242,9 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
         catchup_entries: Some(knobs.snapshot_keep_entries),
         append_entries_max: knobs.append_entries,
         checkpoint_chunk_bytes: size(knobs.checkpoint_chunk_bytes),
+        log_window_max: (plan.sharing.window_writes.unwrap_or(WINDOW_WRITES))
+            .saturating_mul(WRITE_COST),
+        leader_probation: LEADER_PROBATION,
         log: LogOptions {
             segment_bytes: knobs.segment_bytes,
             cache_bytes_max: size(knobs.log_cache_bytes),

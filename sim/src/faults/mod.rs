@@ -244,6 +244,7 @@ impl Injector {
             Fault::ChangeAuth { target, step } => self.change_auth(target, &step, operator).await,
             Fault::Alarm { target, alarm, .. } => self.alarm(target, alarm, time, operator).await,
             Fault::TransferLeader { to } => self.transfer_leader(to).await,
+            Fault::SetQuota { prefix, bytes } => self.set_quota(prefix, bytes, operator).await,
             Fault::Compact { keep } => self.compact(keep, operator).await,
             Fault::Restore { back } => self.cluster.lineage().backups.restore(back).await,
             Fault::Operate { step } => self.operate(step).await,

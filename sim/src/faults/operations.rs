@@ -1,4 +1,4 @@
-//! Requests of operators: alarms, compactions, leader transfers and changes of users.
+//! Requests of operators: alarms, quotas, compactions, leader transfers and changes of users.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -98,7 +98,7 @@ impl Injector {
         let heir = heir.member_id();
         let text = format!("n{from} is asked to hand over to n{to}");
         self.ask(from, Incident::Note(text), async move |server| {
-            let _ = server.transfer_leader(heir).await;
+            let _ = server.move_leader(heir).await;
         });
         sleep(TRANSFER_TIME).await;
     }
@@ -124,6 +124,19 @@ impl Injector {
             false => AuthRequest::RoleDelete { name },
         };
         operator.execute(Request::Auth(change)).await;
+    }
+
+    pub(super) async fn set_quota(
+        &self,
+        prefix: String,
+        bytes: Option<u64>,
+        operator: &Mutex<Session>,
+    ) {
+        self.recorder.harmless(match bytes {
+            Some(bytes) => format!("the quota of {prefix} is set to {bytes} bytes"),
+            None => format!("the quota of {prefix} is deleted"),
+        });
+        operator.lock().await.set_quota(prefix, bytes).await;
     }
 
     /// Lets the operator change users or roles.

@@ -280,6 +280,8 @@ pub mod reason {
     pub const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
     /// A NOSPACE alarm is raised, or the write would exceed a limit.
     pub const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
+    /// The beginning of the refusal of a put to a full prefix.
+    pub const PREFIX_FULL: &str = "quorate: a prefix has reached its quota";
     /// Part of the reason why a member halts whose release is too old for the cluster.
     pub const TOO_OLD: &str = "server version is lower than determined cluster version";
     /// Part of the reason why a member halts that has diverged.

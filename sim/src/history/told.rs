@@ -101,6 +101,25 @@ pub enum Told {
         /// The changes that it reports.
         revisions: Vec<i64>,
     },
+    /// Its process begins, with this `--leader-priority`. Recorded only in plans with priorities.
+    Prefers(u64),
+    /// Its state has this many quotas. Recorded when one is set, and when a checkpoint has any.
+    Quotas(u64),
+    /// As the leader, it has not counted a prefix yet, or the mark does not fit the size. Recorded ten times
+    /// per second.
+    Mismarks {
+        /// The mark.
+        is_full: bool,
+        /// The prefix.
+        prefix: String,
+    },
+    /// A client sends it many writes at once, which are not recorded.
+    Flooded {
+        /// Their number.
+        writes: u64,
+        /// How many small writes the clients of each member may have in the log.
+        window: u64,
+    },
     /// It logged a warning or an error.
     Logs {
         /// Severity of the message.

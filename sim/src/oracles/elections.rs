@@ -5,10 +5,12 @@
 //! * A proxy resets connections with the leader, or refuses those of a minority.
 //! * All disks are equally slow.
 //! * What is [no cause](Incident::is_cause) of anything, such as a member that halts by itself.
+//!
+//! A leader may also be replaced by a member with a higher priority.
 
 use std::collections::BTreeMap;
 
-use super::{Finding, seconds};
+use super::{Finding, priorities, seconds};
 use crate::history::{History, Incident, What};
 
 /// How long after the end of a fault it may cause elections. The start of a run counts as a fault.
@@ -23,6 +25,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         return Ok(());
     }
     let (mut faults, mut newest) = (Faults::default(), None);
+    let priorities = priorities::of(history);
     for (record, entry) in history.records().iter().enumerate() {
         match &entry.what {
             What::Fault(incident) if incident.is_cause() => {
@@ -30,11 +33,12 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
             }
             What::Members { .. } => faults.last_ns = entry.at_ns,
             &What::Leader { member, term } => {
-                let Some((old_term, old_record)) = newest else {
-                    newest = Some((term, record));
+                let Some((old_term, old_record, old_member)) = newest else {
+                    newest = Some((term, record, member));
                     continue;
                 };
-                if term > old_term && !faults.explain(entry.at_ns) {
+                let is_preferred = priorities.get(&member) > priorities.get(&old_member);
+                if term > old_term && !is_preferred && !faults.explain(entry.at_ns) {
                     let text = format!(
                         "n{member} was elected for term {term} at {}, although the leader of term \
                          {old_term} was healthy",
@@ -42,7 +46,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
                     );
                     return Finding::err(text, [old_record, record]);
                 }
-                newest = newest.max(Some((term, record)));
+                newest = newest.max(Some((term, record, member)));
             }
             _ => {}
         }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use quorate_core::auth::AuthRequest;
 
 use self::Cause::{
-    FailedSync, FailedWrite, FullDisk, Limit, PowerLoss, Rot, Stall, ValueDamage, WrongHash,
+    FailedSync, FailedWrite, FullDisk, Limit, PowerLoss, Quota, Rot, Stall, ValueDamage, WrongHash,
 };
 use super::{Finding, seconds};
 use crate::history::{
@@ -21,7 +21,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 50] = [
+const EXPECTED: [Expected; 51] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_member::peer_service",
@@ -65,6 +65,11 @@ const EXPECTED: [Expected; 50] = [
         "quorate_admission::repair",
         "--force-new-cluster",
         Reason::Own(&[Rot]),
+    ),
+    warning(
+        "quorate_node::space::prefixes",
+        "a prefix has reached its quota",
+        Reason::Any(&[Quota]),
     ),
     // The simulated members have no certificates.
     warning(
@@ -306,6 +311,8 @@ enum Cause {
     WrongHash,
     /// The state is near a limit of the plan.
     Limit,
+    /// A prefix has a quota.
+    Quota,
 }
 
 impl Cause {
@@ -439,6 +446,10 @@ impl Past {
                 member,
                 told: Told::Occupies { .. },
             } => self.causes.push((*member, Limit)),
+            What::Told {
+                member,
+                told: Told::Quotas(_),
+            } => self.causes.push((*member, Quota)),
             What::Fault(incident) if incident.is_cause() => {
                 self.last_fault_ns = entry.at_ns;
                 self.has_begun = true;

@@ -15,6 +15,7 @@ mod convergence;
 mod dns;
 mod durability;
 mod elections;
+mod fairness;
 mod floors;
 mod lateness;
 mod leadership;
@@ -29,9 +30,11 @@ mod model;
 mod model_equivalence;
 mod observers;
 mod panic;
+mod priorities;
 mod programs;
 mod proposals;
 mod queues;
+mod quotas;
 mod raft;
 mod recipes;
 mod recovery;
@@ -68,7 +71,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 31] = [
+pub const ORACLES: [Oracle; 34] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -202,6 +205,16 @@ pub const ORACLES: [Oracle; 31] = [
         check: Check::Each(space::check),
     },
     Oracle {
+        name: "quotas",
+        promise: "A prefix is marked as full when it has reached its quota, until it has room again.",
+        check: Check::Each(quotas::check),
+    },
+    Oracle {
+        name: "fairness",
+        promise: "A client with few writes does not wait behind one with many.",
+        check: Check::Each(fairness::check),
+    },
+    Oracle {
         name: "versions",
         promise: "The cluster version is the newest one that all members support, and no member works \
                   with a newer one than its own.",
@@ -227,6 +240,11 @@ pub const ORACLES: [Oracle; 31] = [
         name: "convergence",
         promise: "After the last fault, all members agree and serve within a bounded time.",
         check: Check::Each(convergence::check),
+    },
+    Oracle {
+        name: "priorities",
+        promise: "After the last fault, leadership settles on a member with the highest priority.",
+        check: Check::Each(priorities::check),
     },
     Oracle {
         name: "recovery",

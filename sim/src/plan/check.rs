@@ -42,6 +42,9 @@ impl Plan {
         if let Some(gap_ms) = self.workload.greedy_gap_ms {
             spans.push(("workload.greedy_gap_ms", gap_ms));
         }
+        if let Some(gap_ms) = self.sharing.flood_gap_ms {
+            spans.push(("sharing.flood_gap_ms", gap_ms));
+        }
         if let Some((name, _)) = spans.iter().find(|(_, span)| span.min() > span.max()) {
             return Err(Invalid(format!("{name} ends before it begins")));
         }
@@ -87,6 +90,10 @@ impl Plan {
             Some("auth.root_percent and auth.nobody_percent are more than 100 together")
         } else if self.knobs.retention_ms == Some(0) {
             Some("knobs.retention_ms is 0")
+        } else if self.sharing.window_writes == Some(0) {
+            Some("sharing.window_writes is 0")
+        } else if self.sharing.flood_gap_ms.is_some() && self.sharing.window_writes.is_none() {
+            Some("sharing.flood_gap_ms needs sharing.window_writes")
         } else if schedule.quiet_ms == 0 {
             Some("schedule.quiet_ms is 0")
         } else if !schedule.faults.is_sorted_by_key(|timed| timed.at_ms) {

@@ -374,6 +374,14 @@ pub enum Fault {
         /// The member.
         target: Target,
     },
+    /// The operator sets or deletes the quota of a prefix.
+    SetQuota {
+        /// The prefix.
+        prefix: String,
+        /// The limit. Without it, the quota is deleted.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        bytes: Option<u64>,
+    },
     /// The operator adds a role without permissions, or deletes one.
     ChangeRoles {
         /// The member that receives the request.

@@ -4,7 +4,7 @@
 use clap::ValueEnum;
 
 use super::{
-    Cluster, Fault, Limits, MemberStep, Plan, Schedule, Span, Stream, Target, Workload,
+    Cluster, Fault, Limits, MemberStep, Plan, Schedule, Sharing, Span, Stream, Target, Workload,
     lifecycle::MACHINES,
     mix::{self, ppm},
     series::{Outages, Restarts},
@@ -30,6 +30,9 @@ const LIFECYCLE_PERCENT: u64 = 10;
 
 /// Share of the others that are those of [`Focus::Anything`], in percent.
 const ANYTHING_PERCENT: u64 = 5;
+
+/// Share of those that have priorities and quotas, in percent.
+const SHARING_PERCENT: u64 = 25;
 
 /// The faults to generate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -66,6 +69,9 @@ pub enum Focus {
     /// More than a cluster must survive: damage and old copies on any number of members, and very slow
     /// disks. An operator then follows the errors.
     Anything,
+    /// Floods of writes, quotas of prefixes, priorities of leaders and serving learners, during and after
+    /// other faults.
+    Sharing,
 }
 
 impl Plan {
@@ -89,6 +95,7 @@ impl Plan {
             auth: None,
             backups: None,
             programs: None,
+            sharing: Sharing::default(),
             schedule: Schedule::default(),
         };
         match focus {
@@ -110,6 +117,12 @@ impl Plan {
             Focus::Upgrades => plan.add_upgrades(),
             Focus::Production => plan.add_production(),
             Focus::Anything => plan.add_anything(),
+            Focus::Sharing => plan.add_sharing(),
+        }
+        let sharing = &mut plan.stream("sharing");
+        if focus == Focus::Anything && sharing.chance(SHARING_PERCENT) {
+            plan.add_priorities_and_quotas(sharing);
+            plan.schedule.faults.sort_by_key(|timed| timed.at_ms);
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -240,7 +253,7 @@ fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
     let mut heartbeat_ms = stream.pick(&[20, 50, 100, 100, 200, 200, 500]);
     let link_min = stream.magnitude(50, 2_000);
     let mut link_us = Span(link_min, link_min * stream.pick(&[1, 3, 10]));
-    let fsync_min = stream.magnitude(50, 1_000);
+    let mut fsync_min = stream.magnitude(50, 1_000);
     let mut fsync_max = fsync_min * stream.pick(&[1, 4, 20]);
     let mut spares = 0;
     match focus {
@@ -258,6 +271,11 @@ fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
         Focus::Lifecycle => {
             members = stream.pick(&[1, 1, 1, 3, 3, 3, 5]);
             spares = MACHINES - members;
+        }
+        Focus::Sharing => {
+            // Few entries are committed while a request is on its way, which `fairness` counts.
+            (link_us, fsync_min, fsync_max) = (Span(100, 1_000), 3_000, 8_000);
+            (heartbeat_ms, spares) = (heartbeat_ms.max(100), stream.between(0, 1));
         }
         Focus::Members => {
             members = stream.pick(&[1, 1, 2, 3, 3, 3, 4, 5]);

@@ -22,6 +22,7 @@ mod programs;
 mod repair;
 mod scenario;
 mod series;
+mod sharing;
 mod stream;
 mod takeover;
 mod target;
@@ -47,6 +48,7 @@ pub use lifecycle::{Founder, Step};
 pub use loss::{Loss, LossKind};
 pub use programs::{NodeFault, Programs, Suite};
 pub(crate) use scenario::Scenario;
+pub use sharing::Sharing;
 pub use stream::{Span, Stream};
 pub use takeover::{EtcdChange, Switch, Takeover};
 pub use target::Target;
@@ -85,6 +87,9 @@ pub struct Plan {
     /// Programs on further nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub programs: Option<Programs>,
+    /// Priorities, serving learners and floods of writes.
+    #[serde(default, skip_serializing_if = "Sharing::is_unused")]
+    pub sharing: Sharing,
     /// The duration of the run, and its faults.
     pub schedule: Schedule,
 }

@@ -2,8 +2,8 @@
 //! being tested.
 
 use super::{
-    Cluster, Fault, Invalid, Limits, Plan, Programs, Schedule, Span, Stream, Suite, TimedFault,
-    Weights, Workload, generate::QUIET_MS, last_over_ms, mix,
+    Cluster, Fault, Invalid, Limits, Plan, Programs, Schedule, Sharing, Span, Stream, Suite,
+    TimedFault, Weights, Workload, generate::QUIET_MS, last_over_ms, mix,
 };
 
 /// Maximum duration of the faults, in milliseconds.
@@ -47,6 +47,7 @@ impl Scenario {
             workload: no_clients(),
             auth: None,
             backups: None,
+            sharing: Sharing::default(),
             programs: Some(Programs {
                 suite: Suite::User,
                 nodes: self.nodes.clone(),

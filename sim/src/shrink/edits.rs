@@ -210,6 +210,8 @@ fn simpler_details(plan: &Plan) -> Vec<Edit> {
         edit(|plan| plan.knobs = Limits::default()),
         edit(|plan| plan.cluster.clock_ppm.fill(0)),
         edit(|plan| plan.schedule.lost.clear()),
+        edit(|plan| plan.sharing.priorities.clear()),
+        edit(|plan| plan.sharing.flood_gap_ms = None),
     ];
     let defaults = json!(Limits::default());
     for (pointer, value) in tree::values(plan) {
@@ -218,7 +220,7 @@ fn simpler_details(plan: &Plan) -> Vec<Edit> {
             _ if pointer.starts_with("/knobs/") => vec![defaults[name].clone()],
             (_, Value::Number(_), _) if name.ends_with("_percent") => vec![json!(0)],
             (_, Value::Bool(_), _) => vec![json!(false)],
-            ("group" | "order" | "clock_ppm", ..) => Vec::new(),
+            ("group" | "order" | "clock_ppm" | "priorities", ..) => Vec::new(),
             // Longer pauses result in fewer operations.
             ("think_us", _, Ok(Span(min, max))) => {
                 let pauses = [THINK_US_MAX, max].into_iter();

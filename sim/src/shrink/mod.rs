@@ -132,9 +132,11 @@ fn fingerprint(plan: &Plan) -> u64 {
         auth,
         backups,
         programs,
+        sharing,
         schedule,
     } = plan;
-    let bytes = serde_json::to_vec(&(cluster, knobs, workload, auth, backups, programs, schedule));
+    let sections = (auth, backups, programs, sharing);
+    let bytes = serde_json::to_vec(&(cluster, knobs, workload, sections, schedule));
     fnv1a(&bytes.expect("numbers and names can be written as JSON"))
 }
 

@@ -12,7 +12,7 @@ use quorate_net::NotSent;
 use tonic::{Code, Status};
 
 use crate::{
-    history::{Outcome, Request, Response, What},
+    history::{Outcome, Request, Response, What, reason},
     recorder::Recorder,
 };
 
@@ -133,10 +133,11 @@ pub(super) fn outcome(status: &Status, request: Option<&Request>) -> Outcome {
             | Code::PermissionDenied
             | Code::Unauthenticated
     );
-    // An alarm refuses single writes. But calls of the Lock and Election services have several
+    // An alarm or a quota refuses single writes. But calls of the Lock and Election services have several
     // steps, and an earlier one may have succeeded.
     let in_steps = matches!(request, Some(Request::Queue(_)));
-    let alarmed = ALARMED.contains(&text.as_str()) && !in_steps;
+    let is_limit = ALARMED.contains(&text.as_str()) || text.starts_with(reason::PREFIX_FULL);
+    let alarmed = is_limit && !in_steps;
     if refused || NotSent::is_source_of(status) || alarmed {
         Outcome::Failed(text)
     } else {

@@ -3,7 +3,10 @@
 use std::{future::Future, time::Duration};
 
 use bytes::Bytes;
-use quorate_core::kv::KeyRange;
+use quorate_core::{
+    kv::KeyRange,
+    request::{Compare, CompareTarget, Op, PutRequest, Relation, TxnRequest},
+};
 
 use crate::plan::{Span, Stream, Workload};
 
@@ -82,6 +85,20 @@ pub(super) fn key(number: u64) -> Bytes {
 /// Returns the set of all keys.
 pub(super) fn all_keys() -> KeyRange {
     KeyRange::From(Bytes::from_static(b"\0"))
+}
+
+/// Returns a transaction whose condition never holds, because versions are not negative.
+pub(super) fn without_effect(put: PutRequest) -> TxnRequest {
+    let never = Compare {
+        range: KeyRange::Key(put.key.clone()),
+        relation: Relation::Less,
+        target: CompareTarget::Version(0),
+    };
+    TxnRequest {
+        compares: vec![never],
+        success: vec![Op::Put(put)],
+        failure: Vec::new(),
+    }
 }
 
 /// Sleeps for a random time from `span`, in microseconds.

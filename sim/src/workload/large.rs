@@ -7,10 +7,13 @@ use std::time::Duration;
 
 use quorate_core::{
     kv::KeyRange,
-    request::{Compare, CompareTarget, DeleteRangeRequest, Op, PutRequest, Relation, TxnRequest},
+    request::{DeleteRangeRequest, PutRequest},
 };
 
-use super::{Session, keys::pause};
+use super::{
+    Session,
+    keys::{pause, without_effect},
+};
 use crate::{
     history::{Outcome, Request},
     plan::{Large, Span, Stream},
@@ -65,7 +68,7 @@ impl LargeWriter {
             if self.stream.chance(STORED_PERCENT) {
                 self.store_for_a_while().await;
             } else {
-                let request = self.without_effect();
+                let request = Request::Txn(without_effect(self.put()));
                 self.execute(request).await;
             }
         }
@@ -86,20 +89,6 @@ impl LargeWriter {
         let bytes = usize::try_from(self.stream.within(self.large.value_bytes));
         value.resize(bytes.unwrap_or(usize::MAX), b'+');
         PutRequest::new(KEY, value)
-    }
-
-    /// Returns a transaction whose condition never holds, because versions are not negative.
-    fn without_effect(&mut self) -> Request {
-        let never = Compare {
-            range: KeyRange::Key(KEY.into()),
-            relation: Relation::Less,
-            target: CompareTarget::Version(0),
-        };
-        Request::Txn(TxnRequest {
-            compares: vec![never],
-            success: vec![Op::Put(self.put())],
-            failure: Vec::new(),
-        })
     }
 
     /// Puts the key, deletes it, and compacts its history.

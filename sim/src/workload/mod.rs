@@ -5,6 +5,7 @@ mod attempts;
 mod calls;
 mod client;
 mod contender;
+mod flood;
 mod greedy;
 mod holder;
 mod inheritance;
@@ -130,6 +131,15 @@ fn start(plan: &Plan, users: &Users, recorder: &Recorder) -> Vec<JoinHandle<()>>
         let (session, stream) = client(plan, next(), users, recorder);
         let observer = Observer::new(session, stream, recorder.clone());
         working.push(spawn(observer.run()));
+    }
+    if let Some((gap_ms, window)) = plan.sharing.flood_gap_ms.zip(plan.sharing.window_writes) {
+        let (session, stream) = client(plan, next(), users, recorder);
+        working.push(spawn(flood::flood(
+            session.into_root(),
+            stream,
+            gap_ms,
+            window,
+        )));
     }
     working
 }

@@ -4,7 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_client::{CallOptions, Client, Credentials};
 use quorate_net::ChannelOptions;
-use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
+use quorate_proto::{
+    etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction},
+    insight::{DeleteQuotaRequest, SetQuotaRequest},
+};
 
 use super::{
     attempts::{Attempts, outcome},
@@ -331,6 +334,26 @@ impl Session {
             self.newest = self.newest.max(response.revision);
         }
         (op, outcome, token)
+    }
+
+    /// Tries once to set or to delete the quota of a prefix. Nothing is recorded.
+    pub async fn set_quota(&mut self, prefix: String, limit_bytes: Option<u64>) {
+        self.log_in_if_due().await;
+        let (library, prefix) = (self.library(), prefix.into());
+        let refusal = match limit_bytes {
+            Some(limit_bytes) => {
+                let request = SetQuotaRequest {
+                    prefix,
+                    limit_bytes,
+                };
+                library.call(request).await.err()
+            }
+            None => library.call(DeleteQuotaRequest { prefix }).await.err(),
+        };
+        if let Some(status) = refusal {
+            self.hear_refusal(status.message());
+            self.go_on();
+        }
     }
 
     /// Raises or disarms an alarm of a member. Nothing is recorded.

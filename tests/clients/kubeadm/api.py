@@ -29,17 +29,22 @@ class Api:
     def connect(self, timeout: float | None) -> http.client.HTTPSConnection:
         return http.client.HTTPSConnection(self.address, 6443, timeout=timeout, context=self.context)
 
-    def call(self, method: str, path: str, body: object = None) -> str | None:
-        """Returns the body of the response, or `None` after a failure."""
+    def request(self, method: str, path: str, body: object = None) -> tuple[int, str]:
+        """Returns the status and the body of the response. The status is 0 if there is none."""
         connection = self.connect(timeout=30)
         try:
             connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
             response = connection.getresponse()
-            return response.read().decode() if response.status < 300 else None
+            return response.status, response.read().decode()
         except FAILURES:
-            return None
+            return 0, ""
         finally:
             connection.close()
+
+    def call(self, method: str, path: str, body: object = None) -> str | None:
+        """Returns the body of the response, or `None` after a failure."""
+        status, text = self.request(method, path, body)
+        return text if 0 < status < 300 else None
 
     def create(self, name: str) -> bool:
         return self.call("POST", CONFIG_MAPS, {"metadata": {"name": name}, "data": {"text": name * 100}}) is not None

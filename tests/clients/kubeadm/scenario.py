@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from itertools import pairwise
 from pathlib import Path
 
+from . import events
 from .api import Api, Load
 from .nodes import (
     ADDRESSES,
@@ -34,7 +35,10 @@ def run(server: Path, programs: Programs, etcdctl: Path, directory: Path) -> Non
         api.wait_until_ready()
         print("kube-apiserver runs on three members of etcd", flush=True)
         switch(nodes, api, server)
+        # They take effect when `restore` starts it again.
+        nodes[1].apiserver.flags += events.API_SERVER_FLAGS
         restore(nodes, api, etcdctl, directory / "snapshot.db")
+        events.flood(nodes[1], api, server)
 
 
 def start_etcd(nodes: list[Node], etcdctl: Path) -> None:

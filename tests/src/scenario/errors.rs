@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use quorate_core::{Error, auth::AuthError, members::MemberError, version::DowngradeError};
+use quorate_core::{
+    Error, auth::AuthError, members::MemberError, quota::QuotaError, version::DowngradeError,
+};
 
 /// An error that a client receives.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +49,10 @@ fn code(error: Error) -> &'static str {
         Error::Compacted | Error::FutureRevision | Error::LeaseTtlTooLarge => "OutOfRange",
         Error::LeaseNotFound => "NotFound",
         Error::LeaseExists => "FailedPrecondition",
-        Error::NoSpace => "ResourceExhausted",
+        Error::Quota(QuotaError::InvalidPrefix | QuotaError::ZeroLimit) => "InvalidArgument",
+        Error::Quota(QuotaError::TooMany) => "FailedPrecondition",
+        Error::Quota(QuotaError::NotFound) => "NotFound",
+        Error::NoSpace | Error::Quota(QuotaError::Full(_)) => "ResourceExhausted",
         Error::Corrupt => "DataLoss",
         Error::Member(error) => match error {
             MemberError::NotFound => "NotFound",

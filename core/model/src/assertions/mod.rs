@@ -109,6 +109,7 @@ impl Run {
             }
             Transition::Sweep { keys_max } => {
                 self.system.swept.compact_step(keys_max);
+                self.system.swept.count_step(keys_max);
             }
             Transition::Restore => self.restore(),
             Transition::KeepView => self.keep_view(model),

@@ -39,6 +39,7 @@ pub(crate) fn check_all(view: &View, model: &Model) {
         assert_eq!(view.members().is_removed(id), model.is_removed_member(id));
     }
     assert!(view.alarms().eq(model.alarms()));
+    assert!(view.quotas().map(|(quota, _)| quota).eq(model.quotas()));
     assert!(view.leases().eq(model.leases()));
     for (id, ..) in model.leases() {
         assert_eq!(view.lease(id), model.lease(id));

@@ -8,6 +8,7 @@ mod keys;
 mod lease;
 mod members;
 mod permissions;
+mod quotas;
 mod replay;
 mod txn;
 
@@ -22,6 +23,7 @@ use quorate_core::{
     alarm::{Alarm, AlarmAction, AlarmKind},
     kv::{Event, KeyValue, LeaseId},
     members::Member,
+    quota::Quota,
     request::{Op, TxnRequest},
     version::DowngradeError,
 };
@@ -55,6 +57,7 @@ pub struct Model {
     downgrade: Option<Version>,
     alarms: BTreeSet<Alarm>,
     auth: Auth,
+    quotas: BTreeMap<Bytes, Quota>,
 }
 
 /// The state at a main revision.
@@ -84,10 +87,12 @@ impl Model {
             downgrade: None,
             alarms: BTreeSet::new(),
             auth: Auth::default(),
+            quotas: BTreeMap::new(),
         }
     }
 
-    /// Applies an entry. Checks alarms first, then the permissions of the author, then the command.
+    /// Applies an entry. Checks alarms first, then the permissions of the author, then the command,
+    /// then the quotas.
     pub fn apply(&mut self, entry: &Entry) -> Applied {
         self.skip(entry.index, entry.term);
         self.time_ms = self.time_ms.max(entry.time_ms);
@@ -96,7 +101,11 @@ impl Model {
         let result = self
             .check_alarms(&entry.command)
             .and_then(|()| Ok(self.authorize(&entry.author, &entry.command)?))
-            .and_then(|()| self.execute(&mut draft, &mut lease_changes, entry));
+            .and_then(|()| self.execute(&mut draft, &mut lease_changes, entry))
+            .and_then(|done| {
+                self.check_quotas(&entry.command, &draft.events)
+                    .map(|()| done)
+            });
         let events = match &result {
             Ok(_) => draft.events,
             Err(_) => Vec::new(),
@@ -217,6 +226,7 @@ impl Model {
                 Ok(Response::ClusterVersion)
             }
             Command::Downgrade { target } => self.set_downgrade(*target),
+            Command::Quota(change) => self.change_quota(change),
         }
     }
 

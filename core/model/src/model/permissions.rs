@@ -8,6 +8,7 @@ use quorate_core::{
     Command,
     auth::{AuthError, Author, Permission, PermissionKind},
     kv::{KeyRange, LeaseId},
+    quota::QuotaChange,
     request::{Op, PutRequest, RangeRequest, TxnRequest},
 };
 
@@ -37,12 +38,14 @@ impl Model {
             Command::Compact { .. }
             | Command::Alarm { .. }
             | Command::Auth(_)
+            | Command::Quota(QuotaChange::Set { .. } | QuotaChange::Delete { .. })
             | Command::Downgrade { .. } => self.authorize_admin(author),
             Command::LeaseGrant { .. } => self.authorize_anyone(author),
             Command::LeaseRevoke { id } => {
                 self.authorize_lease_keys(author, *id, PermissionKind::Write)
             }
             Command::LeaseRenew { .. }
+            | Command::Quota(QuotaChange::Mark(_))
             | Command::LeaseExpire { .. }
             | Command::LeaseRenewalsFlushed { .. }
             | Command::Authenticate { .. }

@@ -6,6 +6,7 @@ use quorate_core::{
     alarm::{Alarm, AlarmAction, AlarmKind},
     command::{MemberAttributes, Renewal},
     members::{Member, MemberChange, Role},
+    quota::{Quota, QuotaChange},
     request::{DeleteRangeRequest, PutRequest, TxnRequest},
 };
 
@@ -17,6 +18,9 @@ use crate::Model;
 
 /// The IDs of members are less than this.
 pub(crate) const MEMBER_IDS: u64 = 4;
+
+/// The prefixes of quotas. Some are nested, and the first is invalid.
+const PREFIXES: &[&[u8]] = &[b"", b"b", b"b", b"b\0", b"b\0", b"\xff"];
 
 /// The parts of an entry that do not depend on the current state.
 #[derive(Clone, Debug)]
@@ -96,6 +100,7 @@ pub fn command(revision: i64) -> impl Strategy<Value = Command> {
         7 => auth::request().prop_map(Command::Auth),
         1 => authenticate(),
         4 => of_members(),
+        4 => quota().prop_map(Command::Quota),
     ]
 }
 
@@ -153,6 +158,27 @@ fn alarm() -> impl Strategy<Value = Command> {
     (action, kind, member_id).prop_map(|(action, kind, member_id)| {
         let alarm = Alarm { kind, member_id };
         Command::Alarm { action, alarm }
+    })
+}
+
+/// There are few limits, so that marks often have the current one.
+fn quota() -> impl Strategy<Value = QuotaChange> {
+    let prefix = select(PREFIXES);
+    let limit = select(&[0, 1, 2, 2, 2]);
+    (0..7, prefix, limit).prop_map(|(kind, prefix, limit_bytes)| {
+        let prefix = prefix.into();
+        match kind {
+            0 => QuotaChange::Delete { prefix },
+            1..=2 => QuotaChange::Set {
+                prefix,
+                limit_bytes,
+            },
+            _ => QuotaChange::Mark(Quota {
+                prefix,
+                limit_bytes,
+                is_full: kind > 3,
+            }),
+        }
     })
 }
 

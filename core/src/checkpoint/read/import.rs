@@ -14,6 +14,7 @@ use crate::{
     kv::{KeyRange, KeyValue, LeaseId},
     machine::StateMachine,
     members::Member,
+    quota::Quota,
     stamp,
     store::{
         record::{Content, Generation, Record},
@@ -38,6 +39,8 @@ pub struct Import {
     pub leases: BTreeMap<LeaseId, i64>,
     /// Users and roles.
     pub auth: ImportedAuth,
+    /// The limit of each prefix that has a quota, in bytes. The new leader marks those that are full.
+    pub quotas: BTreeMap<Bytes, u64>,
     /// In order of revisions.
     versions: Vec<Record>,
     /// May include those of other revisions than the versions have.
@@ -90,6 +93,7 @@ impl Import {
                 users: users.map(|(name, user)| (name.into(), user)).collect(),
                 roles: roles.map(|(name, role)| (name.into(), role)).collect(),
             },
+            quotas: view.quota_limits(),
             versions: view.key_versions().0,
             stamps: view.store.stamps.clone(),
             threshold: view.threshold(),
@@ -233,6 +237,13 @@ impl Import {
         for (&id, &ttl_s) in &self.leases {
             let granted = state.leases.grant(id, ttl_s, 0);
             granted.map_err(|_| DecodeError::Bounds("time to live of a lease"))?;
+        }
+        for (prefix, limit_bytes) in self.quotas {
+            restore.add_quota(Quota {
+                prefix,
+                limit_bytes,
+                is_full: false,
+            })?;
         }
         // The sort is stable, so the versions of each key stay in order.
         self.versions.sort_by(|a, b| a.key().cmp(b.key()));

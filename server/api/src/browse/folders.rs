@@ -8,6 +8,7 @@ use std::{
 use bytes::Bytes;
 use quorate_core::View;
 use quorate_core::kv::KeyRange;
+use quorate_node::quotas_to_wire;
 use quorate_proto::insight::{Busy, Size, SizesResponse};
 
 use super::{Room, SEPARATOR};
@@ -89,8 +90,11 @@ pub fn sizes(view: &View, prefix: &[u8], limit: usize) -> SizesResponse {
     open.into_iter().for_each(close);
     let (largest, mut room) = (largest.into_sorted_vec().into_iter(), Room::default());
     let fitting = largest.take_while(|(_, folder)| room.take(folder));
+    let mut quotas = quotas_to_wire(view);
+    quotas.retain(|it| it.prefix.starts_with(prefix) || prefix.starts_with(&it.prefix));
     SizesResponse {
         header: None,
+        quotas,
         folders: fitting
             .map(|(Reverse(usage), folder)| usage.of(folder))
             .collect(),

@@ -287,3 +287,20 @@ fn every_error_has_the_code_and_text_of_etcd() {
         );
     }
 }
+
+#[test]
+fn errors_of_quotas_name_the_prefix_or_the_limit() {
+    use quorate_core::limits::{QUOTA_PREFIX_BYTES_MAX, QUOTAS_MAX};
+
+    let full = status(NodeError::PrefixFull(b"/a\n/"[..].into()));
+    assert_eq!(full.code(), Code::ResourceExhausted);
+    let expected =
+        r"quorate: a prefix has reached its quota: /a\x0a/; delete keys there and compact";
+    assert!(full.message().starts_with(expected), "{full}");
+    for (error, limit) in [
+        (QuotaError::TooMany, QUOTAS_MAX),
+        (QuotaError::InvalidPrefix, QUOTA_PREFIX_BYTES_MAX),
+    ] {
+        assert!(of_quota(error).1.contains(&format!(" {limit} ")));
+    }
+}

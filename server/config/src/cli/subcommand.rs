@@ -8,8 +8,8 @@ use quorate_tls::cert::CertCommand;
 
 use super::{
     BackupCommand, ConsoleCommand, DevCommand, DoctorCommand, ExportCommand, GatewayCommand,
-    InspectCommand, KvCommand, MigrateCommand, RegisterCommand, RestoreCommand, ServicesCommand,
-    parse,
+    InspectCommand, KvCommand, MigrateCommand, QuotaCommand, RegisterCommand, RestoreCommand,
+    ServicesCommand, parse,
 };
 
 /// A word with more typos than this does not resemble a subcommand.
@@ -82,6 +82,8 @@ pub enum Subcommand {
     Member(MemberCommand),
     /// Copy a running etcd to the data directory of a new member, with all revisions
     Migrate(Box<MigrateCommand>),
+    /// Limit the size of prefixes
+    Quota(Box<QuotaCommand>),
     /// Keep an instance of a service registered while its health checks pass
     Register(Box<RegisterCommand>),
     /// Create a data directory from a snapshot of Quorate or etcd, or from etcd's directory

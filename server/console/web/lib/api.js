@@ -192,13 +192,18 @@ export const timeToLive = async (ID) => (await call("lease/timetolive", { ID }, 
 export const revoke = (ID) => call("lease/revoke", { ID }, message({}));
 
 const size = message({ prefix: bytes, keys: number, bytes: number, history_bytes: number });
+const quota = message({ prefix: bytes, limit_bytes: number, used_bytes: number, is_full: flag });
 
 /**
  * @param {Bytes} prefix
  * @param {number} limit
  */
 export const sizes = (prefix, limit) =>
-  call("quorate/sizes", { prefix: btoa(prefix), limit }, message({ header, folders: list(size), total: size }));
+  call(
+    "quorate/sizes",
+    { prefix: btoa(prefix), limit },
+    message({ header, folders: list(size), total: size, quotas: list(quota) }),
+  );
 
 /**
  * @param {Bytes} prefix
@@ -214,6 +219,7 @@ export const activity = (prefix, limit) =>
       lagging: list(message({ range, revisions_behind: number, queued_bytes: number })),
       lagging_count: number,
       watchers: number,
+      flows: list(message({ user: text, host: text, port: number, connections: number, waiting: number })),
       slow: list(
         message({
           ended_at_ms: number,

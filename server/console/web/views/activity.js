@@ -1,4 +1,5 @@
-// What happens in the store: changes, large and busy prefixes, watchers that lag, and slow requests.
+// What happens in the store: changes, large and busy prefixes, quotas, busy clients, watchers that lag, and
+// slow requests.
 
 import * as api from "../lib/api.js";
 import { reporting } from "../lib/dialog.js";
@@ -7,6 +8,7 @@ import { counted, latency, number, size } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
 import { authorText, timeText } from "../lib/stamp.js";
 import {
+  badge,
   bar,
   button,
   card,
@@ -109,6 +111,7 @@ async function statistics(page, prefix) {
   if (!page.session.isRoot)
     return without(["Statistics need the role root", "They are about the keys and requests of all users."]);
   const [largest, busiest, lagging, slow] = [h("div", {}, empty("Measuring…")), h("div"), h("div"), h("div")];
+  const clients = h("div", { hidden: true });
   const folder = (/** @type {Bytes} */ it) =>
     it === prefix
       ? quiet("directly in this prefix")
@@ -117,17 +120,23 @@ async function statistics(page, prefix) {
     h("div", { class: "measure" }, bar(part, "Share"), text);
   // This reads all keys, so it is not repeated, and the view does not wait for it.
   const measure = async () => {
-    const { folders, total } = await api.sizes(prefix, ROWS);
+    const { folders, total, quotas } = await api.sizes(prefix, ROWS);
     const whole = (/** @type {typeof total} */ it) => it.bytes + it.history_bytes;
     const rows = folders.map((it) => [
       folder(it.prefix),
       number(it.keys),
       share(whole(it) / whole(total), size(whole(it))),
+      ...(quotas.length ? [quotaText(quotas.find((quota) => it.prefix !== prefix && quota.prefix === it.prefix))] : []),
     ]);
+    const isListed = (/** @type {Bytes} */ it) => it !== prefix && folders.some((folder) => folder.prefix === it);
+    for (const quota of quotas.filter((it) => !isListed(it.prefix))) {
+      rows.push([keyText(quota.prefix), "", "", quotaText(quota)]);
+    }
+    const columns = ["Prefix", ">Keys", ">Size with history", ...(quotas.length ? [">Quota"] : [])];
     const all = footer(
       `In all: ${counted(total.keys, "key")} with ${size(total.bytes)}, and ${size(total.history_bytes)} of history`,
     );
-    fill(largest, rows.length ? [table(["Prefix", ">Keys", ">Size with history"], rows), all] : empty("No keys"));
+    fill(largest, rows.length ? [table(columns, rows), all] : empty("No keys"));
   };
   try {
     await page.live(STATISTICS_MS, async () => {
@@ -142,6 +151,8 @@ async function statistics(page, prefix) {
           ? [table(["Prefix", ">Share"], rows), footer(`Of the last ${counted(found.changes, "change")}`)]
           : empty("No recent changes"),
       );
+      clients.hidden = found.flows.length === 0;
+      update(clients, busyClients(found.flows));
       update(lagging, laggingWatchers(found));
       update(slow, slowRequests(found.slow));
     });
@@ -157,13 +168,39 @@ async function statistics(page, prefix) {
       card("Largest prefixes", button("Measure again", reporting(measure)), largest),
       card("Busiest prefixes", null, busiest),
     ),
-    h(
-      "div",
-      { class: "columns" },
-      card("Watchers that lag", quiet("on this member"), lagging),
-      card("Slow requests", quiet("on this member"), slow),
-    ),
+    [
+      clients,
+      h(
+        "div",
+        { class: "columns" },
+        card("Watchers that lag", quiet("on this member"), lagging),
+        card("Slow requests", quiet("on this member"), slow),
+      ),
+    ],
   ];
+}
+
+/** @param {Awaited<ReturnType<typeof api.sizes>>["quotas"][number] | undefined} quota */
+function quotaText(quota) {
+  if (!quota) return "";
+  const used = `${number(Math.floor((100 * quota.used_bytes) / quota.limit_bytes))} % of ${size(quota.limit_bytes)}`;
+  return quota.is_full ? [badge("Full", "bad"), " ", used] : used;
+}
+
+/** @param {Awaited<ReturnType<typeof api.activity>>["flows"]} flows */
+function busyClients(flows) {
+  const rows = flows.map((it) => [
+    it.user ? nameText(it.user) : quiet("no user"),
+    it.host ? `${it.host} port ${it.port}` : "Unix socket",
+    number(it.connections),
+    number(it.waiting),
+  ]);
+  return card(
+    "Busiest clients",
+    quiet("on this member"),
+    table(["User", "Address", ">Connections", ">Waiting writes"], rows),
+    footer("At the recent moment when most writes waited for their turn."),
+  );
 }
 
 /** @param {Awaited<ReturnType<typeof api.activity>>} found */

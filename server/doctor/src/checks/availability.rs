@@ -107,7 +107,7 @@ fn tolerance(cluster: &Cluster<'_>) -> Option<Finding> {
 fn elections(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "frequent-elections",
-        cause: "Members were restarted, or heartbeats are late because of the network or a lack of processor time.",
+        cause: "Members were restarted, also those with a high --leader-priority, or heartbeats are late because of the network or a lack of processor time.",
         next_step: "If nobody restarted members, check the load and the network, or raise --election-timeout.",
     };
     let frequent = cluster.details().filter_map(|(name, details)| {

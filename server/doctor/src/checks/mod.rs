@@ -5,12 +5,13 @@ mod availability;
 mod data;
 mod resources;
 mod security;
+mod sharing;
 
 use std::cmp::Reverse;
 
 use quorate_proto::insight::{Details, Finding, Member, ReportResponse, finding::Severity};
 
-pub use self::security::expired;
+pub use self::{security::expired, sharing::is_tight};
 
 /// What is known about a cluster.
 struct Cluster<'a> {
@@ -35,6 +36,7 @@ pub(crate) fn findings(members: &[Member], compares_hashes: bool) -> Vec<Finding
     found.extend(data::check(&cluster));
     found.extend(resources::check(&cluster));
     found.extend(security::check(&cluster));
+    found.extend(sharing::check(&cluster));
     found.extend(not_examined(&cluster));
     let adapted = found
         .into_iter()
@@ -52,7 +54,7 @@ fn not_examined(cluster: &Cluster<'_>) -> Option<Finding> {
     };
     let plain = cluster.reports().filter(|(_, it)| it.details.is_none());
     let evidence = list(plain.map(|(name, _)| format!("{name} tells only its status")))?;
-    let summary = "Disks, elections, compactions, certificates, backups and peer ports of some members were not examined";
+    let summary = "Disks, elections, compactions, certificates, backups, quotas and peer ports of some members were not examined";
     Some(CHECK.found(Severity::Note, summary, evidence))
 }
 

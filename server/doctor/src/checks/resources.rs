@@ -9,7 +9,7 @@ use crate::{revision, units::bytes};
 const SLOW_SYNC_S: f64 = 0.1;
 
 /// The used part of a limit from which it is a warning, and from which it is a failure.
-const USED_WARNING: f64 = 0.8;
+pub(super) const USED_WARNING: f64 = 0.8;
 const USED_FAILURE: f64 = 0.95;
 
 /// A disk should have room for further segments of the log, and for a checkpoint, which is about as large

@@ -22,7 +22,7 @@ enum Check {
     SerializableRead,
     /// The leader answers, and has a majority.
     LinearizableRead,
-    /// This member can vote.
+    /// This member can vote, or serves as a learner.
     NonLearner,
     /// The log is not stalled, and neither much slower nor fuller than those of a majority. etcd has no such check, so
     /// it is listed only if it fails.
@@ -31,6 +31,8 @@ enum Check {
     Values,
     /// Other members can call this one. This is listed only if it fails, too.
     PeerPort,
+    /// The state fits in the memory of a serving learner. This is listed only if it fails, too.
+    Memory,
 }
 
 /// A process that fails these checks should be restarted. A full disk or a lost leader is no reason
@@ -46,6 +48,7 @@ const READINESS: &[Check] = &[
     Check::Disk,
     Check::Values,
     Check::PeerPort,
+    Check::Memory,
 ];
 
 /// Adds both pages, and one below them for each of their checks.
@@ -86,7 +89,7 @@ async fn respond(
         let health = &node.metrics().health;
         health.checked(page, check.name(), result.is_ok());
         let line = match result {
-            Ok(()) if matches!(check, Check::Disk | Check::Values | Check::PeerPort) => continue,
+            Ok(()) if !check.is_in_etcd() => continue,
             Ok(()) => format!("[+]{} ok\n", check.name()),
             Err(reason) => {
                 has_failed = true;
@@ -110,6 +113,13 @@ fn is_verbose(query: &str) -> bool {
 }
 
 impl Check {
+    fn is_in_etcd(self) -> bool {
+        !matches!(
+            self,
+            Self::Disk | Self::Values | Self::PeerPort | Self::Memory
+        )
+    }
+
     fn name(self) -> &'static str {
         match self {
             Self::DataCorruption => "data_corruption",
@@ -119,6 +129,7 @@ impl Check {
             Self::Disk => "disk",
             Self::Values => "values",
             Self::PeerPort => "peer_port",
+            Self::Memory => "memory",
         }
     }
 
@@ -145,7 +156,7 @@ impl Check {
                 Some(DiskTrouble::Stalled(_)) => Err("the log is stalled".to_owned()),
                 _ => node.read_barrier().await.map_err(message),
             },
-            Self::NonLearner => match node.is_learner() {
+            Self::NonLearner => match node.refuses_clients() {
                 true => Err("not supported for learner".to_owned()),
                 false => Ok(()),
             },
@@ -157,6 +168,10 @@ impl Check {
                 false => Ok(()),
             },
             Self::PeerPort => node.peers().unreachability().map_or(Ok(()), Err),
+            Self::Memory => match node.outgrows_memory() {
+                true => Err("the state outgrows --memory-limit".to_owned()),
+                false => Ok(()),
+            },
             Self::Disk if node.is_disk_full() => Err("the disk is full".to_owned()),
             Self::Disk => match node.consensus().disk_trouble() {
                 Some(trouble) => Err(trouble.to_string()),

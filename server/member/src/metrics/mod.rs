@@ -11,6 +11,7 @@ mod maintenance;
 mod peers;
 mod process;
 mod raft;
+mod sharing;
 mod state;
 mod unused;
 
@@ -68,6 +69,7 @@ impl Metrics {
         raft::add(&mut page, &self.node);
         raft::add_feature_gates(&mut page, &self.feature_gates);
         state::add(&mut page, &self.node);
+        sharing::add(&mut page, &self.node);
         peers::add(&mut page, &self.node);
         maintenance::add(&mut page, &self.node);
         backups::add(&mut page, &self.node);

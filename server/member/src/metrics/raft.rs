@@ -47,7 +47,7 @@ pub(super) fn add(page: &mut Page, node: &Node) {
     page.gauge(
         "etcd_server_proposals_pending",
         "Number of proposals that wait for their outcome.",
-        node.replica().proposals.len(),
+        node.pending_proposals(),
     );
     add_failures(page, node);
     add_versions(page, node);

@@ -35,12 +35,6 @@ const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Pause before the members are asked again which one leads.
 const LEADER_PAUSE: Duration = Duration::from_millis(200);
 
-/// The checks of `--strict-reconfig-check`.
-const RULES: Rules = Rules {
-    is_strict: true,
-    learners_max: 1,
-};
-
 /// The cluster that a member joins.
 #[derive(Debug)]
 pub(super) struct Joined {
@@ -93,7 +87,7 @@ pub(super) async fn join(
         answer,
         &join.urls,
         own_urls,
-        replaced,
+        Some(join),
         outgoing,
         |members| joining::decide(members, &peer_urls, directory_id, replaced),
     )
@@ -114,16 +108,20 @@ pub(super) async fn join_as(
     enter(answer, &urls, own_urls, None, outgoing.clone(), place).await
 }
 
-/// Takes a place in the cluster that has answered at `urls`. `replaced` is what the operator calls the
-/// failed member.
+/// Takes a place in the cluster that has answered at `urls`. `flags` are those of `--join`.
 async fn enter(
     (asked, found): (Asked, Changed),
     urls: &[Url],
     own_urls: &[Url],
-    replaced: Option<&str>,
+    flags: Option<&JoinConfig>,
     outgoing: Outgoing,
     place: impl Fn(&Members) -> Step<'_>,
 ) -> Result<Joined, JoinError> {
+    let replaced = flags.and_then(|it| it.replaced.as_deref());
+    let rules = Rules {
+        is_strict: true,
+        learners_max: flags.map_or(0, |it| it.learners_max),
+    };
     let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.origin_state, outgoing.clone());
     let id = ids::member_id(own_urls, &found.index.to_string()).get();
     let peer_urls = sorted_texts(own_urls);
@@ -132,10 +130,16 @@ async fn enter(
         Step::Add => MemberChange::Add {
             id,
             peer_urls,
-            is_learner: false,
+            is_learner: flags.is_some_and(|it| it.is_learner),
         },
         Step::Replace(failed) => {
             check_has_failed(&dialer, failed, replaced.unwrap_or(&failed.name)).await?;
+            if !failed.is_voter() {
+                tracing::warn!(
+                    "this member replaces a learner, but will vote; for a learner, remove it, \
+                     and use --join with --serve-as-learner"
+                );
+            }
             MemberChange::Replace {
                 removed: failed.id,
                 id,
@@ -148,7 +152,7 @@ async fn enter(
             return Err(JoinError::NotReplaced { name, known });
         }
     };
-    let refused = match change(&dialer, &found.members, &add).await {
+    let refused = match change(&dialer, &found.members, &add, rules).await {
         Ok(changed) => {
             if let (MemberChange::Replace { removed, .. }, None) = (add, replaced) {
                 tracing::warn!(
@@ -194,12 +198,13 @@ async fn change(
     dialer: &Dialer,
     members: &Members,
     change: &MemberChange,
+    rules: Rules,
 ) -> Result<Changed, JoinError> {
     let deadline = clock::now() + LEADER_TIMEOUT;
     loop {
         for member in members.iter() {
             let mut rpc = dialer.dial(&member.name, &member.peer_urls).rpc();
-            let call = rpc.change_members(member_request(change, RULES));
+            let call = rpc.change_members(member_request(change, rules));
             match clock::timeout(ANSWER_TIMEOUT, call).await {
                 Ok(Ok(answer)) => match member_result(answer.into_inner().result) {
                     // The leader may not have noticed the failure yet.

@@ -41,6 +41,12 @@ const APPEND_ENTRIES_MAX: u64 = 1024;
 /// The state may use three quarters of `--memory-limit`, but in any case this much.
 const STATE_MEMORY_BYTES_MIN: u64 = 64 << 20;
 
+/// See [`NodeOptions::log_window_max`]. It leaves a part of the 5,000 proposals of a member to those that wait.
+const LOG_WINDOW_MAX: u64 = 16 << 20;
+
+/// See [`Tuning::leader_probation`].
+const LEADER_PROBATION: Duration = Duration::from_secs(5);
+
 /// Settings that are not available as flags. The simulator varies them.
 #[derive(Clone)]
 pub struct Tuning {
@@ -53,6 +59,10 @@ pub struct Tuning {
     pub append_entries_max: u64,
     /// See [`checkpoint_chunk_bytes`](quorate_replication::raft::ConsensusOptions::checkpoint_chunk_bytes).
     pub checkpoint_chunk_bytes: usize,
+    /// See [`NodeOptions::log_window_max`].
+    pub log_window_max: u64,
+    /// See [`leader_probation`](quorate_replication::raft::ConsensusOptions::leader_probation).
+    pub leader_probation: Duration,
     /// Options of the log.
     pub log: LogOptions,
     /// Options of the value files.
@@ -93,6 +103,8 @@ impl Tuning {
             catchup_entries: None,
             append_entries_max: APPEND_ENTRIES_MAX,
             checkpoint_chunk_bytes: CHECKPOINT_CHUNK_BYTES,
+            log_window_max: LOG_WINDOW_MAX,
+            leader_probation: LEADER_PROBATION,
             log: LogOptions::new(random_id()?),
             values: ValueOptions::default(),
             value_files_from_index: Index(0),
@@ -146,6 +158,8 @@ pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> N
         checkpoint_log_bytes: tuning.checkpoint_log_bytes,
         checkpoint_entries: config.snapshot_count,
         quota_bytes: config.quota_bytes,
+        log_window_max: tuning.log_window_max,
+        serves_as_learner: config.serves_as_learner,
         memory_limit_bytes: config.memory_limit_bytes,
         compact_step_keys: tuning.compact_step_keys,
         lease_batch_max: tuning.lease_batch_max,

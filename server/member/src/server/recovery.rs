@@ -87,6 +87,8 @@ pub(super) async fn start_node(
         member_id: node_options.member_id,
         heartbeat_interval: config.heartbeat_interval,
         election_timeout: config.election_timeout,
+        leader_priority: config.leader_priority,
+        leader_probation: tuning.leader_probation,
         catchup_entries: tuning.catchup_entries.unwrap_or(config.catchup_entries),
         append_entries_max: tuning.append_entries_max,
         checkpoint_chunk_bytes: tuning.checkpoint_chunk_bytes,

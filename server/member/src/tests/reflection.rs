@@ -11,7 +11,7 @@ use tonic_reflection::pb::{
 
 use super::support::{Member, requests};
 
-const SERVICES: [&str; 12] = [
+const SERVICES: [&str; 13] = [
     "etcdserverpb.Auth",
     "etcdserverpb.Cluster",
     "etcdserverpb.KV",
@@ -22,6 +22,7 @@ const SERVICES: [&str; 12] = [
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
     "quoratepb.Insight",
+    "quoratepb.Quotas",
     "v3electionpb.Election",
     "v3lockpb.Lock",
 ];

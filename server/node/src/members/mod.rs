@@ -7,7 +7,7 @@ mod transfer;
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_core::{Command, auth::Author, command::MemberAttributes, members::Members};
+use quorate_core::{Command, auth::Author, command::MemberAttributes, members::Members, probe};
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_runtime::clock;
 
@@ -30,6 +30,12 @@ impl Node {
             let own = state.members().get(self.member_id().get());
             own.is_some_and(|member| !member.is_voter())
         })
+    }
+
+    /// Whether this member is a learner that answers only the few calls that one of etcd does.
+    pub fn refuses_clients(&self) -> bool {
+        probe!(LearnerServes if self.options.serves_as_learner && self.is_learner());
+        !self.options.serves_as_learner && self.is_learner()
     }
 
     /// Returns the number that identifies a member's data directory, if it is registered.

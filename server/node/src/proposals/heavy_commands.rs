@@ -3,7 +3,11 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_core::{Command, kv::KeyRange};
+use quorate_core::{
+    Command,
+    kv::KeyRange,
+    request::{Op, TxnRequest},
+};
 use quorate_replication::replica::Replica;
 use quorate_runtime::clock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -29,31 +33,39 @@ impl HeavyCommands {
         }
     }
 
-    /// If the command is heavy, waits until no other one is in progress. The result must be held until
-    /// the command is applied.
-    ///
-    /// # Errors
-    /// [`NodeError::TooManyRequests`] after the request timeout.
-    pub(crate) async fn turn(
-        &self,
-        command: &Command,
-    ) -> Result<Option<OwnedSemaphorePermit>, NodeError> {
+    /// Returns how many keys a command may visit; `None` if it is heavy.
+    pub(crate) fn weigh(&self, command: &Command) -> Option<usize> {
         let may_be_heavy = match command {
             Command::DeleteRange(request) => !matches!(request.range, KeyRange::Key(_)),
             Command::Txn(request) => !request.has_only_keys(),
             Command::BoundedTxn { .. } | Command::LeaseRevoke { .. } => true,
             _ => false,
         };
-        if !may_be_heavy || !self.replica.view().is_expensive(command, LIGHT_KEYS_MAX) {
-            return Ok(None);
-        }
-        let turn = Box::pin(clock::timeout(
-            self.request_timeout,
-            self.turn.clone().acquire_owned(),
-        ));
-        match turn.await {
-            Ok(turn) => Ok(turn.ok()),
-            Err(_) => Err(NodeError::TooManyRequests),
+        match command {
+            _ if may_be_heavy => self.replica.view().weight(command, LIGHT_KEYS_MAX),
+            Command::Txn(request) => Some(operations(request)),
+            _ => Some(1),
         }
     }
+
+    /// Waits until no other heavy command is in progress. The result must be held until the command is
+    /// applied.
+    ///
+    /// # Errors
+    /// [`NodeError::TooManyRequests`] after the request timeout.
+    pub(crate) async fn turn(&self) -> Result<OwnedSemaphorePermit, NodeError> {
+        let turn = clock::timeout(self.request_timeout, self.turn.clone().acquire_owned());
+        let turn = turn.await.map_err(|_| NodeError::TooManyRequests)?;
+        turn.map_err(|_| NodeError::Stopped)
+    }
+}
+
+/// Number of compares and operations, including those of nested transactions.
+fn operations(request: &TxnRequest) -> usize {
+    let ops = request.success.iter().chain(&request.failure);
+    let ops = ops.map(|op| match op {
+        Op::Txn(nested) => operations(nested),
+        _ => 1,
+    });
+    request.compares.len() + ops.sum::<usize>()
 }

@@ -7,7 +7,7 @@ use quorate_core::{Command, auth::Author, codec::encode_command, command::Propos
 use quorate_ids::Term;
 use quorate_replication::{
     raft::{Consensus, NotAccepted},
-    replica::{Lost, Replica},
+    replica::{Lost, Replica, Requester},
 };
 use quorate_runtime::clock;
 
@@ -70,7 +70,7 @@ impl LeaderLog {
         let heard = self
             .replica
             .proposals
-            .wait(request_id, term, deadline, None);
+            .wait(request_id, term, deadline, Requester::default());
         let replica = self.replica.clone();
         let refused = move |_| replica.proposals.lost(request_id, Lost::Unknown);
         self.stamp(request_id, term, self.encode(command), refused)

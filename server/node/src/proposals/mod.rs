@@ -3,24 +3,34 @@
 mod forward;
 mod heavy_commands;
 mod leader_log;
+mod turns;
 mod value_reads;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use quorate_core::{
-    Command, Response, auth::Author, codec::encode_command, probe, probe::ProposalStep,
+    Command, Error, Response, auth::Author, codec::encode_command, probe, probe::ProposalStep,
+    quota::QuotaError,
 };
 use quorate_ids::{MemberId, Term};
-use quorate_proto::peer;
+use quorate_proto::{insight::Flow, peer};
 use quorate_replication::{
     raft::{Consensus, Leadership, NotAccepted},
-    replica::{Lost, Outcome, Replica},
+    replica::{Lost, Outcome, Replica, Requester},
 };
-use quorate_runtime::{Signal, clock, stages};
+use quorate_runtime::{
+    Signal,
+    clock::{self, Instant},
+    stages,
+    turns::ConnectionId,
+};
 
-use self::forward::Forwarder;
 pub use self::value_reads::within_value_limit;
+use self::{
+    forward::Forwarder,
+    turns::{NoTurn, Turns, Write},
+};
 pub(super) use self::{
     heavy_commands::HeavyCommands, leader_log::LeaderLog, value_reads::check_values,
 };
@@ -34,8 +44,8 @@ const ENVELOPE_BYTES: usize = 15;
 /// Commands up to this size are encoded with one allocation.
 const COMMAND_BYTES_USUAL: usize = 512;
 
-/// Maximum number of proposals of one member that wait to be applied. etcd limits the gap between
-/// the committed and the applied index to the same number instead.
+/// Maximum number of proposals of one member that wait for a turn or to be applied. etcd limits the gap
+/// between the committed and the applied index to the same number instead.
 pub(super) const PROPOSALS_MAX: usize = 5000;
 
 /// Pause before a proposal is sent again to a leader that was unreachable or refused it. A new
@@ -46,12 +56,23 @@ const SAME_LEADER_PAUSE: Duration = Duration::from_millis(100);
 /// How often overdue requests are ended.
 const OVERDUE_TICK: Duration = Duration::from_millis(200);
 
+/// The request of a client for which a command is proposed.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Asked {
+    /// For the audit log.
+    pub(super) address: Option<SocketAddr>,
+    /// The connection whose turn the command needs, and how many keys it may visit. A heavy command needs
+    /// none, because all others wait for it. Nor does the cleanup after a cancelled request.
+    pub(super) turn: Option<(ConnectionId, usize)>,
+}
+
 /// Proposes the commands of clients and of this member, to the leader or as the leader.
 pub(super) struct Proposer {
     replica: Arc<Replica>,
     consensus: Consensus,
     log: Arc<LeaderLog>,
     forwarder: Forwarder,
+    turns: Arc<Turns>,
     max_request_bytes: usize,
     request_timeout: Duration,
     stopping: Signal,
@@ -65,6 +86,7 @@ impl Proposer {
             consensus: setup.consensus.clone(),
             log,
             forwarder: Forwarder::new(setup),
+            turns: Turns::new(setup.replica.clock.clone(), setup.options.log_window_max),
             max_request_bytes: setup.options.limits.max_request_bytes,
             request_timeout: setup.options.limits.request_timeout,
             stopping: setup.stopping.clone(),
@@ -77,11 +99,22 @@ impl Proposer {
         self.forwarder.longest()
     }
 
+    /// Number of writes that wait for a turn.
+    pub(super) fn waiting(&self) -> usize {
+        self.turns.waiting()
+    }
+
+    /// See [`Node::busiest_flows`](super::Node::busiest_flows).
+    pub(super) fn busiest_flows(&self) -> Vec<Flow> {
+        self.turns.busiest()
+    }
+
     /// Ends overdue requests, even while Raft is blocked.
     pub(super) async fn run(self: Arc<Self>) {
         loop {
             clock::sleep(OVERDUE_TICK).await;
             self.replica.proposals.end_overdue(clock::now());
+            self.turns.tick(clock::now());
         }
     }
 
@@ -91,13 +124,13 @@ impl Proposer {
         author: &Author,
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
-        self.propose_for(None, author, command).await
+        self.propose_for(Asked::default(), author, command).await
     }
 
     /// See [`Node::propose_for`](super::Node::propose_for).
     pub(super) async fn propose_for(
         &self,
-        client: Option<SocketAddr>,
+        asked: Asked,
         author: &Author,
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
@@ -109,15 +142,53 @@ impl Proposer {
         if encoded.len() + ENVELOPE_BYTES > self.max_request_bytes {
             return Err(NodeError::TooLarge);
         }
-        if self.replica.proposals.len() >= PROPOSALS_MAX {
-            return Err(NodeError::TooManyRequests);
-        }
-        let outcome = self.propose_encoded(client, encoded.into()).await;
+        let deadline = clock::now() + self.request_timeout;
+        let outcome = match self.admit(asked, author, encoded.len(), deadline).await {
+            Ok(requester) => {
+                self.propose_encoded(requester, encoded.into(), deadline)
+                    .await
+            }
+            Err(NoTurn::Refused) => return Err(NodeError::TooManyRequests),
+            Err(NoTurn::Overdue) => match self.consensus.leadership().leader {
+                Some(_) => Err(NodeError::Timeout),
+                None => Err(NodeError::NotProposed),
+            },
+        };
         if outcome.is_err() {
             self.metrics.proposals_failed.increment();
         }
         let outcome = outcome?;
-        Ok((outcome.revision, outcome.result?))
+        let response = outcome.result.map_err(|error| refusal(error, command))?;
+        Ok((outcome.revision, response))
+    }
+
+    /// Waits until a command may go to the log.
+    async fn admit(
+        &self,
+        asked: Asked,
+        author: &Author,
+        encoded_bytes: usize,
+        deadline: Instant,
+    ) -> Result<Requester, NoTurn> {
+        let room = PROPOSALS_MAX.saturating_sub(self.replica.proposals.len());
+        let mut requester = Requester {
+            address: asked.address,
+            turn: None,
+        };
+        let (user, (connection, keys)) = match (author, asked.turn) {
+            (Author::Anonymous, Some(turn)) => (None, turn),
+            (Author::User { name, .. }, Some(turn)) => (Some(name.as_str()), turn),
+            _ if room == 0 => return Err(NoTurn::Refused),
+            _ => return Ok(requester),
+        };
+        let write = Write {
+            user,
+            connection,
+            cost: turns::cost(encoded_bytes, keys),
+            deadline,
+        };
+        requester.turn = Some(Arc::new(self.turns.take(write, room).await?));
+        Ok(requester)
     }
 
     /// Sends a command of this member to another member that leads in `term`. It may be lost.
@@ -134,10 +205,10 @@ impl Proposer {
 
     async fn propose_encoded(
         &self,
-        client: Option<SocketAddr>,
+        requester: Requester,
         command: Bytes,
+        deadline: Instant,
     ) -> Result<Outcome, NodeError> {
-        let deadline = clock::now() + self.request_timeout;
         loop {
             if self.stopping.is_raised() {
                 return Err(NodeError::Stopped);
@@ -161,7 +232,8 @@ impl Proposer {
             // Each attempt has its own id, so that a late result of an earlier one is not mistaken
             // for its result.
             let request_id = self.replica.proposals.new_id();
-            let heard = (self.replica.proposals).wait(request_id, term, deadline, client);
+            let heard =
+                (self.replica.proposals).wait(request_id, term, deadline, requester.clone());
             let proposal = peer::Proposal {
                 request_id,
                 command: command.clone(),
@@ -224,5 +296,15 @@ impl Proposer {
         self.log
             .append(request_id, Term(term), command, refused)
             .await;
+    }
+}
+
+/// Adds the name of a full prefix, which the state machine's error lacks.
+fn refusal(error: Error, command: &Command) -> NodeError {
+    match error {
+        Error::Quota(QuotaError::Full(full)) if let Some(prefix) = full.within(command) => {
+            NodeError::PrefixFull(prefix.into())
+        }
+        error => error.into(),
     }
 }

@@ -1,7 +1,7 @@
 //! Handles a full disk, and a state that has reached its quota or would outgrow the memory. The member
 //! raises its NOSPACE alarm for the cluster, refuses writes that need space until all members have
 //! applied the alarm, and clears it when there is enough space again. A member with a full disk raises
-//! no alarm while the [`others`] can do without it.
+//! no alarm while the [`others`] can do without it, and a serving learner never does.
 //!
 //! Alarms are part of the replicated state, not of this process. A member clears the alarm that it
 //! has raised itself since it was started. It also clears an alarm for itself that exists at its
@@ -10,6 +10,7 @@
 //! alarm of a member that was removed. Other alarms are never changed.
 
 mod others;
+mod prefixes;
 mod quota;
 
 use std::{
@@ -30,10 +31,14 @@ use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::{Changes, Signal, clock};
 use quorate_storage::Space;
 
-pub use self::quota::{lease_cost, put_cost};
+pub(super) use self::prefixes::PrefixQuotas;
 use self::{
     others::{FullDisk, Others, ReportedLeader},
     quota::Quota,
+};
+pub use self::{
+    prefixes::quotas_to_wire,
+    quota::{lease_cost, put_cost},
 };
 use super::{NodeError, Setup, proposals::Proposer, reads::Reads};
 
@@ -85,6 +90,8 @@ pub(super) struct SpaceGuard {
     quota: Quota,
     /// The same for the part of the state that is in memory.
     memory: Quota,
+    /// See [`NodeOptions::serves_as_learner`](crate::NodeOptions::serves_as_learner).
+    serves_as_learner: bool,
     /// Whether commands have to be checked because of an alarm or a full disk.
     refusing: AtomicBool,
     /// The alarm that this member raises.
@@ -113,6 +120,7 @@ impl SpaceGuard {
             space,
             quota: Quota::new(setup.options.quota_bytes),
             memory: Quota::new(Some(setup.options.state_memory_bytes_max)),
+            serves_as_learner: setup.options.serves_as_learner,
             refusing: AtomicBool::new(false),
             alarm: Alarm {
                 kind: AlarmKind::NoSpace,
@@ -153,6 +161,32 @@ impl SpaceGuard {
     /// Whether the disk is full, and the others go on without this member.
     pub(super) fn is_full_alone(&self) -> bool {
         *self.full_disk() == Some(FullDisk::FailsAlone)
+    }
+
+    /// The limits of a serving learner do not stop the cluster. The voters raise their own alarms.
+    fn is_serving_learner(&self) -> bool {
+        self.serves_as_learner
+            && self.replica.with_state(|state| {
+                let own = state.members().get(self.alarm.member_id);
+                own.is_some_and(|it| !it.is_voter())
+            })
+    }
+
+    /// See [`Node::outgrows_memory`](super::Node::outgrows_memory).
+    pub(super) fn outgrows_memory(&self) -> bool {
+        self.memory.is_reached(self.replica.memory_bytes()) && self.is_serving_learner()
+    }
+
+    fn look_at_space_as_learner(&self, own: &mut OwnAlarm) -> Option<AlarmAction> {
+        let lacked_memory = std::mem::replace(&mut own.lacks_memory, self.outgrows_memory());
+        if own.lacks_memory && !lacked_memory {
+            tracing::warn!(
+                memory_bytes = self.replica.memory_bytes(),
+                "the keys and small values outgrow the memory of this learner, and the cluster goes \
+                 on; restart it with more memory and a higher --memory-limit"
+            );
+        }
+        (own.is_own && self.is_raised()).then_some(AlarmAction::Deactivate)
     }
 
     fn full_disk(&self) -> MutexGuard<'_, Option<FullDisk>> {
@@ -210,6 +244,9 @@ impl SpaceGuard {
         self.refusing.store(is_out || any, Ordering::Relaxed);
         if is_raised {
             self.alarm_is_raised();
+        }
+        if self.is_serving_learner() {
+            return self.look_at_space_as_learner(own);
         }
         let (size_bytes, memory_bytes) = (self.replica.size_bytes(), self.replica.memory_bytes());
         // Writes accepted by members with a larger quota can exceed the quota of this one. A member
@@ -324,6 +361,9 @@ impl SpaceGuard {
         } else {
             return Ok(());
         };
+        if self.is_serving_learner() {
+            return Ok(());
+        }
         if !self.is_raised() {
             full.refuse();
             let raised = self.raised.until(|| self.is_raised().then_some(()));

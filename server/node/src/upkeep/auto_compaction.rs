@@ -50,6 +50,8 @@ impl AutoCompaction {
         let revision = || self.replica.with_state(|state| state.revision());
         let mut schedule = Schedule::new(retention, revision());
         let started = clock::now();
+        // One attempt may meet a hand-over, which is no reason for a warning.
+        let mut has_failed = false;
         loop {
             clock::sleep(schedule.tick).await;
             let compacted = self.replica.with_state(|state| state.compact_revision());
@@ -60,10 +62,13 @@ impl AutoCompaction {
             probe!(CompactionAutomatic);
             tracing::info!(revision, "starting automatic compaction");
             let command = Command::Compact { revision };
-            match self.log.apply(term, &command).await {
-                Some(()) => schedule.compacted(started.elapsed()),
-                None => tracing::warn!(revision, "automatic compaction failed; retrying"),
+            let is_applied = self.log.apply(term, &command).await.is_some();
+            if is_applied {
+                schedule.compacted(started.elapsed());
+            } else if has_failed {
+                tracing::warn!(revision, "automatic compaction failed; retrying");
             }
+            has_failed = !is_applied;
         }
     }
 }

@@ -12,7 +12,7 @@ mod value_files;
 use std::{sync::Arc, time::Duration};
 
 use quorate_replication::raft::{Consensus, Leadership};
-use quorate_runtime::clock;
+use quorate_runtime::{clock, task};
 
 pub(super) use self::{
     auto_compaction::AutoCompaction,
@@ -23,7 +23,7 @@ pub(super) use self::{
     corruption::CorruptionCheck,
     value_files::ValueFiles,
 };
-use super::Setup;
+use super::{Setup, space::PrefixQuotas};
 
 /// How often the conditions below are checked.
 const UPKEEP_TICK: Duration = Duration::from_millis(200);
@@ -48,12 +48,15 @@ impl Upkeep {
         }
     }
 
-    /// Runs as long as the server.
-    pub(super) async fn run(self) {
-        let mut known = Leadership::default();
+    /// Runs as long as the server. Starts `quotas` when there is one, because they wake up often.
+    pub(super) async fn run(self, quotas: PrefixQuotas) {
+        let (mut known, mut quotas) = (Leadership::default(), Some(quotas));
         loop {
             clock::sleep(UPKEEP_TICK).await;
             self.report_leadership(&mut known);
+            if let Some(quotas) = quotas.take_if(|it| it.exist()) {
+                task::spawn(quotas.run());
+            }
             self.checkpoints.start_if_due().await;
             self.consensus.remove_partial_snapshot().await;
             self.cluster_version.update().await;

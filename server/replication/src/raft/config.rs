@@ -33,6 +33,10 @@ pub struct ConsensusOptions {
     /// A follower starts an election after 1 to 1.2 times this duration without contact to the
     /// leader.
     pub election_timeout: Duration,
+    /// `--leader-priority`.
+    pub leader_priority: u32,
+    /// How long a member with a higher priority must be able to lead before it takes over.
+    pub leader_probation: Duration,
     /// Number of entries that are kept in the log although a checkpoint contains them, for
     /// followers that lag slightly.
     pub catchup_entries: u64,
@@ -116,6 +120,8 @@ mod tests {
                 member_id: MemberId(1),
                 heartbeat_interval: Duration::from_millis(heartbeat_ms),
                 election_timeout: Duration::from_millis(election_ms),
+                leader_priority: 1,
+                leader_probation: Duration::ZERO,
                 catchup_entries: 1,
                 append_entries_max: 1,
                 checkpoint_chunk_bytes: 1,

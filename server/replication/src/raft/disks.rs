@@ -68,7 +68,7 @@ struct Times {
     is_slow: AtomicBool,
     /// Whether a candidate had a shorter log than this member, since it last had a leader.
     has_seen_shorter: AtomicBool,
-    /// Whether this member leaves elections to faster ones.
+    /// Whether this member leaves elections to the others.
     is_restrained: AtomicBool,
 }
 
@@ -173,7 +173,8 @@ impl Consensus {
             }
             let is_needed = times.has_seen_shorter.load(Relaxed)
                 || led_at.elapsed() > RESTRAINT_ELECTIONS * self.election_timeout();
-            let is_restrained = evidence.is_slow && !is_needed;
+            let is_reluctant = evidence.is_slow || self.priorities.is_last_resort();
+            let is_restrained = is_reluctant && !is_needed;
             times.is_restrained.store(is_restrained, Relaxed);
         }
     }

@@ -54,6 +54,7 @@ pub(super) struct Failover {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     last: Option<LogId>,
+    /// Priority 0 counts as a slow disk.
     has_fast_disk: bool,
     member_id: MemberId,
 }
@@ -118,7 +119,8 @@ impl Failover {
             let last = self.consensus.progress().last;
             let own = Rank {
                 last: last.map(convert::position_to_log_id),
-                has_fast_disk: !self.consensus.disks.is_slow(),
+                has_fast_disk: !self.consensus.disks.is_slow()
+                    && !self.consensus.priorities.is_last_resort(),
                 member_id,
             };
             let is_patient = began.elapsed() < self.patience();

@@ -12,7 +12,8 @@
 //! * `leadership`: the current leader. `contact`: the time of the last contact with it.
 //!   `transfer`: makes another member the leader. `failover`: replaces one whose process is gone.
 //!   `disks`: finds out whether the disk of this member is too slow for a leader. `reach`: replaces a leader
-//!   that its followers cannot answer or call. `election`: when this member stands.
+//!   that its followers cannot answer or call. `election`: when this member stands. `priorities`: which
+//!   member should lead.
 //! * `read_index`: what must be applied before a linearizable read.
 //! * `divergence`: stops a member whose committed entries are not those of its leader.
 //! * `progress`: the terms and log positions that other members have acknowledged.
@@ -39,6 +40,7 @@ mod leadership;
 mod log_store;
 mod members;
 mod network;
+mod priorities;
 mod progress;
 mod reach;
 mod read_index;

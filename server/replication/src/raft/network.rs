@@ -20,6 +20,7 @@ use super::{
     convert,
     disks::Disks,
     log_store::LogStore,
+    priorities::Priorities,
     progress::Acknowledged,
     reach::Reach,
     snapshot::{
@@ -49,6 +50,7 @@ pub(super) struct Network {
     pub(super) acknowledged: Acknowledged,
     pub(super) disks: Disks,
     pub(super) reach: Reach,
+    pub(super) priorities: Priorities,
     pub(super) log_store: LogStore,
     /// An append request that is not answered within this time fails its stream.
     pub(super) append_patience: Duration,
@@ -66,6 +68,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             acknowledged: self.acknowledged.clone(),
             disks: self.disks.clone(),
             reach: self.reach.clone(),
+            priorities: self.priorities.clone(),
             log_store: self.log_store.clone(),
             peer: TracedPeer::new(self.peers.clone(), target, self.tap.clone()),
             transfers: self.transfers.clone(),
@@ -92,6 +95,7 @@ pub(super) struct Link {
     acknowledged: Acknowledged,
     disks: Disks,
     reach: Reach,
+    priorities: Priorities,
     log_store: LogStore,
     peer: TracedPeer,
     transfers: Transfers,

@@ -24,6 +24,7 @@ use super::{
     failover,
     log_store::LogStore,
     network::Network,
+    priorities::Priorities,
     progress::Acknowledged,
     reach::Reach,
     snapshot::{receive::Receiver, send::Transfers},
@@ -42,6 +43,7 @@ pub(super) struct RaftService {
     pub(super) acknowledged: Acknowledged,
     pub(super) disks: Disks,
     pub(super) reach: Reach,
+    priorities: Priorities,
     pub(super) log_store: LogStore,
     pub(super) verdict: Verdict,
 }
@@ -67,6 +69,7 @@ impl RaftService {
             acknowledged: network.acknowledged,
             disks: network.disks,
             reach: network.reach,
+            priorities: network.priorities,
             log_store: network.log_store,
             verdict: Verdict::default(),
         }
@@ -119,10 +122,12 @@ impl RaftService {
             .map(|own| Ok(Err(AppendError::HigherVote(own))));
         let answers = self.raft.stream_append(Box::pin(requests)).chain(refusal);
         let (disks, reach) = (self.disks.clone(), self.reach.clone());
+        let priorities = self.priorities.clone();
         let to_wire = move |answer: Result<_, _>| {
             Ok(peer::AppendResponse {
                 sync_us: disks.own_us(),
                 is_cut_off: reach.is_cut_off(),
+                candidacy: Some(priorities.candidacy()),
                 ..convert::appended_to_wire(answer.map_err(stopped)?)
             })
         };
@@ -162,7 +167,7 @@ impl RaftService {
             self.disks.note_shorter_candidate();
         }
         Ok(peer::VoteResponse {
-            has_slow_disk: self.disks.is_slow(),
+            has_slow_disk: self.disks.is_slow() || self.priorities.is_last_resort(),
             ..convert::vote_response_to_wire(&answer)
         })
     }

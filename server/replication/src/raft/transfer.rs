@@ -27,8 +27,14 @@ const NOBODY: MemberId = MemberId(0);
 impl Consensus {
     /// Returns the best target for a transfer of leadership, if this member leads: the voter with
     /// the longest log and, among equals, the one with the latest contact. Voters with slow disks come
-    /// after the others, and silent ones last.
+    /// after the others, and silent ones last. One with a higher priority comes first if it has passed its
+    /// probation, or if the alternative has priority 0.
     pub fn best_transferee(&self) -> Option<MemberId> {
+        let likeliest = self.transferee(None)?;
+        self.transferee(self.priorities.better_than(likeliest))
+    }
+
+    fn transferee(&self, preferred: Option<MemberId>) -> Option<MemberId> {
         let (voters, silences) = (self.leaders.voters(), self.silences());
         let silence_max = self.election_timeout() / 2;
         let metrics = self.leaders.data_metrics.borrow_watched();
@@ -38,7 +44,14 @@ impl Consensus {
         let likeliest = others.max_by_key(|(id, last)| {
             let heard = heard.get(id).copied().flatten();
             let is_in_touch = silences.get(id).is_some_and(|it| *it < silence_max);
-            (is_in_touch, !self.disks.lags(**id), **last, heard)
+            let is_preferred = Some(**id) == preferred;
+            (
+                is_in_touch,
+                !self.disks.lags(**id),
+                is_preferred,
+                **last,
+                heard,
+            )
         });
         likeliest.map(|(id, _)| *id)
     }

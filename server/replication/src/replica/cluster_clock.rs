@@ -35,7 +35,7 @@ struct Start {
 
 impl ClusterClock {
     /// `applied_ms` is the newest timestamp in the state.
-    pub(super) fn new(applied_ms: u64) -> Self {
+    pub fn new(applied_ms: u64) -> Self {
         Self {
             applied_ms: AtomicU64::new(applied_ms),
             inner: Mutex::default(),
@@ -71,7 +71,8 @@ impl ClusterClock {
         *self.inner() = Inner::default();
     }
 
-    fn applied_ms(&self) -> u64 {
+    /// The newest timestamp in the state. It advances on all members at about the same time.
+    pub fn applied_ms(&self) -> u64 {
         self.applied_ms.load(Ordering::Acquire)
     }
 

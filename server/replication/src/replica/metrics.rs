@@ -245,5 +245,6 @@ pub(super) fn operation(command: &Command) -> &'static str {
         Command::MemberAttributes(_) => "ClusterMemberAttrSet",
         Command::ClusterVersion { .. } => "ClusterVersionSet",
         Command::Downgrade { .. } => "DowngradeInfoSet",
+        Command::Quota(_) => "Quota",
     }
 }

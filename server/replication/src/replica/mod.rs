@@ -47,7 +47,7 @@ pub use self::{
     cluster_clock::ClusterClock,
     leases::LeaseAnswer,
     metrics::{ApplyMetrics, KeyMetrics},
-    proposals::{Lost, Outcome},
+    proposals::{Lost, Outcome, Requester},
     running_hash::{HashMark, RunningHash},
 };
 pub(crate) use self::{decoded::DecodedProposal, restore::restore};
@@ -362,6 +362,12 @@ impl Replica {
             self.watches.compacted(compact_revision);
         }
         has_more
+    }
+
+    /// See [`StateMachine::count_step`].
+    pub fn count_step(&self, versions_max: usize) -> bool {
+        let is_done = self.with_state(|state| state.quotas().all(|(_, it)| it.is_complete));
+        !is_done && (self.state.write().expect("apply does not panic")).count_step(versions_max)
     }
 
     /// The caller must hold the write lock of the state, so that updates are stored in order.

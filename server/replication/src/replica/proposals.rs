@@ -22,7 +22,7 @@ use std::{
     collections::BTreeMap,
     net::SocketAddr,
     sync::{
-        Mutex, MutexGuard,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
@@ -59,6 +59,15 @@ pub enum Lost {
     Overdue,
 }
 
+/// What is kept of a client's request until its proposal ends, even if the client is gone.
+#[derive(Clone, Default)]
+pub struct Requester {
+    /// The address of the client, for the audit log.
+    pub address: Option<SocketAddr>,
+    /// The request's share of the log. Dropping it must not call into [`Proposals`].
+    pub turn: Option<Arc<dyn Send + Sync>>,
+}
+
 type WaitResult = Result<Outcome, Lost>;
 
 struct Waiter {
@@ -68,8 +77,7 @@ struct Waiter {
     term: Term,
     /// Whether a snapshot has replaced entries that may include the proposal.
     may_be_skipped: bool,
-    /// The address of the client, for the audit log.
-    client: Option<SocketAddr>,
+    requester: Requester,
 }
 
 impl Waiter {
@@ -122,7 +130,7 @@ impl Proposals {
 
     /// The client of a request that waits.
     pub(super) fn client(&self, request_id: u64) -> Option<SocketAddr> {
-        self.inner().waiting.get(&request_id)?.client
+        self.inner().waiting.get(&request_id)?.requester.address
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -136,7 +144,7 @@ impl Proposals {
         request_id: u64,
         term: Term,
         deadline: Instant,
-        client: Option<SocketAddr>,
+        requester: Requester,
     ) -> oneshot::Receiver<WaitResult> {
         let (sender, receiver) = oneshot::channel();
         let waiter = Waiter {
@@ -144,7 +152,7 @@ impl Proposals {
             deadline,
             term,
             may_be_skipped: false,
-            client,
+            requester,
         };
         let mut inner = self.inner();
         if term < inner.applied_term {
@@ -177,7 +185,11 @@ impl Proposals {
         );
         match waiter {
             // The request may have been canceled in the meantime.
-            Some(waiter) => waiter.sender.send(Ok(outcome)).err()?.ok(),
+            Some(waiter) => {
+                // The turn ends with the request, which may have to wait for its thread.
+                drop(waiter.requester);
+                waiter.sender.send(Ok(outcome)).err()?.ok()
+            }
             None => Some(outcome),
         }
     }
@@ -262,8 +274,8 @@ mod tests {
     fn ends_only_overdue_requests() {
         let proposals = Proposals::new(Term(1), 1);
         let now = Instant::START;
-        let mut late = proposals.wait(1, Term(1), now, None);
-        let mut early = proposals.wait(2, Term(1), now + LATER, None);
+        let mut late = proposals.wait(1, Term(1), now, Requester::default());
+        let mut early = proposals.wait(2, Term(1), now + LATER, Requester::default());
         proposals.end_overdue(now);
         assert_eq!(late.try_recv(), Ok(Err(Lost::Overdue)));
         assert!(early.try_recv().is_err(), "it is still waiting");
@@ -274,14 +286,14 @@ mod tests {
     fn an_entry_of_a_newer_term_ends_requests_of_older_terms() {
         let proposals = Proposals::new(Term(1), 1);
         let deadline = Instant::START + LATER;
-        let mut old = proposals.wait(1, Term(2), deadline, None);
-        let mut new = proposals.wait(2, Term(3), deadline, None);
+        let mut old = proposals.wait(1, Term(2), deadline, Requester::default());
+        let mut new = proposals.wait(2, Term(3), deadline, Requester::default());
         proposals.passed(Term(2));
         assert!(old.try_recv().is_err(), "its entry may still follow");
         proposals.applied(2, Term(3), outcome());
         assert_eq!(old.try_recv(), Ok(Err(Lost::Superseded)));
         assert_eq!(new.try_recv(), Ok(Ok(outcome())));
-        let mut stale = proposals.wait(3, Term(2), deadline, None);
+        let mut stale = proposals.wait(3, Term(2), deadline, Requester::default());
         assert_eq!(stale.try_recv(), Ok(Err(Lost::Superseded)));
         assert_eq!(proposals.len(), 0);
     }
@@ -290,8 +302,10 @@ mod tests {
     fn a_proposal_that_may_be_in_a_snapshot_is_unknown() {
         let proposals = Proposals::new(Term(1), 1);
         let deadline = Instant::START + LATER;
-        let [mut older, mut same, mut newer] = [(1, 2), (2, 3), (3, 4)]
-            .map(|(request_id, term)| proposals.wait(request_id, Term(term), deadline, None));
+        let [mut older, mut same, mut newer] =
+            [(1, 2), (2, 3), (3, 4)].map(|(request_id, term)| {
+                proposals.wait(request_id, Term(term), deadline, Requester::default())
+            });
         proposals.skipped(Term(3));
         assert_eq!(older.try_recv(), Ok(Err(Lost::Unknown)));
         assert!(same.try_recv().is_err(), "it may come after the snapshot");

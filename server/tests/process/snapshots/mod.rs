@@ -5,7 +5,7 @@ mod buckets;
 mod contents;
 mod migration;
 pub(crate) mod mistakes;
-mod round_trip;
+pub(crate) mod round_trip;
 mod shapes;
 
 use std::{

@@ -37,7 +37,7 @@ async fn as_root(client: &Client) -> Client {
 }
 
 /// Creates a member with `command`, and starts it.
-pub(super) async fn restore(program: &Path, command: &[&str], directory: &Path) -> Cluster {
+pub(crate) async fn restore(program: &Path, command: &[&str], directory: &Path) -> Cluster {
     let mut cluster = Cluster::new(program, directory, Port::pairs(1), FAST_ALONE);
     let member = &mut cluster.members[0];
     execute(creating(command, member)).await.expect("restored");

@@ -7,6 +7,7 @@ use quorate_core::{
     auth::{AuthRequest, Author},
     kv::KeyRange,
     members::MemberChange,
+    quota::QuotaChange,
     request::{Op, PutRequest, TxnRequest},
 };
 use quorate_doctor::units::{bytes, counted};
@@ -101,6 +102,19 @@ fn command(command: &Command) -> String {
             target: Some(version),
         } => format!("downgrade to {version}"),
         Command::Downgrade { target: None } => "cancel the downgrade".to_owned(),
+        Command::Quota(change) => quota(change),
+    }
+}
+
+fn quota(change: &QuotaChange) -> String {
+    match change {
+        QuotaChange::Set {
+            prefix,
+            limit_bytes,
+        } => format!("set the quota of {} to {limit_bytes} bytes", escape(prefix)),
+        QuotaChange::Delete { prefix } => format!("delete the quota of {}", escape(prefix)),
+        QuotaChange::Mark(it) if it.is_full => format!("{} is full", escape(&it.prefix)),
+        QuotaChange::Mark(it) => format!("{} has room again", escape(&it.prefix)),
     }
 }
 

@@ -40,6 +40,12 @@ pub(super) fn print(content: &Content) {
             .alarms()
             .map(|it| ("alarm", format!("{:?} of {:x}", it.kind, it.member_id))),
     );
+    facts.extend(state.quota_limits().iter().map(|(prefix, limit_bytes)| {
+        (
+            "quota",
+            format!("{} {}", escape(prefix), bytes(*limit_bytes)),
+        )
+    }));
     facts.extend(state.members().iter().map(|member| {
         let text = format!(
             "{} ({:x}) {}",

@@ -24,6 +24,10 @@ text_form!(Told {
     Stamps { revision, term, wall_ms, actor, sender } = "stamps {} term={} wall_ms={} actor={} sender={}",
     Unstamped { revision, term } = "leaves {} unstamped term={}",
     Audits { dropped, revisions } = "audits dropped={} {}",
+    Prefers(priority) = "has priority {}",
+    Quotas(count) = "has quotas count={}",
+    Mismarks { is_full, prefix } = "mismarks full={} {}",
+    Flooded { writes, window } = "is flooded writes={} window={}",
     Logs { severity, target, text } = "{} {} {}",
 });
 

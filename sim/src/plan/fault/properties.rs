@@ -71,7 +71,7 @@ impl Fault {
         }
     }
 
-    /// The same for faults without a budget, and for those of `--auto-join`.
+    /// The same for faults without a budget, for those of `--auto-join`, and for quotas.
     fn further_properties(&self) -> (&'static str, u64, Vec<Target>) {
         match *self {
             Self::Damage {
@@ -79,6 +79,7 @@ impl Fault {
             } => ("damage", down_ms, vec![target]),
             Self::LoseVolume { target, down_ms } => ("lose-volume", down_ms, vec![target]),
             Self::HideVolumes { spared, for_ms } => ("hide-volumes", for_ms, vec![spared]),
+            Self::SetQuota { .. } => ("set-quota", 0, Vec::new()),
             Self::FlipHash { target } => ("flip-hash", 0, vec![target]),
             Self::SetBack {
                 target,
@@ -159,6 +160,7 @@ impl Fault {
                 | Self::ChangeRoles { .. }
                 | Self::ChangeAuth { .. }
                 | Self::Compact { .. }
+                | Self::SetQuota { .. }
                 | Self::Node { .. }
                 | Self::Restore { .. }
         )

@@ -89,6 +89,9 @@ impl From<NodeError> for JoinError {
     fn from(error: NodeError) -> Self {
         let remedy = match error {
             NodeError::Refused(IS_RUNNING) => "stop it before it is replaced",
+            NodeError::Refused(Error::Member(MemberError::TooManyLearners)) => {
+                "remove or promote one, or start this member with a higher --max-learners"
+            }
             NodeError::NotSupported => "upgrade them first",
             NodeError::Refused(_) => {
                 "the cluster needs a majority of members that have been connected for 5 s; check \

@@ -1,7 +1,7 @@
-//! The calls of the console.
+//! The calls of the console, and those for quotas.
 
 use quorate_net::Channel;
-use quorate_proto::insight::{insight_client::InsightClient, *};
+use quorate_proto::insight::{insight_client::InsightClient, quotas_client::QuotasClient, *};
 
 use super::{
     asker::Asker,
@@ -13,6 +13,10 @@ use super::{
 
 fn insight(asker: &Asker) -> InsightClient<Channel> {
     InsightClient::new(asker.channel.clone())
+}
+
+fn quotas(asker: &Asker) -> QuotasClient<Channel> {
+    QuotasClient::new(asker.channel.clone())
 }
 
 fn ranges(key: &'static str, end: &'static str) -> Vec<KeyRange> {
@@ -69,5 +73,10 @@ pub(super) fn of_insight() -> Vec<Call> {
         "Insight/Activity", Needs::Root, |asker| insight(&asker).activity(asker.ask(ActivityRequest::default()));
         "Insight/Report", Needs::Root, |asker| insight(&asker).report(asker.ask(ReportRequest::default()));
         "Insight/Overview", Needs::Root, |asker| insight(&asker).overview(asker.ask(OverviewRequest::default()));
+        "Quotas/Set", Needs::Root,
+            |asker| quotas(&asker).set(asker.ask(SetQuotaRequest { prefix: "a".into(), limit_bytes: 1 << 30 }));
+        "Quotas/List", Needs::Root, |asker| quotas(&asker).list(asker.ask(ListQuotasRequest {}));
+        "Quotas/Delete", Needs::Root,
+            |asker| quotas(&asker).delete(asker.ask(DeleteQuotaRequest { prefix: "a".into() }));
     }
 }

@@ -25,7 +25,10 @@ use tonic::Status;
 use super::{Link, RpcError, malformed, timed_out, unreachable, within};
 use crate::{
     peers::PeerMetrics,
-    raft::{convert, disks::Disks, progress::Acknowledged, reach::Reach, types::TypeConfig},
+    raft::{
+        convert, disks::Disks, priorities::Priorities, progress::Acknowledged, reach::Reach,
+        types::TypeConfig,
+    },
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -192,6 +195,7 @@ impl Link {
                 acknowledged: self.acknowledged.clone(),
                 disks: self.disks.clone(),
                 reach: self.reach.clone(),
+                priorities: self.priorities.clone(),
                 answers,
                 unanswered,
                 patience,
@@ -212,6 +216,7 @@ struct AppendAnswers<A> {
     acknowledged: Acknowledged,
     disks: Disks,
     reach: Reach,
+    priorities: Priorities,
     answers: A,
     unanswered: Unanswered,
     patience: Duration,
@@ -228,6 +233,7 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                     self.metrics.received(&answer);
                     self.disks.report(self.peer_id, answer.sync_us);
                     self.reach.answered(self.peer_id, answer.is_cut_off);
+                    self.priorities.report(self.peer_id, answer.candidacy);
                     let request = self.unanswered.answered();
                     if let Some(heartbeat) = request.filter(|request| request.is_heartbeat) {
                         let round_trip = heartbeat.sent_at.elapsed();

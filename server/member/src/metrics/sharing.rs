@@ -1,0 +1,46 @@
+//! Quotas of prefixes, the clients whose writes wait, and the priority as a leader.
+
+use quorate_core::escape;
+use quorate_metrics::{Kind, Page, label};
+use quorate_node::{Node, quotas_to_wire};
+use quorate_proto::insight::Quota;
+
+pub(super) fn add(page: &mut Page, node: &Node) {
+    page.gauge(
+        "quorate_leader_priority",
+        "The value of --leader-priority.",
+        node.consensus().priority(),
+    );
+    let quotas = node.with_state(|state| quotas_to_wire(state));
+    let mut add = |name, help, value: fn(&Quota) -> u64| {
+        let mut family = page.family(name, Kind::Gauge, help);
+        for quota in &quotas {
+            family.sample(&label("prefix", escape(&quota.prefix)), value(quota));
+        }
+    };
+    add(
+        "quorate_prefix_size_bytes",
+        "Size of all versions of the keys of a prefix that has a quota, in bytes.",
+        |it| it.used_bytes,
+    );
+    add(
+        "quorate_prefix_quota_bytes",
+        "The value of quorate_prefix_size_bytes at which puts are refused.",
+        |it| it.limit_bytes,
+    );
+    add(
+        "quorate_prefix_is_full",
+        "Whether puts to a prefix are refused: 1 or 0.",
+        |it| it.is_full.into(),
+    );
+    let mut waiting = page.family(
+        "quorate_flow_waiting_writes",
+        Kind::Gauge,
+        "Number of writes that waited for their turn at a recent peak, for the few clients with most.",
+    );
+    for flow in node.busiest_flows() {
+        let user = label("user", escape(flow.user.as_bytes()));
+        let labels = [label("host", flow.host), user];
+        waiting.sample(&labels.join(","), flow.waiting);
+    }
+}

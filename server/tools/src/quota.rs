@@ -1,0 +1,133 @@
+//! `quorate quota`: sets, lists and deletes the quotas of prefixes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_client::Rpc;
+use quorate_config::cli::{Output, QuotaAction, QuotaCommand};
+use quorate_doctor::units::bytes;
+use quorate_proto::insight::{DeleteQuotaRequest, ListQuotasRequest, Quota, SetQuotaRequest};
+use quorate_runtime::clock;
+use serde_json::{Value, json};
+use tonic::Code;
+
+use super::{
+    Result,
+    connection::Connection,
+    say,
+    text::{escape, table, unescape},
+};
+
+/// How long `set` waits until the keys of a new quota are counted, and how often it asks.
+const COUNT_PATIENCE: Duration = Duration::from_secs(2);
+const COUNT_POLL: Duration = Duration::from_millis(100);
+
+/// Runs `quorate quota`.
+pub async fn run(command: QuotaCommand) -> Result {
+    let connection = &Connection::new(&command.connection).await?;
+    match command.action {
+        QuotaAction::Set {
+            prefix,
+            limit_bytes,
+        } => set(connection, unescape(&prefix)?, limit_bytes).await?,
+        QuotaAction::Del { prefix } => {
+            let prefix = unescape(&prefix)?;
+            let shown = escape(&prefix);
+            call(connection, DeleteQuotaRequest { prefix }).await?;
+            say(format!("{shown} has no quota any more."));
+        }
+        QuotaAction::List { output } => {
+            let quotas = call(connection, ListQuotasRequest {}).await?.quotas;
+            match output {
+                Output::Json => {
+                    let quotas: Value = quotas.iter().map(to_json).collect();
+                    say(format!("{:#}", json!({ "quotas": quotas })));
+                }
+                Output::Text if quotas.is_empty() => {
+                    say("No prefix has a quota. Add one with: quorate quota set PREFIX SIZE");
+                }
+                Output::Text => table(
+                    ["PREFIX", "USED", "LIMIT", "SHARE", "STATE"],
+                    quotas.iter().map(|it| cells(it, &quotas)),
+                ),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Also shows how much is used, so that a wrong prefix or unit is noticed.
+async fn set(connection: &Connection, prefix: Bytes, limit_bytes: u64) -> Result {
+    let request = SetQuotaRequest {
+        prefix: prefix.clone(),
+        limit_bytes,
+    };
+    call(connection, request).await?;
+    let counted = async {
+        loop {
+            let listed = connection.client.call(ListQuotasRequest {}).await.ok()?;
+            let quota = listed.quotas.into_iter().find(|it| it.prefix == prefix)?;
+            if !quota.is_counting {
+                return Some(quota);
+            }
+            clock::sleep(COUNT_POLL).await;
+        }
+    };
+    let state = match clock::timeout(COUNT_PATIENCE, counted).await {
+        Ok(Some(quota)) if quota.used_bytes == 0 => "No key begins with it yet.".to_owned(),
+        Ok(Some(quota)) if quota.is_full || quota.used_bytes >= limit_bytes => format!(
+            "It uses {}, so puts there are refused until keys are deleted and compacted.",
+            bytes(quota.used_bytes)
+        ),
+        Ok(Some(quota)) => format!("It uses {}.", bytes(quota.used_bytes)),
+        _ => "`quorate quota list` shows its size when its keys are counted.".to_owned(),
+    };
+    let (prefix, limit) = (escape(&prefix), bytes(limit_bytes));
+    say(format!("{prefix} has a quota of {limit}. {state}"));
+    Ok(())
+}
+
+async fn call<R: Rpc>(connection: &Connection, request: R) -> Result<R::Response> {
+    connection.client.call(request).await.map_err(|status| {
+        let text = escape(connection.explain(&status).as_bytes());
+        let next_step = match status.code() {
+            // These name the next step themselves.
+            _ if text.starts_with("quorate: ") => return text.into(),
+            Code::Unimplemented => "this is etcd or an earlier release, which have no quotas",
+            Code::FailedPrecondition => "upgrade and start the members that `quorate doctor` names",
+            Code::PermissionDenied | Code::InvalidArgument | Code::Unauthenticated => {
+                "give a --user that has the role root"
+            }
+            _ => "check --endpoints or run `quorate doctor`, and try again",
+        };
+        format!("{text}; {next_step}").into()
+    })
+}
+
+fn cells(quota: &Quota, all: &[Quota]) -> [String; 5] {
+    let share = 100.0 * quota.used_bytes as f64 / quota.limit_bytes as f64;
+    let is_refused = (all.iter()).any(|it| it.is_full && quota.prefix.starts_with(&it.prefix));
+    let state = match (quota.is_full, quota.is_counting) {
+        (true, _) => "full",
+        _ if is_refused => "within a full one",
+        (false, true) => "counting",
+        (false, false) => "ok",
+    };
+    [
+        escape(&quota.prefix),
+        bytes(quota.used_bytes),
+        bytes(quota.limit_bytes),
+        format!("{} %", share.floor()),
+        state.to_owned(),
+    ]
+}
+
+fn to_json(quota: &Quota) -> Value {
+    json!({
+        "prefix": escape(&quota.prefix),
+        "used_bytes": quota.used_bytes,
+        "limit_bytes": quota.limit_bytes,
+        "is_full": quota.is_full,
+        "is_counting": quota.is_counting,
+    })
+}
