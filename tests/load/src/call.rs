@@ -241,29 +241,55 @@ pub fn move_leader(endpoint: &str, target_id: u64) -> Result<(), LoadError> {
 /// Fails if there is no connection or if the server returns an error.
 pub fn enable_auth(endpoint: &str) -> Result<(), LoadError> {
     call(endpoint, "enable authentication", async |channel| {
+        add_administrator(&channel, ROOT).await?;
         let mut auth = AuthClient::new(channel);
-        let user = AuthUserAddRequest {
-            name: ROOT.to_owned(),
-            password: ROOT.to_owned(),
-            ..Default::default()
-        };
-        auth.user_add(user).await?;
-        let role = AuthUserGrantRoleRequest {
-            user: ROOT.to_owned(),
-            role: ROOT.to_owned(),
-        };
-        auth.user_grant_role(role).await?;
         auth.auth_enable(AuthEnableRequest {}).await.map(drop)
     })
 }
 
+/// Like [`enable_auth`], with further users that have the role `root`. Returns their tokens.
+pub(crate) fn enable_users(endpoint: &str, names: [&str; 2]) -> Result<[String; 2], LoadError> {
+    for name in names {
+        call(endpoint, "add a user", async |channel| {
+            add_administrator(&channel, name).await
+        })?;
+    }
+    enable_auth(endpoint)?;
+    let [first, second] = names.map(|name| {
+        call(endpoint, "log in", async |channel| {
+            log_in_as(&channel, name).await
+        })
+    });
+    Ok([first?, second?])
+}
+
+/// Its password is its name.
+async fn add_administrator(channel: &Channel, name: &str) -> Result<(), Status> {
+    let mut auth = AuthClient::new(channel.clone());
+    let user = AuthUserAddRequest {
+        name: name.to_owned(),
+        password: name.to_owned(),
+        ..Default::default()
+    };
+    auth.user_add(user).await?;
+    let role = AuthUserGrantRoleRequest {
+        user: name.to_owned(),
+        role: ROOT.to_owned(),
+    };
+    auth.user_grant_role(role).await.map(drop)
+}
+
 pub(crate) async fn log_in(channel: &Channel) -> Result<(), Status> {
+    log_in_as(channel, ROOT).await.map(drop)
+}
+
+async fn log_in_as(channel: &Channel, name: &str) -> Result<String, Status> {
     let request = AuthenticateRequest {
-        name: ROOT.to_owned(),
-        password: ROOT.to_owned(),
+        name: name.to_owned(),
+        password: name.to_owned(),
     };
     let mut auth = AuthClient::new(channel.clone());
-    auth.authenticate(request).await.map(drop)
+    Ok(auth.authenticate(request).await?.into_inner().token)
 }
 
 /// Reads the first key linearizably, which requires a leader.

@@ -11,7 +11,7 @@ use std::{
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use http::{Request, Response, Uri, uri::Authority, uri::Scheme};
+use http::{HeaderValue, Request, Response, Uri, uri::Authority, uri::Scheme};
 use http_body::Frame;
 use http_body_util::BodyExt as _;
 use quorate_tls::{SelfSigned, Tls, TlsOptions};
@@ -56,6 +56,8 @@ pub(crate) struct Channel {
     /// Host and port, with the prefix `https://` for TLS.
     pub(crate) endpoint: Arc<str>,
     authority: Authority,
+    /// Sent with each call.
+    pub(crate) token: Option<HeaderValue>,
 }
 
 impl Channel {
@@ -81,6 +83,7 @@ impl Channel {
             connection,
             endpoint: endpoint.into(),
             authority,
+            token: None,
         })
     }
 
@@ -107,6 +110,9 @@ impl Channel {
         uri.scheme = Some(Scheme::HTTP);
         uri.authority = Some(self.authority.clone());
         head.uri = Uri::from_parts(uri)?;
+        if let Some(token) = self.token.take() {
+            head.headers.insert("token", token);
+        }
         poll_fn(|cx| self.connection.poll_ready(cx)).await?;
         let request = Request::from_parts(head, ());
         let (response, mut stream) = self.connection.send_request(request, false)?;

@@ -86,6 +86,9 @@ pub struct Load {
     /// events
     #[arg(long)]
     pub stamped: bool,
+    /// The token to send with each call
+    #[arg(long)]
+    pub token: Option<String>,
     /// Seed of the random keys
     #[arg(long, default_value_t = 1)]
     pub seed: u64,

@@ -23,7 +23,7 @@ enum Command {
     /// Apply a load to running servers and print the results as one line of JSON
     Run {
         #[command(flatten)]
-        load: Load,
+        load: Box<Load>,
         /// Host and port of each server; connections are distributed over them
         #[arg(long, value_delimiter = ',', default_value = "127.0.0.1:2379")]
         endpoints: Vec<String>,

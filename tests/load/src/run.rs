@@ -136,12 +136,16 @@ type Recorders = [Recorder; 2];
 impl Crew {
     fn connect(target: &Target, shared: &Arc<Shared>, thread: usize) -> Result<Self, LoadError> {
         let load = &shared.load;
+        let token = load.token.as_deref().map(str::parse).transpose();
+        let token = token.map_err(|_| LoadError("--token is not ASCII".to_owned()))?;
         let runtime = runtime()?;
         let clients = runtime.block_on(async {
             let mut channels = Vec::new();
             for number in (thread..load.connections()).step_by(load.threads()) {
                 let endpoint = &target.endpoints[number % target.endpoints.len()];
-                channels.push(Channel::connect(endpoint).await?);
+                let mut channel = Channel::connect(endpoint).await?;
+                channel.token = token.clone();
+                channels.push(channel);
             }
             let ids = (thread..load.clients).step_by(load.threads());
             let clients = ids.zip(channels.iter().cycle());

@@ -9,6 +9,7 @@ use super::{
     results::{BEFORE, DISTURBED_OVER_QUIET, DISTURBED_P99, PEAK, QUIET_P99, SETTLED, Section},
     suite::Cell,
     trial::{SETTLE, Trial, load_keys, megabytes},
+    turns,
 };
 use crate::{
     Load, LoadError, Workload,
@@ -44,7 +45,7 @@ const QUOTA: &str = "--quota-backend-bytes=64000000";
 const RELEASE_LIMIT: Duration = Duration::from_secs(15);
 const KEPT_MAX: f64 = 1.2;
 
-/// Returns a cell for each of these attacks, or for all if there are none.
+/// Returns a cell for each of these attacks, or for all and for busy writers if there are none.
 pub(super) fn cells(only: &[Attack]) -> Vec<Cell> {
     let attacks = match only {
         [] => Attack::value_variants(),
@@ -58,7 +59,8 @@ pub(super) fn cells(only: &[Attack]) -> Vec<Cell> {
             shape: None,
         }
     });
-    cells.collect()
+    let turns = [1, 3].into_iter().filter(|_| only.is_empty());
+    cells.chain(turns.flat_map(turns::cells)).collect()
 }
 
 /// Returns the title of the row.

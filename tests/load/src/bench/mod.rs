@@ -25,6 +25,7 @@ mod svg;
 mod table;
 mod targets;
 mod trial;
+mod turns;
 
 use std::path::PathBuf;
 
@@ -42,7 +43,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `consul`, `dns`, `largest`, `leases` and those with large values]
+    /// Workloads [default: all but `attacks`, `consul`, `dns`, `largest`, `leases`, `turns` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once

@@ -72,6 +72,7 @@ pub(super) enum Section {
     Failover,
     Dns,
     Attack,
+    Turns,
 }
 
 /// A row of a table with the values of all rounds.

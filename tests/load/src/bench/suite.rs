@@ -7,6 +7,7 @@ use super::{
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot,
     trial::{Trial, load_keys, megabytes},
+    turns,
 };
 use crate::{Load, LoadError, Workload, run};
 
@@ -78,6 +79,8 @@ pub(super) enum Suite {
     Consul,
     /// Clients that try to stop the server: latency of other clients, and memory
     Attacks,
+    /// 100 puts per second beside very many writers; part of `attacks`
+    Turns,
 }
 
 /// Workloads that also run on three members by default.
@@ -123,6 +126,7 @@ impl Suite {
                     | Self::Dns
                     | Self::Consul
                     | Self::Attacks
+                    | Self::Turns
             )
         };
         all.filter(|suite| !is_long(suite)).collect()
@@ -155,6 +159,7 @@ impl Suite {
             Self::Dns => return dns_cells(),
             Self::Consul => return single(dns::BLOCKING, dns::blocking_queries),
             Self::Attacks => return attacks::cells(&[]),
+            Self::Turns => return turns::cells(members),
             Self::Put => (Workload::Put, ladder),
             Self::PutPaced => (Workload::Put, &[16][..]),
             Self::PutSeq => (Workload::PutSeq, ladder),

@@ -38,6 +38,7 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
     out += &table.wide(&latency, Section::Meanwhile, &delays);
     out += &table.by_metric("Many clients and large responses", Section::Crowd);
     out += &table.by_metric("Failover with three members", Section::Failover);
+    out += &table.by_metric("100 puts per second beside busy writers", Section::Turns);
     let names = ["Quorate", "peer"].map(str::to_owned);
     out += &Table { names, ..table }
         .by_metric("Service discovery with 10,000 instances", Section::Dns);
