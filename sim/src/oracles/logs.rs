@@ -21,7 +21,7 @@ use crate::history::{
 const ECHO_NS: u64 = 15_000_000_000;
 
 /// The expected messages and their reasons.
-const EXPECTED: [Expected; 51] = [
+const EXPECTED: [Expected; 52] = [
     // Members of different lineages refuse each other.
     warning(
         "quorate_member::peer_service",
@@ -136,6 +136,11 @@ const EXPECTED: [Expected; 51] = [
     warning(
         "quorate_member::server::joining",
         "this member had no data, and has replaced",
+        Reason::Trouble,
+    ),
+    warning(
+        "quorate_member::server::joining",
+        "this member replaces a learner",
         Reason::Trouble,
     ),
     // An address is outdated, or a member has replaced another one at its URL.
