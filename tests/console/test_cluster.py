@@ -130,7 +130,7 @@ class Activity(Case):
         self.open("activity")
         rows = self.region("Largest prefixes").locator("tbody tr")
         expect(rows.first).to_contain_text("9.8 KiBFull")
-        expect(rows.last).to_have_text("/unused/0 % of 2 KiB")
+        expect(rows.last).to_have_text("/unused/0 % of 2.0 KiB")
 
     def test_it_shows_a_watcher_that_does_not_read(self):
         self.open("activity")
