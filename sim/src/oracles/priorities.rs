@@ -8,6 +8,9 @@ use std::collections::BTreeMap;
 use super::{Finding, seconds};
 use crate::history::{History, Told, What};
 
+/// A member that got its vote later than this before the end of the run may still be in its probation.
+const NEW_VOTER_NS: u64 = 15_000_000_000;
+
 /// Returns the priority of each member that has started, if the plan has priorities.
 pub(super) fn of(history: &History) -> BTreeMap<u64, u64> {
     let told = history
@@ -20,7 +23,17 @@ pub(super) fn of(history: &History) -> BTreeMap<u64, u64> {
 }
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
-    let (priorities, core) = (of(history), history.core());
+    let (priorities, mut core) = (of(history), history.core());
+    let until_ns = history.end_ns().saturating_sub(NEW_VOTER_NS);
+    let voters = history
+        .records()
+        .iter()
+        .rev()
+        .find_map(|it| match &it.what {
+            What::Members { voters, .. } if it.at_ns <= until_ns => Some(voters),
+            _ => None,
+        });
+    core.retain(|member| voters.is_none_or(|it| it.contains(member)));
     let ranked = core
         .iter()
         .filter_map(|it| Some((*priorities.get(it)?, *it)));
