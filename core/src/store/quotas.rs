@@ -42,8 +42,8 @@ impl Count {
     }
 }
 
-/// Returns the positions of the prefixes of a key, longest first. Each of them is also a prefix of the last
-/// entry that is not greater than the key.
+/// Returns the positions of the quotas that apply to a key, longest prefix first. The search begins at the
+/// last entry that does not sort after the key. Following `outer` from there reaches all of them.
 fn covering<'a>(entries: &'a [Entry], key: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
     let last = entries.partition_point(|it| &it.quota.prefix[..] <= key);
     successors(last.checked_sub(1), |at| entries[*at].outer)

@@ -87,7 +87,7 @@ pub(super) fn all_keys() -> KeyRange {
     KeyRange::From(Bytes::from_static(b"\0"))
 }
 
-/// Returns a transaction whose condition never holds, because versions are not negative.
+/// Wraps a put in a transaction that never executes it: the compare asks for a negative version.
 pub(super) fn without_effect(put: PutRequest) -> TxnRequest {
     let never = Compare {
         range: KeyRange::Key(put.key.clone()),

@@ -97,7 +97,7 @@ impl Priorities {
         }
     }
 
-    /// Returns a follower that should be preferred to this one.
+    /// Returns a follower with a higher priority than `member_id` that is ready to lead.
     pub(super) fn better_than(&self, member_id: MemberId) -> Option<MemberId> {
         self.succession().better_than(member_id, clock::now())
     }

@@ -27,8 +27,8 @@ const NOBODY: MemberId = MemberId(0);
 impl Consensus {
     /// Returns the best target for a transfer of leadership, if this member leads: the voter with
     /// the longest log and, among equals, the one with the latest contact. Voters with slow disks come
-    /// after the others, and silent ones last. One with a higher priority comes first if it has passed its
-    /// probation, or if the alternative has priority 0.
+    /// after the others, and silent ones last. A voter with a higher priority than this choice replaces it,
+    /// once that voter has been healthy for long enough. It need not wait if the choice has priority 0.
     pub fn best_transferee(&self) -> Option<MemberId> {
         let likeliest = self.transferee(None)?;
         self.transferee(self.priorities.better_than(likeliest))

@@ -142,8 +142,8 @@ impl Window {
         }
     }
 
-    /// Call this regularly. Writes that were lost with a connection to the leader end only at their
-    /// deadline, so all shares are forgotten if a round takes far too long.
+    /// Empties the window if a round takes far too long. Otherwise, after the connection to the leader has
+    /// broken, lost writes would fill the window until their deadlines. Call this regularly.
     pub(super) fn give_up_late_round(&mut self, now: Instant) {
         let patience = (PATIENCE_ROUNDS * self.last_round).clamp(PATIENCE_MIN, PATIENCE_MAX);
         if self.used > 0 && now - self.round.began > patience {
