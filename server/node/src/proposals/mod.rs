@@ -1,5 +1,6 @@
 //! Proposes commands and waits for their outcomes.
 
+mod attempt;
 mod forward;
 mod heavy_commands;
 mod leader_log;
@@ -16,20 +17,16 @@ use quorate_core::{
 use quorate_ids::{MemberId, Term};
 use quorate_proto::{insight::Flow, peer};
 use quorate_replication::{
-    raft::{Consensus, Leadership, NotAccepted},
-    replica::{Lost, Outcome, Replica, Requester},
+    raft::{Consensus, Leadership},
+    replica::{Lost, Outcome, Replica},
 };
-use quorate_runtime::{
-    Signal,
-    clock::{self, Instant},
-    stages,
-    turns::ConnectionId,
-};
+use quorate_runtime::{Signal, clock, stages, turns::ConnectionId};
 
 pub use self::value_reads::within_value_limit;
 use self::{
+    attempt::Attempt,
     forward::Forwarder,
-    turns::{NoTurn, Turns, Write},
+    turns::{Turns, Write},
 };
 pub(super) use self::{
     heavy_commands::HeavyCommands, leader_log::LeaderLog, value_reads::check_values,
@@ -53,9 +50,6 @@ pub(super) const PROPOSALS_MAX: usize = 5000;
 /// members busy during an election.
 const SAME_LEADER_PAUSE: Duration = Duration::from_millis(100);
 
-/// How often overdue requests are ended.
-const OVERDUE_TICK: Duration = Duration::from_millis(200);
-
 /// The request of a client for which a command is proposed.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Asked {
@@ -66,13 +60,30 @@ pub(super) struct Asked {
     pub(super) turn: Option<(ConnectionId, usize)>,
 }
 
+impl Asked {
+    /// Returns `None` if the command needs no turn.
+    fn write(self, author: &Author, encoded_bytes: usize) -> Option<Write<'_>> {
+        let (connection, keys) = self.turn?;
+        let user = match author {
+            Author::Anonymous => None,
+            Author::User { name, .. } => Some(name.as_str()),
+            _ => return None,
+        };
+        Some(Write {
+            user,
+            connection,
+            cost: turns::cost(encoded_bytes, keys),
+        })
+    }
+}
+
 /// Proposes the commands of clients and of this member, to the leader or as the leader.
 pub(super) struct Proposer {
     replica: Arc<Replica>,
     consensus: Consensus,
     log: Arc<LeaderLog>,
     forwarder: Forwarder,
-    turns: Arc<Turns>,
+    turns: Arc<Turns<Attempt>>,
     max_request_bytes: usize,
     request_timeout: Duration,
     stopping: Signal,
@@ -109,15 +120,6 @@ impl Proposer {
         self.turns.busiest()
     }
 
-    /// Ends overdue requests, even while Raft is blocked.
-    pub(super) async fn run(self: Arc<Self>) {
-        loop {
-            clock::sleep(OVERDUE_TICK).await;
-            self.replica.proposals.end_overdue(clock::now());
-            self.turns.tick(clock::now());
-        }
-    }
-
     /// See [`Node::propose`](super::Node::propose).
     pub(super) async fn propose(
         &self,
@@ -142,53 +144,14 @@ impl Proposer {
         if encoded.len() + ENVELOPE_BYTES > self.max_request_bytes {
             return Err(NodeError::TooLarge);
         }
-        let deadline = clock::now() + self.request_timeout;
-        let outcome = match self.admit(asked, author, encoded.len(), deadline).await {
-            Ok(requester) => {
-                self.propose_encoded(requester, encoded.into(), deadline)
-                    .await
-            }
-            Err(NoTurn::Refused) => return Err(NodeError::TooManyRequests),
-            Err(NoTurn::Overdue) => match self.consensus.leadership().leader {
-                Some(_) => Err(NodeError::Timeout),
-                None => Err(NodeError::NotProposed),
-            },
-        };
-        if outcome.is_err() {
+        let write = asked.write(author, encoded.len());
+        let outcome = (self.propose_encoded(asked.address, write, encoded.into())).await;
+        if !matches!(outcome, Ok(_) | Err(NodeError::TooManyRequests)) {
             self.metrics.proposals_failed.increment();
         }
         let outcome = outcome?;
         let response = outcome.result.map_err(|error| refusal(error, command))?;
         Ok((outcome.revision, response))
-    }
-
-    /// Waits until a command may go to the log.
-    async fn admit(
-        &self,
-        asked: Asked,
-        author: &Author,
-        encoded_bytes: usize,
-        deadline: Instant,
-    ) -> Result<Requester, NoTurn> {
-        let room = PROPOSALS_MAX.saturating_sub(self.replica.proposals.len());
-        let mut requester = Requester {
-            address: asked.address,
-            turn: None,
-        };
-        let (user, (connection, keys)) = match (author, asked.turn) {
-            (Author::Anonymous, Some(turn)) => (None, turn),
-            (Author::User { name, .. }, Some(turn)) => (Some(name.as_str()), turn),
-            _ if room == 0 => return Err(NoTurn::Refused),
-            _ => return Ok(requester),
-        };
-        let write = Write {
-            user,
-            connection,
-            cost: turns::cost(encoded_bytes, keys),
-            deadline,
-        };
-        requester.turn = Some(Arc::new(self.turns.take(write, room).await?));
-        Ok(requester)
     }
 
     /// Sends a command of this member to another member that leads in `term`. It may be lost.
@@ -205,10 +168,11 @@ impl Proposer {
 
     async fn propose_encoded(
         &self,
-        requester: Requester,
+        address: Option<SocketAddr>,
+        write: Option<Write<'_>>,
         command: Bytes,
-        deadline: Instant,
     ) -> Result<Outcome, NodeError> {
+        let deadline = clock::now() + self.request_timeout;
         loop {
             if self.stopping.is_raised() {
                 return Err(NodeError::Stopped);
@@ -228,21 +192,17 @@ impl Proposer {
                 let _ = Box::pin(clock::timeout_at(deadline, found)).await;
                 continue;
             };
-            stages::begin("consensus");
             // Each attempt has its own id, so that a late result of an earlier one is not mistaken
             // for its result.
             let request_id = self.replica.proposals.new_id();
-            let heard =
-                (self.replica.proposals).wait(request_id, term, deadline, requester.clone());
             let proposal = peer::Proposal {
                 request_id,
                 command: command.clone(),
                 term: term.get(),
             };
-            let send = self.send(leader, proposal);
-            // Usually Raft accepts the proposal immediately, and no timer is set.
-            if clock::timeout(self.request_timeout, send).await.is_err() {
-                self.replica.proposals.lost(request_id, Lost::Overdue);
+            let (attempt, heard) = Attempt::new(leader, proposal, deadline, address);
+            if let Some(proposal) = self.admit(attempt, write) {
+                self.send(leader, proposal).await;
             }
             return match heard.await {
                 Ok(Ok(outcome)) => {
@@ -272,30 +232,6 @@ impl Proposer {
                 Err(_) => Err(NodeError::Stopped),
             };
         }
-    }
-
-    async fn send(&self, leader: MemberId, proposal: peer::Proposal) {
-        if leader != self.consensus.member_id() {
-            probe!(ProposalForwarded);
-            self.forwarder.forward(leader, proposal);
-            return;
-        }
-        let peer::Proposal {
-            request_id,
-            command,
-            term,
-        } = proposal;
-        let replica = self.replica.clone();
-        let refused = move |reason| {
-            // An entry that was in the log may still take effect. Applying later entries shows
-            // whether it does.
-            if reason == NotAccepted::NotLeader {
-                replica.proposals.lost(request_id, Lost::NotProposed);
-            }
-        };
-        self.log
-            .append(request_id, Term(term), command, refused)
-            .await;
     }
 }
 

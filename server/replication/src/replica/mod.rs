@@ -47,7 +47,7 @@ pub use self::{
     cluster_clock::ClusterClock,
     leases::LeaseAnswer,
     metrics::{ApplyMetrics, KeyMetrics},
-    proposals::{Lost, Outcome, Requester},
+    proposals::{Lost, Outcome, Requester, WaitResult},
     running_hash::{HashMark, RunningHash},
 };
 pub(crate) use self::{decoded::DecodedProposal, restore::restore};

@@ -68,7 +68,8 @@ pub struct Requester {
     pub turn: Option<Arc<dyn Send + Sync>>,
 }
 
-type WaitResult = Result<Outcome, Lost>;
+/// How a proposal ends.
+pub type WaitResult = Result<Outcome, Lost>;
 
 struct Waiter {
     sender: oneshot::Sender<WaitResult>,
@@ -147,6 +148,19 @@ impl Proposals {
         requester: Requester,
     ) -> oneshot::Receiver<WaitResult> {
         let (sender, receiver) = oneshot::channel();
+        self.register(request_id, term, deadline, requester, sender);
+        receiver
+    }
+
+    /// Like [`Self::wait`], for a request that has its channel already.
+    pub fn register(
+        &self,
+        request_id: u64,
+        term: Term,
+        deadline: Instant,
+        requester: Requester,
+        sender: oneshot::Sender<WaitResult>,
+    ) {
         let waiter = Waiter {
             sender,
             deadline,
@@ -163,7 +177,6 @@ impl Proposals {
             let earlier = inner.waiting.insert(request_id, waiter);
             debug_assert!(earlier.is_none(), "each attempt has its own id");
         }
-        receiver
     }
 
     /// Number of waiting requests.

@@ -3,6 +3,9 @@
 //! A write goes to the log at once if the [`window`] has room. Otherwise it waits here, and the
 //! [`scheduler`] decides which one is next. Each member does this before it proposes or forwards a write,
 //! so the leader and the peer protocol know nothing of it. Commands of members do not wait.
+//!
+//! Waiting writes get their turns in batches. One that would overtake all of them is from a quiet flow. It
+//! does not wait for the next batch, but uses the window's reserve.
 
 mod scheduler;
 mod window;
@@ -10,19 +13,20 @@ mod window;
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
-use quorate_core::probe;
 use quorate_proto::insight::Flow;
 use quorate_replication::replica::ClusterClock;
 use quorate_runtime::{
     clock::{self, Instant},
-    stages,
     turns::ConnectionId,
 };
-use tokio::sync::oneshot;
+use tokio::sync::Notify;
 
 use self::{
     scheduler::{Queue as _, Scheduler},
@@ -33,6 +37,10 @@ use self::{
 /// as take the same time.
 const WRITE_COST: u64 = 4096;
 const KEY_COST: u64 = 128;
+
+/// How much a flow is served in a row, unless the window is smaller. Responses to one connection then share
+/// system calls.
+const QUANTUM: u64 = 64 * WRITE_COST;
 
 /// Number of flows that are named, and of characters of a user's name. Both bound the labels of metrics.
 const FLOWS_NAMED_MAX: usize = 5;
@@ -46,31 +54,26 @@ pub(super) fn cost(encoded_bytes: usize, keys: usize) -> u64 {
     WRITE_COST + encoded_bytes as u64 + keys as u64 * KEY_COST
 }
 
-/// The turns of one member.
-pub(super) struct Turns {
+/// The turns of one member, and the writes `T` that wait for one.
+pub(super) struct Turns<T> {
     cluster_clock: Arc<ClusterClock>,
-    inner: Mutex<Inner>,
+    inner: Mutex<Inner<T>>,
+    /// Notified when writes wait and the window has room for a batch.
+    due: Notify,
 }
 
-struct Inner {
+struct Inner<T> {
     window: Window,
-    /// Empty whenever the window has room.
-    waiting: Scheduler<Option<String>, ConnectionId, Waiter>,
+    waiting: Scheduler<Option<String>, ConnectionId, T>,
     busiest: Option<Busiest>,
 }
 
 /// A write that asks for a turn.
+#[derive(Clone, Copy)]
 pub(super) struct Write<'a> {
     pub(super) user: Option<&'a str>,
     pub(super) connection: ConnectionId,
     pub(super) cost: u64,
-    pub(super) deadline: Instant,
-}
-
-struct Waiter {
-    /// Gets `None` if the write is refused, and is dropped at the deadline.
-    sender: oneshot::Sender<Option<Turn>>,
-    deadline: Instant,
 }
 
 /// The recent moment at which most writes waited.
@@ -81,96 +84,113 @@ struct Busiest {
 }
 
 /// The permission to be in the log, until this is dropped.
-pub(super) struct Turn {
-    turns: Arc<Turns>,
+pub(super) struct Turn<T> {
+    turns: Arc<Turns<T>>,
     share: Share,
+    is_lost: AtomicBool,
+    /// `None` if the write did not wait.
+    pub(super) waited_until: Option<Instant>,
 }
 
-/// Why a write has no turn. It is in no log.
-pub(super) enum NoTurn {
-    /// Too many writes wait, and its flow has most of them.
-    Refused,
-    /// Its deadline has passed.
-    Overdue,
+/// The answer of [`Turns::ask`].
+pub(super) enum Admission<T> {
+    Now(Turn<T>, T),
+    /// If too many writes would wait, one from the longest flow is refused. It may be the new one.
+    Queued {
+        refused: Option<T>,
+    },
 }
 
-impl Turns {
+impl<T> Turns<T> {
     pub(super) fn new(cluster_clock: Arc<ClusterClock>, window_max: u64) -> Arc<Self> {
         let inner = Mutex::new(Inner {
             window: Window::new(window_max),
-            waiting: Scheduler::default(),
+            waiting: Scheduler::new(QUANTUM.min(window_max)),
             busiest: None,
         });
         Arc::new(Self {
             cluster_clock,
             inner,
+            due: Notify::new(),
         })
     }
 
-    fn inner(&self) -> MutexGuard<'_, Inner> {
+    fn inner(&self) -> MutexGuard<'_, Inner<T>> {
         self.inner.lock().expect("no holder of this lock panics")
     }
 
-    /// Waits for a turn. If more than `waiting_max` writes would wait, one of them is refused.
-    pub(super) async fn take(
+    /// Gives a write a turn, or queues it for [`Self::grant`]. At most `waiting_max` writes wait.
+    pub(super) fn ask(
         self: &Arc<Self>,
         write: Write<'_>,
+        item: T,
         waiting_max: usize,
-    ) -> Result<Turn, NoTurn> {
-        let receiver = {
-            let mut inner = self.inner();
-            if waiting_max > 0 && inner.window.has_room() {
-                return Ok(self.begin(&mut inner, write.cost));
-            }
-            let ((sender, receiver), deadline) = (oneshot::channel(), write.deadline);
-            let path = (write.user.map(str::to_owned), (write.connection, ()));
-            (inner.waiting).push(path, write.cost, Waiter { sender, deadline });
-            if inner.waiting.len() > waiting_max
-                && let Some(refused) = inner.waiting.evict()
-            {
-                let _ = refused.sender.send(None);
-            }
-            receiver
-        };
-        probe!(WriteWaits);
-        stages::begin("waiting for a turn");
-        match receiver.await {
-            Ok(turn) => turn.ok_or(NoTurn::Refused),
-            Err(_) => Err(NoTurn::Overdue),
+    ) -> Admission<T> {
+        let Inner {
+            window, waiting, ..
+        } = &mut *self.inner();
+        if waiting_max > 0 && waiting.len() == 0 && window.has_room() {
+            return Admission::Now(self.turn(window.take(write.cost, clock::now), None), item);
         }
+        let path = (write.user.map(str::to_owned), (write.connection, ()));
+        let is_next = waiting.push(path, write.cost, item);
+        if is_next
+            && waiting_max > 0
+            && waiting.len() > 1
+            && window.has_reserve()
+            && let Some((cost, item)) = waiting.pop()
+        {
+            return Admission::Now(self.turn(window.take_reserve(cost), None), item);
+        }
+        let refused = (waiting.len() > waiting_max)
+            .then(|| waiting.evict())
+            .flatten();
+        Admission::Queued { refused }
     }
 
-    fn begin(self: &Arc<Self>, inner: &mut Inner, cost: u64) -> Turn {
+    /// Waits until [`Self::grant`] should be called.
+    pub(super) async fn due(&self) {
+        self.due.notified().await;
+    }
+
+    /// Fills the window with queued writes, except for those that `filter` ends.
+    pub(super) fn grant(self: &Arc<Self>, filter: impl Fn(T) -> Option<T>) -> Vec<(Turn<T>, T)> {
+        let (mut inner, mut granted, now) = (self.inner(), Vec::new(), clock::now());
+        while inner.window.has_room()
+            && let Some((cost, item)) = inner.waiting.pop()
+        {
+            if let Some(item) = filter(item) {
+                granted.push((self.turn(inner.window.take(cost, || now), Some(now)), item));
+            }
+        }
+        granted
+    }
+
+    fn turn(self: &Arc<Self>, share: Share, waited_until: Option<Instant>) -> Turn<T> {
         Turn {
             turns: self.clone(),
-            share: inner.window.take(cost, clock::now),
+            share,
+            is_lost: AtomicBool::new(false),
+            waited_until,
         }
     }
 
-    /// Fills the window.
-    fn grant(self: &Arc<Self>, mut inner: MutexGuard<'_, Inner>) {
-        let mut granted = Vec::new();
-        while inner.window.has_room()
-            && let Some((cost, waiter)) = inner.waiting.pop()
-        {
-            if !waiter.sender.is_closed() {
-                granted.push((waiter.sender, self.begin(&mut inner, cost)));
-            }
-        }
-        // A turn whose request was just cancelled is dropped below, which needs the lock.
+    fn notify_if_due(&self, inner: MutexGuard<'_, Inner<T>>) {
+        let is_due = inner.waiting.len() > 0 && inner.window.has_room_for_batch();
         drop(inner);
-        for (sender, turn) in granted {
-            let _ = sender.send(Some(turn));
+        if is_due {
+            self.due.notify_one();
         }
     }
 
-    /// Ends writes that are overdue or cancelled. Call this regularly.
-    pub(super) fn tick(self: &Arc<Self>, now: Instant) {
-        let mut inner = self.inner();
-        (inner.waiting).retain(&|it: &Waiter| it.deadline > now && !it.sender.is_closed());
+    /// Removes the queued writes that are over, and returns them. Call this regularly.
+    pub(super) fn tick(&self, now: Instant, is_over: impl Fn(&T) -> bool) -> Vec<T> {
+        let (mut inner, mut over) = (self.inner(), Vec::new());
+        inner.waiting.remove(&is_over, &mut over);
         inner.note_busiest(now);
         inner.window.give_up_late_round(now);
-        self.grant(inner);
+        self.notify_if_due(inner);
+        over
     }
 
     /// Number of writes that wait for a turn.
@@ -189,17 +209,26 @@ impl Turns {
     }
 }
 
-impl Drop for Turn {
+impl<T> Turn<T> {
+    /// Notes that the write was not applied. Its time then says nothing about the speed of the log.
+    pub(super) fn note_lost(&self) {
+        self.is_lost.store(true, Relaxed);
+    }
+}
+
+impl<T> Drop for Turn<T> {
     fn drop(&mut self) {
         let turns = &self.turns;
         let mut inner = turns.inner();
         let clocks = || (clock::now(), turns.cluster_clock.applied_ms());
-        inner.window.release(self.share, clocks);
-        turns.grant(inner);
+        inner
+            .window
+            .release(self.share, *self.is_lost.get_mut(), clocks);
+        turns.notify_if_due(inner);
     }
 }
 
-impl Inner {
+impl<T> Inner<T> {
     fn note_busiest(&mut self, at: Instant) {
         self.busiest.take_if(|it| at - it.at > BUSIEST_TIME);
         let waiting = self.waiting.len();
@@ -250,52 +279,78 @@ mod tests {
         request.now_or_never().flatten().expect("it has a scope")
     });
 
-    const DEADLINE: Duration = Duration::from_secs(3_600);
-
-    /// Asks for a turn, and does not wait. Three writes may wait.
-    fn ask<'a>(
-        turns: &'a Arc<Turns>,
-        user: &'a str,
-    ) -> impl FnMut() -> Option<Result<Turn, NoTurn>> + 'a {
+    /// An item is the name of its user. Three may wait.
+    fn ask<'a>(turns: &Arc<Turns<&'a str>>, user: &'a str) -> Admission<&'a str> {
         let write = Write {
             user: Some(user),
             connection: *CONNECTION,
             cost: WRITE_COST,
-            deadline: Instant::START + DEADLINE,
         };
-        let mut taken = Box::pin(turns.take(write, 3));
-        let mut first = taken.as_mut().now_or_never();
-        move || first.take().or_else(|| taken.as_mut().now_or_never())
+        turns.ask(write, user, 3)
     }
 
-    fn one_at_a_time() -> Arc<Turns> {
-        Turns::new(Arc::new(ClusterClock::new(0)), 1)
+    /// Returns the write that is refused.
+    fn queue<'a>(turns: &Arc<Turns<&'a str>>, user: &'a str) -> Option<&'a str> {
+        match ask(turns, user) {
+            Admission::Queued { refused } => refused,
+            Admission::Now(..) => panic!("{user} does not wait"),
+        }
+    }
+
+    fn granted<T>(turns: &Arc<Turns<T>>) -> Option<Vec<(Turn<T>, T)>> {
+        turns.due().now_or_never().map(|()| turns.grant(Some))
+    }
+
+    fn one_at_a_time<T>() -> Arc<Turns<T>> {
+        Turns::new(Arc::new(ClusterClock::new(0)), WRITE_COST)
     }
 
     #[test]
-    fn the_longest_flow_is_refused_and_a_cancelled_write_passes_its_turn_on() {
+    fn the_longest_flow_is_refused_and_the_others_take_turns() {
         let turns = one_at_a_time();
-        let first = ask(&turns, "busy")();
-        let [second, third, mut fourth] = ["busy"; 3].map(|user| ask(&turns, user));
-        let mut quiet = ask(&turns, "quiet");
-        assert!(matches!(fourth(), Some(Err(NoTurn::Refused))));
-        assert!(quiet().is_none());
-        drop((third, first, second));
-        assert!(matches!(quiet(), Some(Ok(_))));
+        let first = ask(&turns, "busy");
+        assert_eq!(["busy"; 3].map(|user| queue(&turns, user)), [None; 3]);
+        assert_eq!(queue(&turns, "quiet"), Some("busy"));
+        assert!(granted(&turns).is_none());
+        drop(first);
+        let granted = std::iter::from_fn(|| granted(&turns));
+        assert!(
+            granted
+                .flatten()
+                .map(|it| it.1)
+                .eq(["busy", "quiet", "busy"])
+        );
         assert_eq!(turns.waiting(), 0);
     }
 
     #[test]
-    fn waiting_flows_are_named_for_a_while_and_end_at_their_deadline() {
+    fn a_cancelled_write_passes_its_turn_on() {
         let turns = one_at_a_time();
-        let _first = ask(&turns, "a")();
+        drop(["first", "gone", "last"].map(|user| ask(&turns, user)));
+        let granted = turns.grant(|it| (it != "gone").then_some(it));
+        assert!(matches!(granted[..], [(_, "last")]));
+    }
+
+    #[test]
+    fn a_quiet_flow_passes_a_full_window_while_the_reserve_lasts() {
+        let turns = one_at_a_time();
+        drop(["busy"; 4].map(|user| ask(&turns, user)));
+        let _second = granted(&turns).expect("the window is free");
+        let quiet = ask(&turns, "quiet");
+        assert!(matches!(quiet, Admission::Now(_, "quiet")));
+        assert_eq!(queue(&turns, "still"), None);
+    }
+
+    #[test]
+    fn waiting_flows_are_named_for_a_while_and_can_be_ended() {
         let long = "é".repeat(USER_CHARS_MAX + 1);
-        let mut waiting = ["a", &long, &long].map(|user| ask(&turns, user));
-        turns.tick(Instant::START);
+        let turns = one_at_a_time();
+        let _asked = ["a", "a", &long, &long].map(|user| ask(&turns, user));
+        turns.tick(Instant::START, |_| false);
         let named = turns.busiest().into_iter().map(|it| (it.user, it.waiting));
         assert!(named.eq([(long[2..].to_owned(), 2), ("a".to_owned(), 1)]));
-        turns.tick(Instant::START + DEADLINE);
-        assert!(matches!(waiting[0](), Some(Err(NoTurn::Overdue))));
+        let ended = turns.tick(Instant::START + 2 * BUSIEST_TIME, |_| true);
+        assert_eq!(ended, ["a", &long, &long]);
         assert_eq!(turns.busiest(), []);
     }
 }

@@ -6,22 +6,22 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// A flow keeps its place until it was served this much. Responses to one connection then share
-/// system calls.
-pub(super) const QUANTUM: u64 = 16 * super::WRITE_COST;
-
 /// Items of type `T` by user `U` and connection `C`.
 pub(super) type Scheduler<U, C, T> = Shares<U, Shares<C, VecDeque<(u64, T)>>>;
 
 /// Items that wait, each with a cost.
-pub(super) trait Queue: Default {
+pub(super) trait Queue {
     /// Names the flow of an item.
     type Path;
     type Item;
 
+    /// A flow keeps its place until it was served a `quantum` of cost.
+    fn new(quantum: u64) -> Self;
+
     fn len(&self) -> usize;
 
-    fn push(&mut self, path: Self::Path, cost: u64, item: Self::Item);
+    /// Returns whether the item is the next one.
+    fn push(&mut self, path: Self::Path, cost: u64, item: Self::Item) -> bool;
 
     /// Removes the item whose turn it is.
     fn pop(&mut self) -> Option<(u64, Self::Item)>;
@@ -29,20 +29,25 @@ pub(super) trait Queue: Default {
     /// Removes the newest item of the flow that has most.
     fn evict(&mut self) -> Option<Self::Item>;
 
-    /// Removes the other items, and forgets idle flows. Takes O(items).
-    fn retain(&mut self, keep: &impl Fn(&Self::Item) -> bool);
+    /// Moves the selected items to `removed`, and forgets idle flows. Takes O(items).
+    fn remove(&mut self, select: &impl Fn(&Self::Item) -> bool, removed: &mut Vec<Self::Item>);
 }
 
 impl<T> Queue for VecDeque<(u64, T)> {
     type Path = ();
     type Item = T;
 
+    fn new(_: u64) -> Self {
+        Self::default()
+    }
+
     fn len(&self) -> usize {
         self.len()
     }
 
-    fn push(&mut self, (): (), cost: u64, item: T) {
+    fn push(&mut self, (): (), cost: u64, item: T) -> bool {
         self.push_back((cost, item));
+        self.len() == 1
     }
 
     fn pop(&mut self) -> Option<(u64, T)> {
@@ -53,13 +58,16 @@ impl<T> Queue for VecDeque<(u64, T)> {
         self.pop_back().map(|(_, item)| item)
     }
 
-    fn retain(&mut self, keep: &impl Fn(&T) -> bool) {
-        self.retain(|(_, item)| keep(item));
+    fn remove(&mut self, select: &impl Fn(&T) -> bool, removed: &mut Vec<T>) {
+        let mut items = Vec::from(std::mem::take(self));
+        removed.extend(items.extract_if(.., |it| select(&it.1)).map(|it| it.1));
+        *self = items.into();
     }
 }
 
 /// Queues that are served equally.
 pub(super) struct Shares<K, Q> {
+    quantum: u64,
     flows: BTreeMap<K, Flow<Q>>,
     /// The flows that have items.
     order: BTreeMap<Place, K>,
@@ -73,23 +81,10 @@ pub(super) struct Shares<K, Q> {
 /// The count of a flow when it took its place, and a number that orders equal ones.
 type Place = (u64, u64);
 
-#[derive(Default)]
 struct Flow<Q> {
     queue: Q,
     served: u64,
     place: Place,
-}
-
-impl<K, Q> Default for Shares<K, Q> {
-    fn default() -> Self {
-        Self {
-            flows: BTreeMap::new(),
-            order: BTreeMap::new(),
-            progress: 0,
-            places: 0,
-            len: 0,
-        }
-    }
 }
 
 impl<K, Q: Queue> Shares<K, Q> {
@@ -104,21 +99,38 @@ impl<K: Ord + Clone, Q: Queue> Queue for Shares<K, Q> {
     type Path = (K, Q::Path);
     type Item = Q::Item;
 
+    fn new(quantum: u64) -> Self {
+        Self {
+            quantum,
+            flows: BTreeMap::new(),
+            order: BTreeMap::new(),
+            progress: 0,
+            places: 0,
+            len: 0,
+        }
+    }
+
     fn len(&self) -> usize {
         self.len
     }
 
-    fn push(&mut self, (key, path): Self::Path, cost: u64, item: Q::Item) {
+    fn push(&mut self, (key, path): Self::Path, cost: u64, item: Q::Item) -> bool {
         self.len += 1;
         if let Some(flow) = self.flows.get_mut(&key).filter(|it| it.queue.len() > 0) {
-            return flow.queue.push(path, cost, item);
+            return flow.queue.push(path, cost, item)
+                && self.order.keys().next() == Some(&flow.place);
         }
-        let flow = self.flows.entry(key.clone()).or_default();
+        let flow = self.flows.entry(key.clone()).or_insert_with(|| Flow {
+            queue: Q::new(self.quantum),
+            served: 0,
+            place: (0, 0),
+        });
         flow.queue.push(path, cost, item);
-        flow.served = flow.served.max(self.progress.saturating_sub(QUANTUM));
+        flow.served = flow.served.max(self.progress.saturating_sub(self.quantum));
         self.places += 1;
         flow.place = (flow.served, self.places);
         self.order.insert(flow.place, key);
+        self.order.keys().next() == Some(&flow.place)
     }
 
     fn pop(&mut self) -> Option<(u64, Q::Item)> {
@@ -132,7 +144,7 @@ impl<K: Ord + Clone, Q: Queue> Queue for Shares<K, Q> {
         self.progress = self.progress.max(flow.place.0) + cost.div_ceil(2 * flows);
         if flow.queue.len() == 0 {
             first.remove();
-        } else if flow.served - flow.place.0 >= QUANTUM {
+        } else if flow.served - flow.place.0 >= self.quantum {
             let key = first.remove();
             self.places += 1;
             flow.place = (flow.served, self.places);
@@ -151,18 +163,18 @@ impl<K: Ord + Clone, Q: Queue> Queue for Shares<K, Q> {
         Some(item)
     }
 
-    fn retain(&mut self, keep: &impl Fn(&Q::Item) -> bool) {
+    fn remove(&mut self, select: &impl Fn(&Q::Item) -> bool, removed: &mut Vec<Q::Item>) {
         self.len = 0;
         self.flows.retain(|_, flow| {
-            flow.queue.retain(keep);
+            flow.queue.remove(select, removed);
             self.len += flow.queue.len();
             if flow.queue.len() == 0 {
                 self.order.remove(&flow.place);
             }
-            flow.queue.len() > 0 || flow.served + QUANTUM > self.progress
+            flow.queue.len() > 0 || flow.served + self.quantum > self.progress
         });
         if self.len == 0 {
-            *self = Self::default();
+            *self = Self::new(self.quantum);
         }
     }
 }
@@ -171,7 +183,10 @@ impl<K: Ord + Clone, Q: Queue> Queue for Shares<K, Q> {
 mod tests {
     use proptest::{collection::vec, prelude::*};
 
-    use super::{super::WRITE_COST, *};
+    use super::{
+        super::{QUANTUM, WRITE_COST},
+        *,
+    };
 
     const COST_MAX: u64 = 3 * QUANTUM;
 
@@ -196,7 +211,7 @@ mod tests {
     }
 
     fn busy(users: &[Vec<u64>]) -> Tested {
-        let mut scheduler = Tested::default();
+        let mut scheduler = Tested::new(QUANTUM);
         for (user, costs) in (0..).zip(users) {
             for (connection, cost) in (0..).zip(costs) {
                 (0..3).for_each(|_| push(&mut scheduler, (user, connection, 0), *cost));
@@ -240,6 +255,14 @@ mod tests {
         }
 
         #[test]
+        fn push_tells_whether_the_item_is_next(users in users(), served in 0..100, user in 0..6_u8, connection in 0..7_u32) {
+            let (mut scheduler, item) = (busy(&users), (user, connection, 1));
+            (0..served).for_each(|_| _ = serve_busy(&mut scheduler));
+            let is_next = scheduler.push((user, (connection, ())), WRITE_COST, item);
+            prop_assert_eq!(is_next, scheduler.pop() == Some((WRITE_COST, item)));
+        }
+
+        #[test]
         fn new_connections_starve_no_old_one(at_once in 1..50_u32) {
             let mut scheduler = busy(&[vec![WRITE_COST]]);
             (1..=at_once).for_each(|it| push(&mut scheduler, (0, it, 0), WRITE_COST));
@@ -254,16 +277,17 @@ mod tests {
 
         #[test]
         fn items_leave_once_and_in_the_order_of_their_connection(steps in vec((0..8, 0..3_u8, 0..3_u32, 1..COST_MAX), 1..300)) {
-            let (mut scheduler, mut waiting) = (Tested::default(), Vec::<Item>::new());
+            let (mut scheduler, mut waiting) = (Tested::new(QUANTUM), Vec::<Item>::new());
             for (number, (step, user, connection, cost)) in steps.into_iter().enumerate() {
                 let count = |wanted: &dyn Fn(&Item) -> bool| waiting.iter().filter(|it| wanted(it)).count();
                 let left = match step {
                     0 | 1 => scheduler.pop().map(|(_, item)| (item, false)),
                     2 => scheduler.evict().map(|item| (item, true)),
                     3 => {
-                        let keep = |item: &Item| item.2 % 3 != connection as usize;
-                        scheduler.retain(&keep);
-                        waiting.retain(keep);
+                        let (select, mut removed) = (|item: &Item| item.2 % 3 == connection as usize, vec![]);
+                        scheduler.remove(&select, &mut removed);
+                        removed.sort_by_key(|it| it.2);
+                        prop_assert!(waiting.extract_if(.., |it| select(it)).eq(removed));
                         continue;
                     }
                     _ => {
@@ -290,14 +314,14 @@ mod tests {
 
     #[test]
     fn idle_flows_are_forgotten_while_others_stay_busy() {
-        let mut scheduler = Shares::<u32, VecDeque<(u64, ())>>::default();
+        let mut scheduler = Shares::<u32, VecDeque<(u64, ())>>::new(QUANTUM);
         for flow in 0..10_000 {
             scheduler.push((flow, ()), WRITE_COST, ());
             if flow > 0 {
                 scheduler.pop();
             }
         }
-        scheduler.retain(&|()| true);
+        scheduler.remove(&|()| false, &mut vec![]);
         assert!((1..10).contains(&scheduler.flows.len()));
     }
 }

@@ -6,7 +6,7 @@
 //! The window shrinks if a round takes much longer than the *base*, the time in a log that is almost
 //! empty, and grows otherwise.
 //!
-//! A busy log never shows its base. So from time to time, the window is almost closed for a few rounds.
+//! A busy log never shows its base. So from time to time, the window is almost closed for a round or a few.
 //! That happens when cluster time passes a multiple of a power of two, and therefore on all members at
 //! once. Otherwise each would take the queues of the others for the base, and all windows would grow.
 
@@ -17,7 +17,13 @@ use quorate_runtime::clock::Instant;
 use super::WRITE_COST;
 
 /// The smallest window, unless the largest one is less.
-const SIZE_MIN: u64 = 64 * WRITE_COST;
+const SIZE_MIN: u64 = 128 * WRITE_COST;
+
+/// What quiet flows may have in the log beside the window.
+const RESERVE: u64 = 64 * WRITE_COST;
+
+/// With less than this, the log counts as almost empty.
+const SIZE_LIGHT: u64 = 64 * WRITE_COST;
 
 /// The window while the base is measured. The work for more writes would be part of the result.
 const SIZE_DRAINED: u64 = 16 * WRITE_COST;
@@ -28,25 +34,30 @@ const SHARE_MAX: u64 = SIZE_MIN / 2;
 /// A round should take this many times the base, and this much more. A write that arrives during a sync
 /// needs twice the base without any queue.
 const TARGET_BASES: u32 = 3;
-const TARGET_SLACK: Duration = Duration::from_millis(2);
+const TARGET_SLACK: Duration = Duration::from_millis(1);
 
-/// A round changes the size by at most this fraction (1/8), because the times of rounds vary much.
-const STEP_DIVISOR: u64 = 8;
+/// A round changes the size by at most this fraction (1/16), because the times of rounds vary much.
+const STEP_DIVISOR: u64 = 16;
 
 /// Added to the size that fits a round. It makes the windows of busy members converge.
-const SIZE_BONUS: u64 = SIZE_MIN / 4;
+const SIZE_BONUS: u64 = SIZE_MIN / 8;
 
 /// In each base time, the window allows at least this many small writes per second. So slow disks and
 /// links need no long start.
-const RATE_MIN: f64 = 10_000.0;
+const RATE_MIN: f64 = 20_000.0;
 
 /// The base is measured at intervals of about this many base times, within these limits.
 const PERIOD_BASES: u32 = 256;
 const PERIOD_MIN: Duration = Duration::from_millis(2_048);
 const PERIOD_MAX: Duration = Duration::from_millis(65_536);
 
-/// Number of rounds in which it is measured.
+/// Number of rounds in which it is measured, unless one of them confirms it.
 const SAMPLES: usize = 4;
+
+/// A sample confirms a base of at least this time, if they differ by less than this factor. Further ones would
+/// delay all writes for too long.
+const SLOW_BASE: Duration = Duration::from_millis(20);
+const CONFIRMING_FACTOR: f64 = 1.5;
 
 /// A round is given up after this many times the time of the previous one, within these limits.
 const PATIENCE_ROUNDS: u32 = 4;
@@ -57,12 +68,14 @@ pub(super) struct Window {
     size: u64,
     size_max: u64,
     used: u64,
+    reserve_used: u64,
     /// Number of rounds that were given up. Shares from before the last one do not count.
     generation: u64,
     round: Round,
     last_round: Duration,
-    /// The times of the last rounds in a log that was almost empty. The shortest one is the base.
-    samples: [Duration; SAMPLES],
+    base: Duration,
+    /// The shortest round of the current measurement of the base, and the number of further ones.
+    shortest_sample: Duration,
     samples_due: usize,
     /// The cluster time at which the next ones are due.
     next_samples_ms: u64,
@@ -82,7 +95,15 @@ struct Round {
 pub(super) struct Share {
     cost: u64,
     generation: u64,
-    is_measured: bool,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Usual,
+    /// The write of a round.
+    Measured,
+    Reserve,
 }
 
 impl Round {
@@ -101,10 +122,12 @@ impl Window {
             size: SIZE_MIN.min(size_max),
             size_max,
             used: 0,
+            reserve_used: 0,
             generation: 0,
             round: Round::new(Instant::START),
             last_round: Duration::ZERO,
-            samples: [Duration::ZERO; SAMPLES],
+            base: Duration::ZERO,
+            shortest_sample: Duration::MAX,
             samples_due: 0,
             next_samples_ms: 0,
             is_draining: false,
@@ -113,7 +136,33 @@ impl Window {
 
     /// Whether a write may begin, whatever its cost.
     pub(super) fn has_room(&self) -> bool {
-        self.used < self.size && (!self.is_draining || self.used < SIZE_DRAINED)
+        self.used < self.limit()
+    }
+
+    /// Whether waiting writes should begin. One half of the window is refilled while the other is committed.
+    pub(super) fn has_room_for_batch(&self) -> bool {
+        2 * self.used < self.limit()
+    }
+
+    fn limit(&self) -> u64 {
+        match self.is_draining {
+            true => self.size.min(SIZE_DRAINED),
+            false => self.size,
+        }
+    }
+
+    /// Whether a write that overtakes all waiting ones may begin.
+    pub(super) fn has_reserve(&self) -> bool {
+        self.reserve_used < RESERVE.min(self.size_max)
+    }
+
+    pub(super) fn take_reserve(&mut self, cost: u64) -> Share {
+        self.reserve_used += cost;
+        Share {
+            cost,
+            generation: self.generation,
+            kind: Kind::Reserve,
+        }
     }
 
     pub(super) fn take(&mut self, cost: u64, now: impl FnOnce() -> Instant) -> Share {
@@ -126,19 +175,35 @@ impl Window {
         Share {
             cost,
             generation: self.generation,
-            is_measured,
+            kind: if is_measured {
+                Kind::Measured
+            } else {
+                Kind::Usual
+            },
         }
     }
 
     /// `clocks` returns the time of this member, and cluster time in milliseconds.
-    pub(super) fn release(&mut self, share: Share, clocks: impl FnOnce() -> (Instant, u64)) {
+    pub(super) fn release(
+        &mut self,
+        share: Share,
+        is_lost: bool,
+        clocks: impl FnOnce() -> (Instant, u64),
+    ) {
         if share.generation != self.generation {
             return;
         }
-        self.used -= share.cost;
-        if share.is_measured {
-            let (now, cluster_ms) = clocks();
-            self.end_round(now, cluster_ms);
+        match share.kind {
+            Kind::Usual => self.used -= share.cost,
+            Kind::Reserve => self.reserve_used -= share.cost,
+            Kind::Measured => {
+                self.used -= share.cost;
+                let (now, cluster_ms) = clocks();
+                match is_lost {
+                    false => self.end_round(now, cluster_ms),
+                    true => self.round = Round::new(now),
+                }
+            }
         }
     }
 
@@ -148,13 +213,28 @@ impl Window {
         let patience = (PATIENCE_ROUNDS * self.last_round).clamp(PATIENCE_MIN, PATIENCE_MAX);
         if self.used > 0 && now - self.round.began > patience {
             self.last_round = now - self.round.began;
-            (self.used, self.generation) = (0, self.generation + 1);
+            (self.used, self.reserve_used) = (0, 0);
+            self.generation += 1;
             self.round = Round::new(now);
         }
     }
 
-    fn base(&self) -> Duration {
-        self.samples.into_iter().min().unwrap_or_default()
+    /// Notes the time of a round in a log that is almost empty.
+    fn sample(&mut self, took: Duration) {
+        self.shortest_sample = self.shortest_sample.min(took);
+        self.samples_due -= 1;
+        let factor = took.max(self.base).div_duration_f64(took.min(self.base));
+        if self.base >= SLOW_BASE && factor < CONFIRMING_FACTOR {
+            (self.base, self.samples_due) = (self.base.min(took), 0);
+        } else if self.samples_due == 0 {
+            self.base = self.shortest_sample;
+        }
+    }
+
+    fn plan_samples(&mut self, cluster_ms: u64) {
+        let period = (PERIOD_BASES * self.base).clamp(PERIOD_MIN, PERIOD_MAX);
+        let period_ms = (period.as_millis() as u64).next_power_of_two();
+        self.next_samples_ms = (cluster_ms - cluster_ms % period_ms).saturating_add(period_ms);
     }
 
     fn end_round(&mut self, now: Instant, cluster_ms: u64) {
@@ -162,24 +242,24 @@ impl Window {
         let took = now - round.began;
         self.last_round = took;
         if cluster_ms >= self.next_samples_ms {
-            let period = (PERIOD_BASES * self.base()).clamp(PERIOD_MIN, PERIOD_MAX);
-            let period_ms = (period.as_millis() as u64).next_power_of_two();
-            self.next_samples_ms = (cluster_ms - cluster_ms % period_ms).saturating_add(period_ms);
-            self.samples_due = SAMPLES;
+            self.plan_samples(cluster_ms);
+            (self.samples_due, self.shortest_sample) = (SAMPLES, Duration::MAX);
         }
-        let is_light = self.is_draining || round.used_most < SIZE_MIN;
+        let is_light = self.is_draining || round.used_most < SIZE_LIGHT;
         if is_light && self.samples_due > 0 {
-            self.samples_due -= 1;
-            self.samples[self.samples_due] = took;
+            self.sample(took);
+        } else if 2 * took < self.base {
+            self.base = took;
+            self.plan_samples(cluster_ms);
         }
-        let target = TARGET_BASES * self.base() + TARGET_SLACK;
+        let target = TARGET_BASES * self.base + TARGET_SLACK;
         if !is_light && (round.used_most >= self.size || took > target) {
             let fitting = round.used_most as f64 * target.div_duration_f64(took);
             let fitting = (fitting as u64).saturating_add(SIZE_BONUS);
             let step = self.size / STEP_DIVISOR;
             self.size = fitting.clamp(self.size - step, self.size + step);
         }
-        let floor = (RATE_MIN * self.base().as_secs_f64()) as u64 * WRITE_COST;
+        let floor = (RATE_MIN * self.base.as_secs_f64()) as u64 * WRITE_COST;
         self.size = self.size.max(floor).max(SIZE_MIN).min(self.size_max);
         self.is_draining = self.samples_due > 0 && (self.is_draining || !is_light);
     }
@@ -225,7 +305,8 @@ mod tests {
             while self.now_us < end_us {
                 let now_us = self.now_us;
                 for (member, (window, waiting)) in self.members.iter_mut().enumerate() {
-                    while *waiting > 0 && window.has_room() {
+                    let is_due = *waiting == 1 || window.has_room_for_batch();
+                    while is_due && *waiting > 0 && window.has_room() {
                         *waiting -= 1;
                         self.busy_until_us = self.busy_until_us.max(now_us) + WORK_US;
                         let share = window.take(WRITE_COST, || at(now_us));
@@ -236,7 +317,7 @@ mod tests {
                 let (began_us, ends_us, member, share) = self.log.pop_front().unwrap();
                 self.now_us = now_us.max(ends_us);
                 let (window, waiting) = &mut self.members[member];
-                window.release(share, || (at(self.now_us), self.now_us / 1_000));
+                window.release(share, false, || (at(self.now_us), self.now_us / 1_000));
                 *waiting += 1;
                 (writes, sum_us) = (writes + 1, sum_us + self.now_us - began_us);
             }
@@ -265,6 +346,18 @@ mod tests {
     }
 
     #[test]
+    fn a_write_that_fails_at_once_does_not_lower_the_base() {
+        let mut cluster = Cluster::new(1);
+        cluster.run(6, 100);
+        let now = Instant::START + Duration::from_secs(60);
+        let window = &mut cluster.members[0].0;
+        window.give_up_late_round(now);
+        let share = window.take(WRITE_COST, || now);
+        window.release(share, true, || (now, 60_000));
+        assert!(window.base >= Duration::from_millis(100));
+    }
+
+    #[test]
     fn lost_writes_free_the_window_but_a_stalled_log_gets_ever_fewer() {
         let (mut window, mut shares, mut opened_ms) = (Window::new(u64::MAX), vec![], vec![]);
         for ms in (0..6_000).step_by(100) {
@@ -277,7 +370,7 @@ mod tests {
         }
         assert_eq!(opened_ms, [0, 300, 1_600]);
         assert_eq!(shares.len(), 6, "two large writes at a time");
-        window.release(shares[0], || unreachable!());
+        window.release(shares[0], false, || unreachable!());
         assert!(!window.has_room());
     }
 }
