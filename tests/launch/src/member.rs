@@ -44,7 +44,8 @@ impl Place {
         self.url(&self.peer_port)
     }
 
-    fn url(&self, port: &Port) -> String {
+    /// The URL of a port of this member.
+    pub fn url(&self, port: &Port) -> String {
         let scheme = if self.has_tls { "https" } else { "http" };
         format!("{scheme}://{}", port.addr())
     }

@@ -13,6 +13,8 @@ pub struct Recorder {
     latencies_ns: Histogram<u64>,
     /// Number of keys that successful operations read or wrote.
     pub items: u64,
+    /// Number of further successful operations, which began during the warm-up.
+    pub(crate) begun_earlier: u64,
     /// Number of failed operations.
     pub errors: u64,
     /// The first error.
@@ -26,6 +28,7 @@ impl Default for Recorder {
             latencies_ns: Histogram::new_with_bounds(1, max_ns, SIGNIFICANT_DIGITS)
                 .expect("constant bounds"),
             items: 0,
+            begun_earlier: 0,
             errors: 0,
             first_error: None,
         }
@@ -47,6 +50,7 @@ impl Recorder {
     pub(crate) fn merge(&mut self, other: Self) {
         self.latencies_ns += other.latencies_ns;
         self.items += other.items;
+        self.begun_earlier += other.begun_earlier;
         self.errors += other.errors;
         self.first_error = self.first_error.take().or(other.first_error);
     }

@@ -17,6 +17,7 @@ use crate::{
     Load, LoadError, Recorder, Timeline, Usage,
     channel::Channel,
     client::{Client, Shared},
+    timeline::Phase,
 };
 
 /// How long to wait for pending responses after the end of the load.
@@ -130,7 +131,7 @@ struct Crew {
     clients: Vec<Client>,
 }
 
-/// Operations by [`Phase`](crate::timeline::Phase).
+/// Operations by [`Phase`].
 type Recorders = [Recorder; 2];
 
 impl Crew {
@@ -199,6 +200,9 @@ async fn ask(
             (Ok(None), _) => return,
             (Ok(Some(items)), Some(recorder)) => recorder.succeeded(ended - due, items),
             (Err(error), Some(recorder)) => recorder.failed(error),
+            (Ok(_), None) if timeline.phase(ended, ended) == Some(Phase::Quiet) => {
+                recorders[Phase::Quiet as usize].begun_earlier += 1;
+            }
             (_, None) => {}
         }
     }

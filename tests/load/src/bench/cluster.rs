@@ -12,8 +12,12 @@ use std::{
 
 use quorate_launch::{Place, Port, Process, Signal, initial_cluster};
 
-use super::{process::Scratch, results::Side};
-use crate::{LoadError, Target, call, poll::poll, usage};
+use super::{
+    delay::{self, Delay},
+    process::Scratch,
+    results::Side,
+};
+use crate::{LoadError, Target, background::Background, call, poll::poll, usage};
 
 /// Maximum time for the start of a cluster, for an election and for the end of a process.
 pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(600);
@@ -35,6 +39,7 @@ pub(super) struct Program {
     pub(super) tls_flags: Vec<String>,
     /// Limit of open files, if it differs from that of this process.
     pub(super) files_max: Option<u64>,
+    pub(super) delay: Option<Delay>,
     /// Whether it answers DNS queries.
     pub(super) has_dns: bool,
     /// Whether it serves Consul's API.
@@ -49,11 +54,17 @@ impl Program {
         if self.cgroup.is_some() {
             steps.push("echo $$ >\"$0/cgroup.procs\"".to_owned());
         }
-        if steps.is_empty() {
-            return Command::new(&self.path);
+        match self.delay {
+            // The server keeps its process ID, and its other system calls their speed.
+            Some(Delay::Sync(time)) => steps.push(format!(
+                "exec strace --daemonize --seccomp-bpf --output=/dev/null {} \"$@\"",
+                delay::strace_flags(time).join(" ")
+            )),
+            _ if steps.is_empty() => return Command::new(&self.path),
+            _ => steps.push("exec \"$@\"".to_owned()),
         }
         let mut shell = Command::new("/bin/sh");
-        shell.arg("-c").arg(steps.join(" && ") + " && exec \"$@\"");
+        shell.arg("-c").arg(steps.join(" && "));
         shell.arg(self.cgroup.as_deref().unwrap_or(Path::new("sh")));
         shell.arg(&self.path);
         shell
@@ -78,6 +89,8 @@ struct Member {
     place: Place,
     dns_port: Port,
     consul_port: Port,
+    /// The port at which it listens behind a slow link.
+    link: Option<(Port, Background)>,
     server: Option<Process>,
 }
 
@@ -257,6 +270,9 @@ impl Cluster {
                 .args(FLAGS)
                 .args(&self.program.tls_flags)
                 .args(flags);
+            if let Some((port, _)) = &member.link {
+                command.arg(format!("--listen-peer-urls={}", member.place.url(port)));
+            }
             if self.program.has_dns {
                 command.arg(format!("--listen-dns={}", member.dns_port.addr()));
             }
@@ -292,8 +308,15 @@ impl Member {
     fn new(program: &Program, dir: &Path, number: usize) -> io::Result<Self> {
         let mut place = Place::new(dir, number, Port::reserve()?, Port::reserve()?);
         place.has_tls = !program.tls_flags.is_empty();
+        let mut link = None;
+        if let Some(Delay::RoundTrip(time)) = program.delay {
+            let port = Port::reserve()?;
+            let running = delay::link(place.peer_port.addr(), port.addr(), time);
+            link = Some((port, running.map_err(io::Error::other)?));
+        }
         Ok(Self {
             place,
+            link,
             dns_port: Port::reserve()?,
             consul_port: Port::reserve()?,
             server: None,

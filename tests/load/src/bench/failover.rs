@@ -17,6 +17,7 @@ use tokio::{
 
 use super::{
     cluster::{Cluster, WAIT_LIMIT},
+    delay::strace_flags,
     process::launch,
     results::{ELECTIONS, NEXT_WRITE, P50, P99, Section},
     trial::Trial,
@@ -112,11 +113,7 @@ fn slow_syncs(trial: &mut Trial<'_>, cluster: &Cluster) -> Result<(), LoadError>
     let (member, term) = leader(cluster)?;
     let mut strace = Command::new("strace");
     strace
-        .args(["--follow-forks", "--trace=fsync,fdatasync"])
-        .arg(format!(
-            "--inject=fsync,fdatasync:delay_exit={}",
-            SYNC_DELAY.as_micros()
-        ))
+        .args(strace_flags(SYNC_DELAY))
         .arg(format!("--attach={}", cluster.target().pids[member]))
         .stderr(Stdio::null());
     let strace = launch(&mut strace)?;

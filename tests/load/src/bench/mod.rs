@@ -8,6 +8,7 @@ mod certs;
 mod chart;
 mod cluster;
 mod crowd;
+mod delay;
 mod dns;
 mod failover;
 mod history;
@@ -94,6 +95,9 @@ pub struct Options {
     /// Attacks in `attacks` [default: all]
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Attack>,
+    /// Run only the cells whose title contains this text
+    #[arg(long, value_name = "TEXT")]
+    cell: Option<String>,
     /// Use TLS for all connections; both servers use the same certificates
     #[arg(long)]
     tls: bool,
@@ -129,6 +133,11 @@ pub struct Options {
 /// from the start that there can be no chart.
 pub fn bench(options: &Options) -> Result<String, LoadError> {
     let cells = options.cells();
+    if cells.is_empty() {
+        return Err(LoadError(
+            "no title matches --cell; a run without it prints them".to_owned(),
+        ));
+    }
     if let Some(path) = &options.chart {
         chart::check(path, &cells)?;
     }
@@ -181,6 +190,7 @@ impl Options {
             path: path.clone(),
             tls_flags: tls_flags.to_vec(),
             files_max: None,
+            delay: None,
             has_dns: false,
             has_consul: false,
             cgroup: self.cgroup.clone(),
@@ -217,6 +227,7 @@ impl Options {
                 suite => suite.cells(members, &self.clients),
             })
         });
-        cells.collect()
+        let text = self.cell.as_deref().unwrap_or_default();
+        cells.filter(|it| it.title.contains(text)).collect()
     }
 }

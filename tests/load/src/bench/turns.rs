@@ -1,7 +1,10 @@
 //! Measures the latency of a quiet client beside very many writers, and their throughput.
 
+use std::time::Duration;
+
 use super::{
-    cluster::Cluster,
+    cluster::{Cluster, Program},
+    delay::Delay,
     results::{CPU, Metric, OPERATIONS, Section},
     suite::Cell,
     trial::Trial,
@@ -20,6 +23,9 @@ const QUIET_CALLERS: usize = 100;
 /// A shorter time has too few puts for a p99.
 const SECONDS_MIN: f64 = 5.0;
 
+/// A new member needs a few seconds to measure a slow disk or link.
+const SLOW_WARMUP_S: f64 = 3.0;
+
 /// The busy writers.
 #[derive(Clone, Copy)]
 struct Writers {
@@ -29,6 +35,7 @@ struct Writers {
     value_bytes: usize,
     /// Whether they and the quiet client are different users.
     has_users: bool,
+    delay: Option<Delay>,
 }
 
 const SMALL: Writers = Writers {
@@ -37,9 +44,10 @@ const SMALL: Writers = Writers {
     connections: 32,
     value_bytes: 256,
     has_users: false,
+    delay: None,
 };
 
-const WRITERS: [Writers; 3] = [
+const WRITERS: [Writers; 5] = [
     SMALL,
     Writers {
         title: "500 writers of 64 KiB",
@@ -51,6 +59,16 @@ const WRITERS: [Writers; 3] = [
         title: "another user with 500 connections",
         connections: 500,
         has_users: true,
+        ..SMALL
+    },
+    Writers {
+        title: "2,000 writers and syncs of 100 ms",
+        delay: Some(Delay::Sync(Duration::from_millis(100))),
+        ..SMALL
+    },
+    Writers {
+        title: "2,000 writers and round trips of 50 ms",
+        delay: Some(Delay::RoundTrip(Duration::from_millis(50))),
         ..SMALL
     },
 ];
@@ -66,12 +84,17 @@ pub(super) fn cells(members: usize) -> Vec<Cell> {
         measure: Box::new(move |trial| measure(trial, members, writers)),
         shape: None,
     };
-    WRITERS.map(cell).into()
+    let applies = |it: &Writers| members > 1 || !matches!(it.delay, Some(Delay::RoundTrip(_)));
+    WRITERS.into_iter().filter(applies).map(cell).collect()
 }
 
 fn measure(trial: &mut Trial<'_>, members: usize, writers: Writers) -> Result<(), LoadError> {
     raise_file_limit()?;
-    let cluster = trial.start(members)?;
+    let program = Program {
+        delay: writers.delay,
+        ..trial.program.clone()
+    };
+    let cluster = Cluster::start(&program, trial.directory.clone(), members)?;
     let target = follower(&cluster)?;
     let mut quiet = Load {
         rate: Some(QUIET_PUTS_PER_S),
@@ -85,6 +108,9 @@ fn measure(trial: &mut Trial<'_>, members: usize, writers: Writers) -> Result<()
         value_bytes: writers.value_bytes,
         ..trial.timed(Load::new(Workload::Put, writers.clients))
     };
+    if writers.delay.is_some() {
+        busy.warmup = busy.warmup.max(SLOW_WARMUP_S);
+    }
     if writers.has_users {
         let tokens = call::enable_users(&target.endpoints[0], ["quiet", "busy"])?;
         [quiet.token, busy.token] = tokens.map(Some);
@@ -96,11 +122,13 @@ fn measure(trial: &mut Trial<'_>, members: usize, writers: Writers) -> Result<()
     })?;
     trial.check(trial.title, &outcome);
     trial.check(trial.title, &beside);
+    // A busy put can take a good part of the measured time, so those that began before it count, too.
+    let puts = (outcome.quiet.operations() + outcome.quiet.begun_earlier).max(1) as f64;
     let sample = [
         (QUIET_CLIENT_P50, beside.quiet.quantile_us(0.5)),
         (QUIET_CLIENT_P99, beside.quiet.quantile_us(0.99)),
-        (OPERATIONS, outcome.operations_per_s()),
-        (CPU, outcome.cpu_us_per_operation()),
+        (OPERATIONS, puts / outcome.usage.seconds),
+        (CPU, outcome.usage.server_cpu_s * 1e6 / puts),
     ];
     trial.add(Section::Turns, trial.title, &sample);
     Ok(())
