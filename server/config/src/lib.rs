@@ -238,10 +238,7 @@ pub enum ConfigError {
     )]
     AutoJoinWithoutList,
     /// The member would get a vote.
-    #[error(
-        "--serve-as-learner cannot be used with --auto-join or `member replace`, which add a voter; \
-         use --join, after `etcdctl member remove` if it replaces a learner"
-    )]
+    #[error("--serve-as-learner cannot be used with --auto-join, which adds a voter; use --join")]
     LearnerAsVoter,
     /// No other member can dial this address.
     #[error(
@@ -278,7 +275,7 @@ fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
     if options.auto_join && initial.list.is_none() {
         return Err(ConfigError::AutoJoinWithoutList);
     }
-    if options.serve_as_learner && (options.auto_join || options.replace.is_some()) {
+    if options.serve_as_learner && options.auto_join {
         return Err(ConfigError::LearnerAsVoter);
     }
     Ok(())

@@ -99,6 +99,8 @@ impl Node {
             bounds_s: requests.reads.bounds(),
             reads: requests.reads.counts(),
             writes: requests.writes.counts(),
+            leader_priority: Some(self.consensus.priority()),
+            is_serving_learner: self.options.serves_as_learner && self.is_learner(),
             ..Details::default()
         };
         details.flows = self.busiest_flows();

@@ -41,6 +41,14 @@ pub(crate) async fn fill(client: &Client, key: &str) -> Status {
     refused
 }
 
+async fn doctor_shows(member: &Member, role: &str) {
+    let shows = async || {
+        let (Ok(text) | Err(text)) = execute(doctor::doctor(&member.client_url(), &[])).await;
+        text.contains(role).then_some(())
+    };
+    eventually(role, LIMIT, shows).await;
+}
+
 async fn assert_full(member: &Member) {
     let refused = member.client().put("events/new", "").await;
     assert_eq!(refused.expect_err("full").code(), Code::ResourceExhausted);
@@ -53,8 +61,13 @@ async fn assert_full(member: &Member) {
 fn a_full_prefix_refuses_only_its_own_puts_until_it_is_compacted() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let said = set_quota(&cluster.members[0], "events/ 100TiB").await;
+        assert!(said.contains("This protects nothing"), "{said}");
         let said = set_quota(&cluster.members[0], "events/ 100KiB").await;
-        assert!(said.contains("No key begins with it yet"), "{said}");
+        assert!(
+            said.trim_end().ends_with("No key begins with it yet."),
+            "{said}"
+        );
         let client = cluster.members[1].client().clone();
         let refused = fill(&client, "events/a").await;
         let text = "quorate: a prefix has reached its quota: events/; delete keys there";
@@ -168,6 +181,7 @@ fn the_running_member_with_the_highest_priority_leads() {
         let writers = Writers::start(&cluster.clients()[..2], 1, "w/");
         cluster.members[2].start();
         leads(&cluster, 2).await;
+        doctor_shows(&cluster.members[0], "leader, priority 2").await;
         assert_eq!(writers.failures(), [""; 0]);
         cluster.members[2].kill();
         leads(&cluster, 1).await;
@@ -209,5 +223,35 @@ fn a_learner_serves_clients_only_with_its_flag() {
             "etcdserver: rpc not supported for learner"
         );
         assert!(!is_ready().await);
+    });
+}
+
+#[test]
+fn a_learner_replaces_a_learner_but_no_voter() {
+    run(async |directory| {
+        let mut cluster = with_spare(&directory, 3).await;
+        let (url, voter) = (cluster.members[0].peer_url(), cluster.clients().remove(0));
+        let [first, _, failed, member] = &mut cluster.members[..] else {
+            unreachable!("four members");
+        };
+        member.add_flags(&["--serve-as-learner"]);
+        member.join(&url).await;
+        doctor_shows(first, "learner, serving").await;
+        let old_id = member.id().await;
+        voter.put("k", "1").await.expect("written");
+
+        member.kill();
+        failed.kill();
+        std::fs::remove_dir_all(member.data_dir()).expect("removed");
+        member.add_flags(&[&format!("--replace={}", failed.name())]);
+        let refused = member.fails_to_start().await;
+        assert!(refused.contains("a learner cannot replace it"), "{refused}");
+
+        member.add_flags(&[&format!("--replace={}", member.name())]);
+        member.join(&url).await;
+        assert!(member.serves().await.is_learner);
+        assert_ne!(member.id().await, old_id);
+        let read = async || member.client().get("k").await.ok().flatten();
+        assert_eq!(eventually("it serves", LIMIT, read).await.value, "1");
     });
 }

@@ -106,9 +106,12 @@ fn not_examined(status: &Status) -> Finding {
 
 fn print(overview: &OverviewResponse) {
     if !overview.members.is_empty() {
+        let members = overview.members.iter();
+        let priorities = members.clone().filter_map(priority);
+        let priorities_differ = priorities.clone().min() != priorities.max();
         table(
             ["MEMBER", "ID", "ROLE", "REVISION", "LAG", "SIZE", "VERSION"],
-            overview.members.iter().map(row),
+            members.map(|it| row(it, priorities_differ)),
         );
         say("");
     }
@@ -156,13 +159,25 @@ fn details(member: &Member) -> Option<&Details> {
     member.report.as_ref()?.details.as_ref()
 }
 
-fn row(member: &Member) -> [String; 7] {
+/// A learner has none.
+fn priority(member: &Member) -> Option<u32> {
+    details(member)?
+        .leader_priority
+        .filter(|_| !member.is_learner)
+}
+
+fn row(member: &Member, shows_priority: bool) -> [String; 7] {
+    let remark = match priority(member) {
+        Some(priority) if shows_priority => format!(", priority {priority}"),
+        _ if details(member).is_some_and(|it| it.is_serving_learner) => ", serving".to_owned(),
+        _ => String::new(),
+    };
     let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let report = member.report.as_ref();
     [
         escape(member.name.as_bytes()),
         format!("{:x}", member.id),
-        role(member).to_owned(),
+        role(member).to_owned() + &remark,
         known(revision(member).map(|it| it.to_string())),
         known(report.map(|_| member.lag.to_string())),
         known(report.map(|it| bytes(it.size_bytes))),
@@ -177,6 +192,8 @@ fn to_json(overview: &OverviewResponse, is_ok: bool) -> Value {
             "name": member.name,
             "id": format!("{:x}", member.id),
             "role": role(member),
+            "leader_priority": priority(member),
+            "is_serving_learner": details(member).map(|it| it.is_serving_learner),
             "revision": revision(member),
             "lag": report.map(|_| member.lag),
             "size_bytes": report.map(|it| it.size_bytes),

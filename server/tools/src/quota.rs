@@ -6,7 +6,10 @@ use bytes::Bytes;
 use quorate_client::Rpc;
 use quorate_config::cli::{Output, QuotaAction, QuotaCommand};
 use quorate_doctor::units::bytes;
-use quorate_proto::insight::{DeleteQuotaRequest, ListQuotasRequest, Quota, SetQuotaRequest};
+use quorate_proto::{
+    etcdserverpb::StatusRequest,
+    insight::{DeleteQuotaRequest, ListQuotasRequest, Quota, SetQuotaRequest},
+};
 use quorate_runtime::clock;
 use serde_json::{Value, json};
 use tonic::Code;
@@ -84,6 +87,16 @@ async fn set(connection: &Connection, prefix: Bytes, limit_bytes: u64) -> Result
     };
     let (prefix, limit) = (escape(&prefix), bytes(limit_bytes));
     say(format!("{prefix} has a quota of {limit}. {state}"));
+    if let Ok(status) = connection.client.call(StatusRequest {}).await
+        && let Ok(store_bytes) = u64::try_from(status.db_size_quota)
+        && (1..=limit_bytes).contains(&store_bytes)
+    {
+        say(format!(
+            "This protects nothing, because the whole store is full at {}. Set a lower limit, or raise \
+             --quota-backend-bytes.",
+            bytes(store_bytes)
+        ));
+    }
     Ok(())
 }
 

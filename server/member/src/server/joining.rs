@@ -23,6 +23,12 @@ mod error;
 use error::IS_RUNNING;
 pub(super) use error::JoinError;
 
+/// A learner that replaces a learner changes neither a majority nor the number of learners.
+const LEARNER_FOR_LEARNER: Rules = Rules {
+    is_strict: false,
+    learners_max: usize::MAX,
+};
+
 /// Time limit for the answer of each member.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -118,9 +124,13 @@ async fn enter(
     place: impl Fn(&Members) -> Step<'_>,
 ) -> Result<Joined, JoinError> {
     let replaced = flags.and_then(|it| it.replaced.as_deref());
-    let rules = Rules {
-        is_strict: true,
-        learners_max: flags.map_or(0, |it| it.learners_max),
+    let is_learner = flags.is_some_and(|it| it.is_learner);
+    let rules = match replaced {
+        Some(_) if is_learner => LEARNER_FOR_LEARNER,
+        _ => Rules {
+            is_strict: true,
+            learners_max: flags.map_or(0, |it| it.learners_max),
+        },
     };
     let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.origin_state, outgoing.clone());
     let id = ids::member_id(own_urls, &found.index.to_string()).get();
@@ -130,20 +140,20 @@ async fn enter(
         Step::Add => MemberChange::Add {
             id,
             peer_urls,
-            is_learner: flags.is_some_and(|it| it.is_learner),
+            is_learner,
         },
         Step::Replace(failed) => {
-            check_has_failed(&dialer, failed, replaced.unwrap_or(&failed.name)).await?;
-            if !failed.is_voter() {
-                tracing::warn!(
-                    "this member replaces a learner, but will vote; for a learner, remove it, \
-                     and use --join with --serve-as-learner"
-                );
-            }
-            MemberChange::Replace {
-                removed: failed.id,
-                id,
-                peer_urls,
+            let name = replaced.unwrap_or(&failed.name);
+            check_has_failed(&dialer, failed, name).await?;
+            if is_learner {
+                remove_learner(&dialer, &found.members, failed, name).await?;
+                MemberChange::Add {
+                    id,
+                    peer_urls,
+                    is_learner,
+                }
+            } else {
+                voter_in_place_of(failed, id, peer_urls)
             }
         }
         Step::NoSuchMember => {
@@ -173,6 +183,40 @@ async fn enter(
         return Ok(asked.joined(member_id, found.members));
     }
     Err(refused)
+}
+
+/// Makes room for a new learner. No majority changes, so this need not be one step with the addition.
+async fn remove_learner(
+    dialer: &Dialer,
+    members: &Members,
+    failed: &Member,
+    name: &str,
+) -> Result<(), JoinError> {
+    if failed.is_voter() {
+        let name = name.to_owned();
+        return Err(JoinError::IsVoter { name });
+    }
+    let remove = MemberChange::Remove { id: failed.id };
+    // It may have been promoted in the meantime.
+    let rules = Rules {
+        is_strict: true,
+        ..LEARNER_FOR_LEARNER
+    };
+    change(dialer, members, &remove, rules).await.map(drop)
+}
+
+fn voter_in_place_of(failed: &Member, id: u64, peer_urls: Vec<String>) -> MemberChange {
+    if !failed.is_voter() {
+        tracing::warn!(
+            "this member replaces a learner, but will vote; for a learner, remove it, \
+             and use --join with --serve-as-learner"
+        );
+    }
+    MemberChange::Replace {
+        removed: failed.id,
+        id,
+        peer_urls,
+    }
 }
 
 /// Returns peer URLs as the replicated state has them.

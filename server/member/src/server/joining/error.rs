@@ -75,6 +75,15 @@ pub enum JoinError {
         /// Name or ID of the member.
         name: String,
     },
+    /// The cluster would lose a vote.
+    #[error(
+        "member {name:?} is a voter, and a learner cannot replace it; omit --serve-as-learner, or remove \
+         the voter with `etcdctl member remove` and use --join without `member replace`"
+    )]
+    IsVoter {
+        /// Name or ID of the member.
+        name: String,
+    },
     /// The leader has refused a change.
     #[error("cannot add this member: {error}; {remedy}")]
     Refused {
