@@ -108,6 +108,7 @@ fn each_check_begins_at_its_limit() {
         (|it| details(it).sync_s = 0.09, ""),
         (|it| details(it).sync_s = 0.1, "WARNING slow-disk"),
         (|it| details(it).disk_trouble = "stalled".to_owned(), "FAILURE slow-disk"),
+        (|it| (details(it).sync_s, details(it).is_disk_full) = (9.0, true), "FAILURE full-disk"),
         (|it| details(it).election_ages_s = vec![1, 2, 3, 900], ""),
         (|it| details(it).election_ages_s = vec![1, 2, 3, 899], "WARNING frequent-elections"),
         (|it| details(it).cluster_version = "3.5.5".to_owned(), "WARNING different-versions"),

@@ -41,12 +41,12 @@ pub(crate) async fn fill(client: &Client, key: &str) -> Status {
     refused
 }
 
-async fn doctor_shows(member: &Member, role: &str) {
+async fn doctor_shows(member: &Member, expected: &str) {
     let shows = async || {
         let (Ok(text) | Err(text)) = execute(doctor::doctor(&member.client_url(), &[])).await;
-        text.contains(role).then_some(())
+        text.contains(expected).then_some(())
     };
-    eventually(role, LIMIT, shows).await;
+    eventually(expected, LIMIT, shows).await;
 }
 
 async fn assert_full(member: &Member) {
@@ -223,6 +223,7 @@ fn a_learner_serves_clients_only_with_its_flag() {
             "etcdserver: rpc not supported for learner"
         );
         assert!(!is_ready().await);
+        doctor_shows(member, "Give the URL of a running voter").await;
     });
 }
 

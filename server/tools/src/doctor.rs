@@ -69,6 +69,10 @@ fn report(command: &DoctorCommand, overview: &OverviewResponse) -> ExitCode {
 /// Scripts get this as a finding, too.
 fn not_examined(status: &Status) -> Finding {
     let (cause, next_step) = match status.code() {
+        _ if status.message().ends_with("not supported for learner") => (
+            "Only learners answer, and they do not list the members.",
+            "Give the URL of a running voter in --endpoints.",
+        ),
         _ if is_silence(status) => (
             "No endpoint answers. With a password, a cluster without a leader looks the same, because a login needs one.",
             "Check that the members run, and --endpoints, --cacert, --cert and --key. `curl URL/health` needs no login.",

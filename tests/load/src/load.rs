@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::{Parser, ValueEnum};
+use clap::{Parser, ValueEnum, builder::TypedValueParser as _};
 
 /// Number of clients that share a connection, unless that exceeds [`CONNECTIONS_MAX`].
 const CLIENTS_PER_CONNECTION: usize = 16;
@@ -67,7 +67,7 @@ pub struct Load {
     #[arg(long, default_value_t = 100_000)]
     pub keys: u64,
     /// Length of a key in bytes
-    #[arg(long, default_value_t = 16)]
+    #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u16).map(usize::from))]
     pub key_bytes: usize,
     /// Length of a value in bytes
     #[arg(long, default_value_t = 256)]

@@ -31,11 +31,16 @@ fn unreachable(member: &Member) -> Option<Finding> {
         cause: "It is stopped, was never started, or the network or TLS does not let the call through.",
         next_step: "Start it, and do what its log says. If its data is lost, run `quorate member replace` on a new machine.",
     };
+    const LEARNER: Check = Check {
+        next_step: "Start this learner, and do what its log says. If its data is lost, run `quorate member replace` with --serve-as-learner, or remove it.",
+        ..CHECK
+    };
     if let Some(found) = super::expired(&member.error) {
         return Some(found);
     }
     let summary = format!("Member {} does not answer", name(member));
-    let finding = || CHECK.found(Severity::Failure, summary, member.error.clone());
+    let check = if member.is_learner { LEARNER } else { CHECK };
+    let finding = || check.found(Severity::Failure, summary, member.error.clone());
     (member.report.is_none() && !member.is_earlier_release).then(finding)
 }
 

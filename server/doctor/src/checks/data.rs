@@ -130,7 +130,7 @@ fn damaged_values(cluster: &Cluster<'_>) -> Option<Finding> {
 fn full_disks(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "full-disk",
-        cause: "The other members have space, so they go on, but tolerate fewer failures.",
+        cause: "The other members have space, so they go on. If it is a voter, they tolerate fewer failures.",
         next_step: "Free space on that disk or extend it, or replace the member.",
     };
     let full = cluster.details().filter(|(_, it)| it.is_disk_full);

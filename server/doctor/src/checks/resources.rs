@@ -41,7 +41,8 @@ fn slow_disk((name, details): (String, &Details)) -> Option<Finding> {
         false => format!("its latest syncs took {:.0} ms", details.sync_s * 1e3),
     };
     let summary = format!("The disk of member {name} is slow");
-    let is_slow = is_trouble || details.sync_s >= SLOW_SYNC_S;
+    // A full disk stalls the log, too, and has a finding of its own.
+    let is_slow = !details.is_disk_full && (is_trouble || details.sync_s >= SLOW_SYNC_S);
     is_slow.then(|| CHECK.found(failure_if(is_trouble), summary, evidence))
 }
 
@@ -60,7 +61,7 @@ fn quota(cluster: &Cluster<'_>) -> Option<Finding> {
 fn memory(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "little-memory",
-        cause: "Keys, small values and their history are in memory. At the limit, writes are refused.",
+        cause: "Keys, small values and their history are in memory. At the limit, writes are refused; a serving learner stops being ready instead.",
         next_step: "Compact the history, delete keys, or add memory and raise --memory-limit.",
     };
     let used = cluster

@@ -208,8 +208,8 @@ async fn remove_learner(
 fn voter_in_place_of(failed: &Member, id: u64, peer_urls: Vec<String>) -> MemberChange {
     if !failed.is_voter() {
         tracing::warn!(
-            "this member replaces a learner, but will vote; for a learner, remove it, \
-             and use --join with --serve-as-learner"
+            "this member replaces a learner, but will vote; for a learner, add --serve-as-learner (if it \
+             has joined already, remove it first, empty its directory, and use only --join)"
         );
     }
     MemberChange::Replace {

@@ -103,8 +103,8 @@ impl From<NodeError> for JoinError {
             }
             NodeError::NotSupported => "upgrade them first",
             NodeError::Refused(_) => {
-                "the cluster needs a majority of members that have been connected for 5 s; check \
-                 `etcdctl endpoint status --cluster`"
+                "the voters that have been connected for 5 s must be a majority even of a cluster with one more; \
+                 wait, or start or replace those that `quorate doctor` names"
             }
             _ => "try again, and check the members with `etcdctl member list` first",
         };
