@@ -47,6 +47,7 @@ impl Applier {
                 self.follow_members();
                 return Ok(());
             }
+            self.make_room_for_repairs().await?;
             // Each attempt waits a while for the repair.
             match self.replica.apply(proposal).await {
                 Ok(()) => return Ok(()),
@@ -58,6 +59,18 @@ impl Applier {
                 Err(_) => {}
             }
         }
+    }
+
+    /// Repairs wait while too many values are only in memory. During the replay, no other task writes them.
+    async fn make_room_for_repairs(&self) -> io::Result<()> {
+        let values = &self.replica.values;
+        while values.has_full_file() && !values.has_room_for_repairs() {
+            match values.write_next().await {
+                Err(error) if error.is_out_of_space() => break,
+                written => written?,
+            }
+        }
+        Ok(())
     }
 
     /// Returns a checkpoint that contains the entry with this index. The leader may have sent one.
