@@ -114,7 +114,7 @@ impl Proposer {
             self.turns.due().await;
             let obstacle = self.obstacle();
             let granted = self.turns.grant(|it| it.unless(&obstacle)).into_iter();
-            // All begin first, so that they end at their deadlines even if Raft is blocked.
+            // Register all before sending any, so that their deadlines hold even if Raft is blocked.
             let begun = granted.map(|(turn, it)| (it.leader, self.begin(it, Some(turn))));
             for (leader, proposal) in Vec::from_iter(begun) {
                 self.send(leader, proposal).await;
@@ -157,7 +157,7 @@ impl Proposer {
         None
     }
 
-    /// Lets the request wait for the entry. Returns the proposal to send.
+    /// Registers the request under its id, and returns the proposal to send.
     fn begin(&self, attempt: Attempt, turn: Option<Turn<Attempt>>) -> peer::Proposal {
         stages::begin(CONSENSUS);
         if let Some(turn) = turn {

@@ -15,7 +15,7 @@ pub(super) trait Queue {
     type Path;
     type Item;
 
-    /// A flow keeps its place until it was served a `quantum` of cost.
+    /// A flow keeps its place until the costs of its served items add up to `quantum`.
     fn new(quantum: u64) -> Self;
 
     fn len(&self) -> usize;
