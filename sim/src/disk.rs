@@ -31,7 +31,7 @@ pub use values::BadReads;
 const SEGMENTS: &str = "member/log-";
 const CHECKPOINTS: &str = "member/checkpoint-";
 
-/// Offset of the first batch in a log segment (`server/storage/FORMAT.md`).
+/// Offset of the first batch in a log segment (`server/data/storage/FORMAT.md`).
 const SEGMENT_HEADER_BYTES: u64 = 512;
 
 /// The disk of one member. Clones share the same disk.

@@ -10,7 +10,7 @@ use crate::{
     tokens::{PASSWORD, enable},
 };
 
-const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/auth/src/test_keys");
+const KEYS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/auth/src/test_keys");
 
 /// The method, the private key, and the public key.
 const FORMS: [(&str, &str, &str); 7] = [

@@ -116,7 +116,7 @@ fn token_is_valid_on_all_members_until_the_password_changes() {
 #[test]
 fn json_web_token_is_valid_for_one_auth_revision() {
     run(|directory| async move {
-        let keys = format!("{}/auth/src/test_keys", env!("CARGO_MANIFEST_DIR"));
+        let keys = format!("{}/cluster/auth/src/test_keys", env!("CARGO_MANIFEST_DIR"));
         let kind = format!("--auth-token=jwt,sign-method=ES256,priv-key={keys}/es256.pem");
         let flags = [&flags()[..], &[kind.as_str()]].concat();
         let cluster = Cluster::start(&directory, 3, &flags).await;

@@ -6,7 +6,7 @@ use quorate_core::{Command, Entry, StateMachine, Version, auth::Author, quota::Q
 
 use crate::{disk::SimDisk, history::Told, plan::Plan, recorder::Recorder};
 
-/// How the paths of files begin that need a cluster version (`server/storage/FORMAT.md`). Newest first.
+/// How the paths of files begin that need a cluster version (`server/data/storage/FORMAT.md`). Newest first.
 const FORMATS: [(&str, Version); 2] = [
     ("member/vote", Version::LOG_REPAIR),
     ("member/values-", Version::VALUE_FILES),

@@ -18,7 +18,7 @@ use quorate_storage::Values;
 use crate::plan::Plan;
 
 /// The space that a value needs in a file in addition to its bytes, and that of a file's header
-/// (`server/storage/FORMAT.md`).
+/// (`server/data/storage/FORMAT.md`).
 const ENTRY_BYTES: u64 = 32;
 const HEADER_BYTES: u64 = 16;
 

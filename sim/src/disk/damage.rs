@@ -16,7 +16,7 @@ pub(super) const SECTOR_BYTES: usize = 512;
 const VALUES_PERCENT: u64 = 60;
 
 /// The length of the header of a batch, and the places of its number and of the length of its body
-/// (`server/storage/FORMAT.md`).
+/// (`server/data/storage/FORMAT.md`).
 const BATCH_HEADER_BYTES: usize = 24;
 const BATCH_NUMBER: Range<usize> = 8..16;
 const BATCH_LENGTH: Range<usize> = 16..20;

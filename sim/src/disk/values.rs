@@ -13,7 +13,7 @@ pub(super) const VALUES: &str = "member/values-";
 /// How their paths begin while they are moved away.
 const MOVED_VALUES: &str = "member/moved-values-";
 
-/// The layout of these files (`server/storage/FORMAT.md`).
+/// The layout of these files (`server/data/storage/FORMAT.md`).
 const HEADER_BYTES: usize = 16;
 const ENTRY_BYTES: usize = 32;
 

@@ -542,12 +542,14 @@ mod tests {
     /// Otherwise only a rare seed would show that a module has moved.
     #[test]
     fn each_expected_message_is_of_a_module_that_exists() {
-        let server = Path::new(env!("CARGO_MANIFEST_DIR")).join("../server");
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let manifest: toml::Table = include_str!("../../../Cargo.toml").parse().unwrap();
+        let crates = &manifest["workspace"]["dependencies"];
         for Expected { target, .. } in EXPECTED {
             let path = target.strip_prefix("quorate_").unwrap();
             let (name, module) = path.split_once("::").unwrap_or((path, "lib"));
-            let module = server
-                .join(name)
+            let module = root
+                .join(crates[format!("quorate-{name}")]["path"].as_str().unwrap())
                 .join("src")
                 .join(module.replace("::", "/"));
             let files = [module.with_extension("rs"), module.join("mod.rs")];

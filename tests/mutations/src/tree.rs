@@ -14,8 +14,8 @@ const NOT_COPIED: &[&str] = &["target", ".git"];
 /// The files to which [`SWITCH`] is appended: the core, and crates that do not depend on it.
 const WITH_SWITCH: &[&str] = &[
     "core/src/lib.rs",
-    "server/net/src/lib.rs",
-    "server/runtime/src/lib.rs",
+    "server/base/net/src/lib.rs",
+    "server/base/runtime/src/lib.rs",
 ];
 
 /// The crates of the copy have another profile than those of the tree. Otherwise Cargo would confuse

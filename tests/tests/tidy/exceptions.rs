@@ -25,7 +25,7 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
     },
     Exception {
         rule: "openraft stays in its module",
-        path: "server/runtime/src/clock.rs",
+        path: "server/base/runtime/src/clock.rs",
         what: "openraft_rt",
         reason: "a trait can only be implemented where the type is defined",
     },
@@ -37,7 +37,7 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
     },
     Exception {
         rule: "simulated code is deterministic",
-        path: "server/auth/src/jwt.rs",
+        path: "server/cluster/auth/src/jwt.rs",
         what: "std::fs",
         reason: "keys are the operator's files, outside the data directory, read once at start",
     },

@@ -169,7 +169,7 @@ async fn restore_with_users(member: &mut Member, directory: &Path, password: &st
 #[test]
 fn a_restore_does_not_revive_a_signed_token() {
     run(async |directory| {
-        let keys = format!("{}/auth/src/test_keys", env!("CARGO_MANIFEST_DIR"));
+        let keys = format!("{}/cluster/auth/src/test_keys", env!("CARGO_MANIFEST_DIR"));
         let kind = format!("--auth-token=jwt,sign-method=ES256,priv-key={keys}/es256.pem");
         let flags = [FAST_ALONE, &["--bcrypt-cost=4", &kind]].concat();
         let mut cluster = Cluster::start(&directory, 1, &flags).await;

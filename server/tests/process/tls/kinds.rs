@@ -1,4 +1,4 @@
-//! The kinds of certificates that `server/tls/kinds/create` makes with OpenSSL.
+//! The kinds of certificates that `server/base/tls/kinds/create` makes with OpenSSL.
 
 use std::{
     fs,
@@ -10,7 +10,7 @@ use quorate_tls::{Protocol, Tls, TlsOptions, TlsVersion};
 use super::{single_member, visitor::is_served};
 use crate::harness::{Cluster, FAST, FAST_ALONE, Member, QUORATE, programs, run};
 
-const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tls/kinds");
+const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/base/tls/kinds");
 
 /// A directory with a file `NAME.pem` for each kind.
 pub(crate) struct Kinds {

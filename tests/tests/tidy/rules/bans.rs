@@ -35,15 +35,21 @@ const IMPURE: Bans = &[
 const CORE_DEPENDENCIES: &[&str] = &["bytes", "crc32c", "imbl", "thiserror", "triomphe"];
 
 const OPENRAFT: Bans = &[
-    ("openraft", "use it in server/replication/src/raft/ only"),
+    (
+        "openraft",
+        "use it in server/cluster/replication/src/raft/ only",
+    ),
     (
         "openraft_macros",
-        "use it in server/replication/src/raft/ only",
+        "use it in server/cluster/replication/src/raft/ only",
     ),
-    ("openraft_rt", "use it in server/replication/src/raft/ only"),
+    (
+        "openraft_rt",
+        "use it in server/cluster/replication/src/raft/ only",
+    ),
     (
         "openraft_rt_tokio",
-        "use it in server/replication/src/raft/ only",
+        "use it in server/cluster/replication/src/raft/ only",
     ),
 ];
 
@@ -52,12 +58,12 @@ const MADSIM: Bans = &[("madsim", "only the seams may differ in the simulator")]
 /// The seams: modules that the simulator replaces (clock, tasks, network, disk), and the simulator
 /// itself.
 const SEAMS: &[&str] = &[
-    "server/runtime/src/",
-    "server/auth/src/provider.rs",
-    "server/crypto/src/",
-    "server/net/src/",
-    "server/replication/src/raft/runtime.rs",
-    "server/tls/src/provider.rs",
+    "server/base/runtime/src/",
+    "server/cluster/auth/src/provider.rs",
+    "server/base/crypto/src/",
+    "server/base/net/src/",
+    "server/cluster/replication/src/raft/runtime.rs",
+    "server/base/tls/src/provider.rs",
     "sim/",
 ];
 
@@ -116,7 +122,7 @@ pub(super) fn core_dependencies(tree: &Tree, report: Report<'_>) {
 }
 
 pub(super) fn openraft(tree: &Tree, report: Report<'_>) {
-    let is_outside = |path: &str| !path.starts_with("server/replication/src/raft/");
+    let is_outside = |path: &str| !path.starts_with("server/cluster/replication/src/raft/");
     banned(tree, report, OPENRAFT, is_outside);
 }
 
@@ -128,10 +134,10 @@ pub(super) fn nondeterminism(tree: &Tree, report: Report<'_>) {
     let is_server = |path: &str| {
         let is_source = path.starts_with("server/") && path.contains("/src/");
         let is_program = PROGRAM.iter().any(|module| path.starts_with(module));
-        is_source && !path.starts_with("server/tls/") && !is_program
+        is_source && !path.starts_with("server/base/tls/") && !is_program
     };
     let is_simulated = |path: &str| is_server(path) || path.starts_with("sim/src/");
-    let is_clock = |path: &str| path.starts_with("server/runtime/src/clock");
+    let is_clock = |path: &str| path.starts_with("server/base/runtime/src/clock");
     banned(tree, report, NEVER, is_simulated);
     banned(tree, report, OUTSIDE_THE_SEAMS, |path| {
         is_server(path) && !is_seam(path)
