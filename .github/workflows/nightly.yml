@@ -23,7 +23,7 @@ jobs:
       - uses: helm/kind-action@v1
         with:
           cluster_name: kind
-      - run: ci/setup --all
+      - run: ci/workflows/setup --all
       # Only root can mount the file systems that the tests fill.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/test --all --strict
         env:
@@ -41,7 +41,7 @@ jobs:
     timeout-minutes: 355
     steps:
       - uses: actions/checkout@v4
-      - run: ci/setup
+      - run: ci/workflows/setup
       - run: ci/sim nightly 280 target/sim-nightly
       # The summary, and the shrunk plan and the report of each failure.
       - if: always()
@@ -56,6 +56,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
-      - run: ci/setup
-      - run: ci/dependencies | tee -a "$GITHUB_STEP_SUMMARY"
+      - run: ci/workflows/setup
+      - run: ci/workflows/dependencies | tee -a "$GITHUB_STEP_SUMMARY"
         shell: bash # with pipefail

@@ -25,7 +25,7 @@ jobs:
           go-version-file: tests/etcd/go.mod
           cache-dependency-path: tests/etcd/go.sum
       - run: git config --global --add safe.directory "$PWD"
-      - run: ci/setup --packages
+      - run: ci/workflows/setup --packages
       - uses: Swatinem/rust-cache@v2
       - run: ci/package
       - uses: actions/upload-artifact@v4
@@ -55,7 +55,7 @@ jobs:
       - uses: helm/kind-action@v1
         with:
           cluster_name: kind
-      - run: ci/setup --packages
+      - run: ci/workflows/setup --packages
       # Only root can test the Debian package and the image.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/package --check
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/containers --strict --packages target/packages
@@ -77,7 +77,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - name: The tag names the version
         run: test -f "packages/packages-ubuntu-24.04/quorate-chart-${GITHUB_REF_NAME#v}.tgz"
-      - run: ci/publish "${REPOSITORY:?set the variable IMAGE_REPOSITORY}" packages/*
+      - run: ci/workflows/publish "${REPOSITORY:?set the variable IMAGE_REPOSITORY}" packages/*
         env:
           REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}

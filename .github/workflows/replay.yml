@@ -34,7 +34,7 @@ jobs:
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
-      - run: ci/setup
+      - run: ci/workflows/setup
       # The inputs are variables, so that the shell does not interpret them.
       - run: ci/sim replay "$SEED_OR_PLAN" target/sim-replay "$FOCUS"
         env:

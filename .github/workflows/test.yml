@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
-      - run: ci/setup
+      - run: ci/workflows/setup
       - run: ci/test
       - if: failure()
         uses: actions/upload-artifact@v4
@@ -38,5 +38,5 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
-      - run: ci/setup
-      - run: ci/smoke
+      - run: ci/workflows/setup
+      - run: ci/workflows/smoke

@@ -1,4 +1,4 @@
-//! The examples of the manual. `ci/simulation` adds the one that needs `protoc`.
+//! The examples of the manual. `ci/steps/simulation` adds the one that needs `protoc`.
 
 #![cfg(madsim)]
 
