@@ -17,7 +17,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_audit::AuditLog;
+use quorate_auth::audit::AuditLog;
 use quorate_config::{Config, cli::GatewayCommand};
 use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
 use quorate_net::ConnectionLimit;
@@ -177,7 +177,8 @@ pub(crate) fn run(config: &Config, audit_file: Option<Writer>) -> Result<(), Sta
     }
     task::spawn_thread("purge", allocator::purge).map_err(StartError::System)?;
     let runtime = task::main_thread().map_err(StartError::System)?;
-    let audit_log = audit_file.map(|file| AuditLog::start(file, quorate_audit::QUEUE_BYTES_MAX));
+    let audit_log =
+        audit_file.map(|file| AuditLog::start(file, quorate_auth::audit::QUEUE_BYTES_MAX));
     let audit_log = audit_log.transpose().map_err(StartError::System)?;
     let ended = runtime.block_on(run_member(config, client_connections, audit_log.clone()));
     if let Some(log) = audit_log {

@@ -5,9 +5,9 @@ use std::{
     time::Duration,
 };
 
-use quorate_metrics::{Histogram, Kind, Page};
 use quorate_net::{CallObserver, EndedCall};
 use quorate_node::NodeMetrics;
+use quorate_runtime::metrics::{Histogram, Kind, Page};
 use tonic::Code;
 
 /// Upper bound of the first bucket, and number of buckets, as in etcd.

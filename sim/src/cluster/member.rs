@@ -13,7 +13,7 @@ use madsim::{
     task::NodeId,
     time::{sleep, timeout},
 };
-use quorate_audit::AuditLog;
+use quorate_auth::audit::AuditLog;
 use quorate_ids::Term;
 use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
 use quorate_node::Node;

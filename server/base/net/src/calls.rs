@@ -8,8 +8,10 @@ use std::{
 };
 
 use http::{HeaderMap, HeaderName, Request};
-use quorate_metrics::{Counter, Histogram, Sharded};
-use quorate_runtime::clock::{self, Instant};
+use quorate_runtime::{
+    clock::{self, Instant},
+    metrics::{Counter, Histogram, Sharded},
+};
 use tonic::Code;
 
 use super::{bodies::RequestBody, framing::Framing};

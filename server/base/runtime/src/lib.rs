@@ -1,4 +1,4 @@
-//! The environment of the server: tasks, time and files.
+//! The environment of the server: tasks, time, files and metrics.
 //!
 //! Production builds use tokio and the operating system. The simulator replaces them by
 //! deterministic ones; all other code is the same in both builds.
@@ -11,6 +11,7 @@ pub mod disk;
 #[cfg(not(madsim))]
 mod group;
 pub mod memory;
+pub mod metrics;
 pub mod process;
 mod signal;
 pub mod stages;

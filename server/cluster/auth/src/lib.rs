@@ -1,5 +1,6 @@
-//! Authentication: passwords and tokens (docs/etcd/api.md §8). Permissions are checked by the core.
+//! Passwords and tokens (docs/etcd/api.md §8), and the audit log. Permissions are checked by the core.
 
+pub mod audit;
 mod config;
 mod jwt;
 mod passwords;

@@ -6,8 +6,8 @@ use std::{
     time::Duration,
 };
 
-use quorate_metrics::{Counter, Histogram, Operations};
 use quorate_proto::insight::SlowRequest;
+use quorate_runtime::metrics::{Counter, Histogram, Operations};
 
 /// Upper bound of the first bucket for the times of hashes, and number of buckets, as in etcd.
 const HASH_FIRST_BOUND: Duration = Duration::from_millis(10);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_metrics::{Counter, Histogram};
+use quorate_runtime::metrics::{Counter, Histogram};
 
 /// Shortest time that is distinguished, and number of buckets, as in etcd.
 const FIRST_BOUND: Duration = Duration::from_millis(1);

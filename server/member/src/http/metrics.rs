@@ -10,8 +10,7 @@ use axum::{
 };
 use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, header};
-use quorate_metrics::Page;
-use quorate_runtime::{clock, task};
+use quorate_runtime::{clock, metrics::Page, task};
 
 use crate::metrics::Metrics;
 

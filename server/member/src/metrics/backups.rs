@@ -2,8 +2,8 @@
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
-use quorate_metrics::Page;
 use quorate_node::Node;
+use quorate_runtime::metrics::Page;
 
 pub(super) fn add(page: &mut Page, node: &Node) {
     let metrics = &node.metrics().backups;

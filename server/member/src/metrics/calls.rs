@@ -1,11 +1,11 @@
 //! gRPC calls of clients.
 
-use quorate_metrics::{
+use quorate_net::{CallMetrics, MethodKind, MethodMetrics};
+use quorate_runtime::metrics::{
     Counter,
     Kind::{self, Counter as Total},
     Page, label,
 };
-use quorate_net::{CallMetrics, MethodKind, MethodMetrics};
 
 /// The names of gRPC's status codes, by number.
 const CODES: [&str; 17] = [

@@ -1,7 +1,7 @@
 //! Metrics of the name server, and of Consul's API.
 
 use quorate_dns::Code;
-use quorate_metrics::{Kind, Page, label};
+use quorate_runtime::metrics::{Kind, Page, label};
 
 use crate::discovery::{Servers, consul, dns};
 

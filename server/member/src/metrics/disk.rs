@@ -1,7 +1,7 @@
 //! The data directory.
 
-use quorate_metrics::Page;
 use quorate_node::Node;
+use quorate_runtime::metrics::Page;
 use quorate_storage::{Checkpoints, Log, Values};
 
 pub(super) fn add(page: &mut Page, node: &Node, log: &Log, checkpoints: &Checkpoints) {

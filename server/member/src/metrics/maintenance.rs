@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
-use quorate_metrics::{Kind, Page, label};
 use quorate_node::Node;
+use quorate_runtime::metrics::{Kind, Page, label};
 
 pub(super) fn add(page: &mut Page, node: &Node) {
     add_compactions(page, node);

@@ -18,9 +18,9 @@ mod unused;
 use std::sync::Arc;
 
 use quorate_config::{Config, cli::FeatureGates};
-use quorate_metrics::Page;
 use quorate_net::GrpcServices;
 use quorate_node::Node;
+use quorate_runtime::metrics::Page;
 use quorate_storage::{Checkpoints, Log, Storage};
 use quorate_tls::Tls;
 

@@ -1,8 +1,8 @@
 //! Communication with the other members.
 
-use quorate_metrics::{Counter, Kind, Operations, Page, label};
 use quorate_node::Node;
 use quorate_replication::peers::PeerMetrics;
+use quorate_runtime::metrics::{Counter, Kind, Operations, Page, label};
 
 /// Returns one of the counters of a peer.
 type Value = fn(&PeerMetrics) -> &Counter;

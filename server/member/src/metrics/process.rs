@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use quorate_metrics::{Kind, Page, label};
-use quorate_runtime::process::{self, Usage};
+use quorate_runtime::{
+    metrics::{Kind, Page, label},
+    process::{self, Usage},
+};
 use quorate_tls::Tls;
 use rustix::process::{Resource, getrlimit};
 

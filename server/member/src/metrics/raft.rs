@@ -4,8 +4,8 @@ use quorate_config::{
     cli::{FeatureGates, Stage},
     version::{COMMIT, QUORATE_VERSION},
 };
-use quorate_metrics::{Kind, Page, label};
 use quorate_node::Node;
+use quorate_runtime::metrics::{Kind, Page, label};
 
 pub(super) fn add(page: &mut Page, node: &Node) {
     let (status, own_id) = (node.status(), node.member_id());

@@ -1,9 +1,9 @@
 //! Quotas of prefixes, the clients whose writes wait, and the priority as a leader.
 
 use quorate_core::escape;
-use quorate_metrics::{Kind, Page, label};
 use quorate_node::{Node, quotas_to_wire};
 use quorate_proto::insight::Quota;
+use quorate_runtime::metrics::{Kind, Page, label};
 
 pub(super) fn add(page: &mut Page, node: &Node) {
     page.gauge(

@@ -1,7 +1,7 @@
 //! The replicated state: keys, watchers, leases.
 
-use quorate_metrics::{Kind, Page, label};
 use quorate_node::Node;
+use quorate_runtime::metrics::{Kind, Page, label};
 
 /// The quota that is reported if there is none. With 0, the alerts of etcd would fire.
 const NO_QUOTA: &str = "+Inf";

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use quorate_metrics::{Histogram, Kind, Page};
+use quorate_runtime::metrics::{Histogram, Kind, Page};
 
 /// Metrics without labels.
 const NUMBERS: &[(&str, Kind)] = &[

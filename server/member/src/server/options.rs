@@ -2,7 +2,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use quorate_audit::AuditLog;
+use quorate_auth::audit::AuditLog;
 use quorate_config::Config;
 use quorate_core::{
     Version,

@@ -2,7 +2,7 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use quorate_audit::{Call, Event, Line};
+use quorate_auth::audit::{Call, Event, Line};
 use quorate_core::{auth::AuthRequest, escape, kv::KeyRange, members::MemberChange};
 use quorate_net::{CallObserver, EndedCall};
 use quorate_node::Node;

@@ -8,7 +8,7 @@ use std::{
 
 use prost::Message;
 use quorate_ids::MemberId;
-use quorate_metrics::{Counter, Histogram, Operations};
+use quorate_runtime::metrics::{Counter, Histogram, Operations};
 
 /// Upper bound of the first bucket for round trips, and number of buckets, as in etcd.
 const ROUND_TRIP_FIRST_BOUND: Duration = Duration::from_micros(100);

@@ -17,8 +17,7 @@ use openraft::{
     metrics::{RaftDataMetrics, RaftMetrics, RaftServerMetrics},
 };
 use quorate_ids::{Index, MemberId, Term};
-use quorate_metrics::Counter;
-use quorate_runtime::{Changes, clock};
+use quorate_runtime::{Changes, clock, metrics::Counter};
 
 use super::{applier::Raft, contact::LeaderContact, convert, runtime::Instant, types::TypeConfig};
 

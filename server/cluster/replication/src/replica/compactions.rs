@@ -8,8 +8,10 @@ use std::{
     time::Duration,
 };
 
-use quorate_metrics::{Counter, Histogram};
-use quorate_runtime::clock::{self, Instant};
+use quorate_runtime::{
+    clock::{self, Instant},
+    metrics::{Counter, Histogram},
+};
 
 /// Upper bound of the first bucket in milliseconds, and number of buckets, as in etcd.
 const STEP_BUCKETS: (u64, u32) = (1, 13);

@@ -15,7 +15,7 @@ use quorate_core::{
     kv::Event,
     response::{OpResponse, TxnResponse},
 };
-use quorate_metrics::{Counter, Histogram, Sharded};
+use quorate_runtime::metrics::{Counter, Histogram, Sharded};
 
 use super::compactions::CompactionMetrics;
 

@@ -29,8 +29,10 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use quorate_audit::{AuditLog, Line};
-use quorate_auth::{Auth, TokenEffect};
+use quorate_auth::{
+    Auth, TokenEffect,
+    audit::{AuditLog, Line},
+};
 use quorate_core::{
     Applied, Entry, StateMachine, Version, View, kv::Event, limits::WatchLimits, probe,
     probe::ProposalStep, values::NewValues,

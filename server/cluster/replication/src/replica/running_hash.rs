@@ -15,7 +15,7 @@ use quorate_core::{
     kv::{Event, LeaseId},
 };
 use quorate_ids::{Index, Term};
-use quorate_metrics::Counter;
+use quorate_runtime::metrics::Counter;
 use tokio::sync::Notify;
 
 /// Number of recent log indexes whose hashes are kept: those of about two seconds at the highest rate.

@@ -14,8 +14,10 @@ use quorate_core::{
     limits::WatchLimits,
     watch::{self, CaughtUp, CreateRequest, Hub, Matching, StreamId, WatchCounts, WatchResponse},
 };
-use quorate_metrics::{Counter, Histogram};
-use quorate_runtime::task::{self, JoinHandle};
+use quorate_runtime::{
+    metrics::{Counter, Histogram},
+    task::{self, JoinHandle},
+};
 use tokio::sync::Notify;
 
 use super::{Replica, event_size::encoded_bytes};

@@ -22,10 +22,10 @@ use quorate_core::{
     View, probe,
     values::{NewValues, Reference, StoredValue},
 };
-use quorate_metrics::Counter;
 use quorate_runtime::{
     BoxFuture, Changes,
     disk::{Disk, Offloaded},
+    metrics::Counter,
 };
 
 use self::{catalog::Catalog, numbers::Numbers};

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use crate::{Counter, Histogram};
+use crate::metrics::{Counter, Histogram};
 
 /// How many operations are in progress, and how they have ended.
 #[derive(Debug)]

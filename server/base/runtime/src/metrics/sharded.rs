@@ -45,7 +45,7 @@ fn thread_number() -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Counter;
+    use crate::metrics::Counter;
 
     #[test]
     fn counts_of_all_threads_are_kept() {
