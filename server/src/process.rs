@@ -19,7 +19,7 @@ use std::{
 
 use quorate_auth::audit::AuditLog;
 use quorate_config::{Config, cli::GatewayCommand};
-use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
+use quorate_member::{Hooks, RunningMember, StartError, Tuning};
 use quorate_net::ConnectionLimit;
 use quorate_runtime::{
     clock,
@@ -240,7 +240,7 @@ async fn run_member(
     let start = async {
         placement::check_not_nested(config)?;
         let disk = Arc::new(open_disk(&config.data_dir).await?);
-        server::start(config, disk, tuning, hooks).await
+        quorate_member::start(config, disk, tuning, hooks).await
     };
     let server = tokio::select! {
         biased;
@@ -275,7 +275,7 @@ async fn run_member(
 /// Waits for a signal that stops the member. SIGHUP reloads the certificates.
 async fn serve(
     config: &Config,
-    server: &Server,
+    server: &RunningMember,
     stop_signals: &mut StopSignals,
     hangup: &mut Signal,
 ) -> &'static str {
@@ -301,7 +301,7 @@ async fn serve(
     }
 }
 
-fn report_ready(server: &Server) {
+fn report_ready(server: &RunningMember) {
     let node = server.node();
     tracing::info!(
         member_id = format!("{:x}", node.member_id()),
@@ -311,7 +311,7 @@ fn report_ready(server: &Server) {
     );
 }
 
-fn report_console(config: &Config, server: &Server) {
+fn report_console(config: &Config, server: &RunningMember) {
     if !config.wants_console {
         return;
     }

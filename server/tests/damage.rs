@@ -23,7 +23,7 @@ use quorate_core::{
     kv::{KeyRange, KeyValue},
     request::{DeleteRangeRequest, PutRequest, RangeRequest},
 };
-use quorate_member::server::{self, Losses, SalvageError};
+use quorate_member::stopped::{self, Losses, SalvageError};
 use quorate_node::Node;
 use quorate_runtime::{clock, disk::RealDisk, task};
 
@@ -146,7 +146,7 @@ async fn fill(node: &Node, directory: &Path, writes: usize) -> States {
 fn check_salvage(directory: &Path, states: &States) -> bool {
     let before = contents(directory);
     let disk = Arc::new(RealDisk::read_only(directory));
-    let salvage = server::salvage(vec![(directory.to_owned(), disk)]);
+    let salvage = stopped::salvage(vec![(directory.to_owned(), disk)]);
     let salvaged = task::main_thread().expect("a runtime").block_on(salvage);
     assert!(contents(directory) == before, "the salvage changes nothing");
     let salvaged = match salvaged {

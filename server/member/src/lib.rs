@@ -6,10 +6,21 @@ pub mod import;
 mod metrics;
 mod pages;
 mod peer_service;
+mod port;
 pub mod registration;
 mod request_times;
-pub mod server;
+mod running;
 mod stage;
+mod start;
+pub mod stopped;
 #[cfg(test)]
 mod tests;
 mod traces;
+
+pub use metrics::Metrics;
+pub use quorate_admission::{AdmissionError, runs_etcd_with_data};
+pub use running::RunningMember;
+pub use start::{
+    Hooks, Preview, RestoreError, RestoredMember, RootPasswordError, StartError, TakeoverError,
+    Tuning, load_credentials, preview, start,
+};

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::try_join_all;
 use quorate_config::Config;
-use quorate_member::server::Tuning;
+use quorate_member::Tuning;
 use tempfile::TempDir;
 
 use super::{

@@ -3,7 +3,7 @@
 use std::{future::pending, sync::Arc};
 
 use quorate_config::Config;
-use quorate_member::server::{self, Hooks, Tuning};
+use quorate_member::{Hooks, Tuning};
 use quorate_node::Node;
 use quorate_runtime::{Group, Signal, disk::RealDisk};
 use tokio::sync::oneshot;
@@ -146,7 +146,7 @@ impl Setup {
             audit_log: None,
             on_fatal: Arc::new(move |reason| threads.fail(reason)),
         };
-        let server = server::start(&self.config, disk, self.tuning.clone(), hooks).await;
+        let server = quorate_member::start(&self.config, disk, self.tuning.clone(), hooks).await;
         let server = server.map_err(|error| error.to_string())?;
         let (ready, stop, (stopped, _running)) = (Signal::new(), Signal::new(), oneshot::channel());
         if let Some(started) = started.take() {

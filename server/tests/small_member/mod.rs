@@ -3,7 +3,7 @@
 use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use quorate_config::Config;
-use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
+use quorate_member::{Hooks, RunningMember, StartError, Tuning};
 use quorate_runtime::{clock, disk::RealDisk};
 use quorate_storage::{LogOptions, ValueOptions};
 
@@ -43,7 +43,7 @@ pub(crate) fn copy_directory(from: &Path, to: &Path) {
 /// Starts a member with this data directory, runs `f`, and stops the member.
 pub(crate) fn with_member<T>(
     data_dir: &Path,
-    f: impl AsyncFnOnce(&Server) -> T,
+    f: impl AsyncFnOnce(&RunningMember) -> T,
 ) -> Result<T, StartError> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -71,7 +71,7 @@ pub(crate) fn with_member<T>(
             audit_log: None,
             on_fatal: Arc::new(|reason| panic!("{reason}")),
         };
-        let server = server::start(&config, disk, tuning, hooks).await?;
+        let server = quorate_member::start(&config, disk, tuning, hooks).await?;
         let done = async {
             while server.node().leader().is_none() {
                 clock::sleep(Duration::from_millis(5)).await;

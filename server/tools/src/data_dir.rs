@@ -11,8 +11,8 @@ use std::{
 use quorate_config::{Config, cli::NewMemberFlags};
 use quorate_founding::InitialData;
 use quorate_member::{
+    RestoredMember,
     import::{EtcdPaths, fingerprint},
-    server::RestoredMember,
 };
 use quorate_runtime::disk::{Disk as _, RealDisk};
 use quorate_storage::{

@@ -8,7 +8,7 @@ use std::{fs, time::Duration};
 
 use quorate_client::WatchError;
 use quorate_config::{Config, cli::MigrateCommand};
-use quorate_member::{import::Imported, server::RestoredMember};
+use quorate_member::{RestoredMember, import::Imported};
 use quorate_proto::etcdserverpb::{AuthStatusRequest, HashKvRequest, alarm_request::AlarmAction};
 use quorate_runtime::{clock, disk::RealDisk, task};
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_config::{Config, cli::ClusterState};
-use quorate_member::server::StartError;
+use quorate_member::StartError;
 use quorate_storage::{ETCD_WAL, FENCE_FILE, IDENTITY_FILE, MEMBER_DIRECTORY};
 
 /// Checks that the member would not found an empty cluster beside the data of a member. `--data-dir` is

@@ -6,7 +6,7 @@ use quorate_config::{
     Config,
     cli::{BumpFlags, RestoreCommand},
 };
-use quorate_member::{import::Imported, server::RestoredMember};
+use quorate_member::{RestoredMember, import::Imported};
 
 use super::{Result, at, data_dir, etcd_dir, progress::Step, say, snapshot_file};
 

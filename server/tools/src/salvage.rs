@@ -5,7 +5,7 @@ use std::{io, path::PathBuf, process::ExitCode, sync::Arc};
 
 use quorate_config::cli::ExportCommand;
 use quorate_doctor::units::counted;
-use quorate_member::server::{self, Losses, Salvaged};
+use quorate_member::stopped::{self, Losses, Salvaged};
 use quorate_runtime::disk::{Disk, RealDisk};
 use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY};
 
@@ -31,7 +31,7 @@ pub(super) async fn run(command: &ExportCommand) -> Result<ExitCode> {
         state,
         values,
         losses,
-    } = server::salvage(directories).await?;
+    } = stopped::salvage(directories).await?;
     drop(step);
     let read = move |reference| values.read(reference).map_err(io::Error::other);
     snapshot_file::write(&command.output, &state, Arc::new(read))?;

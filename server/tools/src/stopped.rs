@@ -15,7 +15,10 @@ use quorate_founding::{
     takeover::{EtcdLog, Mark},
 };
 use quorate_ids::{ClusterId, MemberId};
-use quorate_member::server::{AnyValues, StartError, Survivor, is_same_lineage, stored_state};
+use quorate_member::{
+    StartError,
+    stopped::{AnyValues, Survivor, is_same_lineage, stored_state},
+};
 use quorate_runtime::disk::{Overlay, RealDisk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY, Space, ValueOptions, Values};

@@ -18,7 +18,7 @@ use madsim::{
 };
 use quorate_backup::{BackupError, Catalog, MemoryStore, Parts, Selection, Store, load};
 use quorate_core::{Import, Valid, kv::KeyRange, request::RangeRequest, response::RangeResponse};
-use quorate_member::server::{self, Hooks, RestoredMember};
+use quorate_member::{Hooks, RestoredMember};
 use quorate_runtime::BoxFuture;
 
 use super::{Flags, Start, options};
@@ -182,7 +182,7 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
         audit_log: None,
         on_fatal: Arc::new(|reason| panic!("a restored member fails: {reason}")),
     };
-    let server = server::start(
+    let server = quorate_member::start(
         &config,
         Arc::new(disk),
         options::tuning(&plan, number),

@@ -15,7 +15,7 @@ use madsim::{
 };
 use quorate_auth::audit::AuditLog;
 use quorate_ids::Term;
-use quorate_member::server::{self, Hooks, Server, StartError, Tuning};
+use quorate_member::{Hooks, RunningMember, StartError, Tuning};
 use quorate_node::Node;
 use quorate_replication::raft::Traffic;
 use quorate_runtime::Signal;
@@ -381,7 +381,7 @@ impl Life {
             version: release.0,
             ..self.tuning.clone()
         };
-        let server = match server::start(&config, disk, tuning, hooks).await {
+        let server = match quorate_member::start(&config, disk, tuning, hooks).await {
             Ok(server) => server,
             Err(error) => {
                 self.state().was_not_joined = matches!(error, StartError::Join(_));
@@ -402,7 +402,7 @@ impl Life {
     }
 
     /// Watches the server of a process until it stops.
-    async fn serve(&self, server: Server, start: u64, recorder: &Recorder) {
+    async fn serve(&self, server: RunningMember, start: u64, recorder: &Recorder) {
         let node = server.node().clone();
         let stop = Signal::new();
         {

@@ -8,7 +8,7 @@ use std::{
 use quorate_config::Config;
 use quorate_core::{Version, limits::WatchLimits};
 use quorate_ids::Index;
-use quorate_member::server::Tuning;
+use quorate_member::Tuning;
 use quorate_net::ConnectionLimit;
 use quorate_storage::{LogOptions, ValueOptions};
 

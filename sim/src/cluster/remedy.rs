@@ -1,6 +1,6 @@
 //! What the error of a member that does not start tells the operator to do.
 
-use quorate_member::server::{AdmissionError, StartError};
+use quorate_member::{AdmissionError, StartError};
 use quorate_storage::StorageError;
 
 /// The remedies of `docs/troubleshooting.md`.

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
-use quorate_member::server::Metrics;
+use quorate_member::Metrics;
 
 use crate::{alerts::Scrape, recorder::Recorder};
 

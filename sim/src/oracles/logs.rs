@@ -40,7 +40,7 @@ const EXPECTED: [Expected; 52] = [
     ),
     // Other members still run etcd, or are down.
     warning(
-        "quorate_member::server::takeover::choice",
+        "quorate_member::start::takeover::choice",
         "takeover: ",
         Reason::Lineages,
     ),
@@ -52,7 +52,7 @@ const EXPECTED: [Expected; 52] = [
     ),
     // The flag takes effect, and stays in the configuration.
     warning(
-        "quorate_member::server::members",
+        "quorate_member::start::members",
         "--force-new-cluster",
         Reason::Lineages,
     ),
@@ -73,18 +73,18 @@ const EXPECTED: [Expected; 52] = [
     ),
     // The simulated members have no certificates.
     warning(
-        "quorate_member::server::serving",
+        "quorate_member::start::serving",
         "authentication is enabled, but",
         Reason::Users,
     ),
     // The store has failed, or the leader has lost its majority.
     error(
-        "quorate_member::server::backups",
+        "quorate_member::running::backups",
         "backup failed",
         Reason::Trouble,
     ),
     warning(
-        "quorate_member::server::backups",
+        "quorate_member::running::backups",
         "cannot remove old backups",
         Reason::Trouble,
     ),
@@ -129,17 +129,17 @@ const EXPECTED: [Expected; 52] = [
         Reason::Trouble,
     ),
     warning(
-        "quorate_member::server::auto_join",
+        "quorate_member::start::auto_join",
         "this member has no data, and waits",
         Reason::Trouble,
     ),
     warning(
-        "quorate_member::server::joining",
+        "quorate_member::start::joining",
         "this member had no data, and has replaced",
         Reason::Trouble,
     ),
     warning(
-        "quorate_member::server::joining",
+        "quorate_member::start::joining",
         "this member replaces a learner",
         Reason::Trouble,
     ),
@@ -151,7 +151,7 @@ const EXPECTED: [Expected; 52] = [
     ),
     // The members that a new one asks are down, or don't know it yet.
     warning(
-        "quorate_member::server::joining",
+        "quorate_member::start::joining",
         "a member does not tell the members",
         Reason::Trouble,
     ),
@@ -277,17 +277,17 @@ const EXPECTED: [Expected; 52] = [
     ),
     // Shutdown does not wait for a blocked disk indefinitely.
     warning(
-        "quorate_member::server",
+        "quorate_member::running",
         "raft does not stop",
         Reason::Own(&[FailedWrite, FailedSync, FullDisk, Stall]),
     ),
     warning(
-        "quorate_member::server",
+        "quorate_member::running",
         "the log is not closed",
         Reason::Own(&[FullDisk, Stall]),
     ),
     error(
-        "quorate_member::server",
+        "quorate_member::running",
         "cannot close the log",
         Reason::Own(&[FailedWrite, FailedSync]),
     ),

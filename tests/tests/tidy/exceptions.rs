@@ -43,7 +43,7 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
     },
     Exception {
         rule: "simulated code is deterministic",
-        path: "server/member/src/server/root_password.rs",
+        path: "server/member/src/start/root_password.rs",
         what: "std::fs",
         reason: "the password is the operator's file, outside the data directory, read once at start",
     },

@@ -18,7 +18,7 @@ use quorate_storage::{Directory, LogOptions, Owner, StorageError, ValueOptions};
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
-use crate::server::{self, Hooks, Server, Tuning};
+use crate::{Hooks, RunningMember, Tuning};
 
 /// Time limit for a scenario.
 const SCENARIO_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,7 +28,7 @@ const DIRECTORY_ID: u64 = 1;
 
 /// The member under test.
 pub(super) struct Member {
-    pub(super) server: Server,
+    pub(super) server: RunningMember,
     pub(super) addr: SocketAddr,
     pub(super) disk: Arc<MemoryDisk>,
 }
@@ -57,7 +57,7 @@ impl Member {
             on_fatal: Arc::new(|reason| panic!("the member has to stop: {reason}")),
         };
         let tuning = Tuning::production().expect("random numbers");
-        let server = server::start(&config, disk.clone(), tuning, hooks)
+        let server = crate::start(&config, disk.clone(), tuning, hooks)
             .await
             .expect("the member starts");
         let addr = server.client_addrs()[0].tcp().expect("not a Unix socket");

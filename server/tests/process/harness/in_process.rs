@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_config::Config;
 use quorate_core::{Applied, Entry, StateMachine};
-use quorate_member::server::{self, Hooks, Tuning};
+use quorate_member::{Hooks, Tuning};
 use quorate_replication::replica::{Observer, Replica};
 use quorate_runtime::{
     disk::{Disk, RealDisk},
@@ -74,7 +74,7 @@ impl InProcess {
                 audit_log: None,
                 on_fatal: Arc::new(|reason| panic!("{reason}")),
             };
-            let server = server::start(&config, disk, tuning, hooks).await;
+            let server = quorate_member::start(&config, disk, tuning, hooks).await;
             let server = server.expect("start the server");
             let _ = stopped.await;
             server.stop().await;

@@ -12,8 +12,7 @@ use quorate_config::Config;
 use quorate_core::members::{Member, majority};
 use quorate_doctor::units::{bytes, counted};
 use quorate_member::{
-    import::ReadError,
-    server::{self, Preview, StartError, TakeoverError, Tuning, runs_etcd_with_data},
+    Preview, StartError, TakeoverError, Tuning, import::ReadError, runs_etcd_with_data,
 };
 use quorate_proto::insight::{Finding, finding::Severity};
 use quorate_replication::peers::Dialer;
@@ -89,7 +88,7 @@ pub(super) async fn examine(config: Result<(Config, Vec<String>), String>) -> Ve
         .await
         .map_err(|finding| findings.push(*finding));
     let read_s = started.elapsed().as_secs_f64();
-    let dialer = server::load_credentials(&config);
+    let dialer = quorate_member::load_credentials(&config);
     let dialer = dialer.map_err(|error| {
         findings.push(refused(
             "certificates",
@@ -154,7 +153,7 @@ async fn read(config: &Config) -> Result<Preview, Box<Finding>> {
     let mut reads = 0;
     loop {
         reads += 1;
-        let finding = match server::preview(
+        let finding = match quorate_member::preview(
             config,
             &tuning,
             Arc::new(RealDisk::read_only(&config.data_dir)),

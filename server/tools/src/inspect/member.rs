@@ -11,7 +11,7 @@ use std::{
 
 use quorate_core::StateMachine;
 use quorate_doctor::units::bytes;
-use quorate_member::server::AdmissionError;
+use quorate_member::AdmissionError;
 use quorate_replication::raft::{self, Consensus};
 use quorate_runtime::disk::{Disk, Overlay, RealDisk};
 use quorate_storage::{

@@ -9,7 +9,7 @@ use quorate_core::{
     members::{Members, Role},
     request::RangeRequest,
 };
-use quorate_member::server::{self, RestoredMember};
+use quorate_member::{RestoredMember, stopped};
 use quorate_snapshot::{Export, Snapshot};
 
 use super::{Injector, POLL, numbers};
@@ -158,7 +158,7 @@ impl Injector {
     pub(super) async fn force_member(&self, number: u64) -> bool {
         let member = self.cluster.member(number);
         member.disk().power_on();
-        let state = server::stored_state("".into(), Arc::new(member.disk().clone()), &[]).await;
+        let state = stopped::stored_state("".into(), Arc::new(member.disk().clone()), &[]).await;
         let (found, state, values) = state.expect("the directory has been read before");
         let state = with_all_values(&state, &values);
         let (Some(flags), Some(_)) = (member.flags(), state.members().get(found.member_id.get()))

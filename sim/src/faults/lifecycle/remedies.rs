@@ -5,7 +5,7 @@ use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{Import, StateMachine, View, alarm::AlarmKind, members::Members};
-use quorate_member::server::{self, Losses, SalvageError, Salvaged};
+use quorate_member::stopped::{self, Losses, SalvageError, Salvaged};
 use quorate_runtime::disk::Disk;
 use quorate_snapshot::Export;
 
@@ -216,7 +216,7 @@ impl Injector {
             let member = self.cluster.member(number);
             member.disk().power_on();
             let disk = Arc::new(member.disk().clone());
-            if let Ok((found, state, _)) = server::stored_state("".into(), disk, &[]).await
+            if let Ok((found, state, _)) = stopped::stored_state("".into(), disk, &[]).await
                 && state.members().get(found.member_id.get()).is_some()
             {
                 survivors.push((found.last, number));
@@ -251,7 +251,7 @@ impl Injector {
             }
         }
         let salvaged = loop {
-            match server::salvage(directories.clone()).await {
+            match stopped::salvage(directories.clone()).await {
                 Err(SalvageError::Unrelated { directory, .. }) => {
                     directories.retain(|(path, _)| *path != directory);
                 }

@@ -1,4 +1,6 @@
-//! Reads how much data a stopped member has.
+//! Reads the directories of stopped members: [`stored_state`] an intact one, [`salvage()`] damaged ones.
+
+mod salvage;
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -15,7 +17,8 @@ use quorate_storage::{
     Directory, Layout, LogOptions, LogPosition, StorageError, ValueOptions, Values,
 };
 
-use super::{StartError, recovery};
+pub use self::salvage::{AnyValues, Losses, SalvageError, Salvaged, salvage};
+use crate::start::{StartError, restore_checkpoint};
 
 /// The state of a stopped member.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,7 +62,7 @@ pub async fn stored_state(
     let storage = data
         .open(LogOptions::new(1), ValueOptions::default(), on_fatal)
         .await?;
-    let state = recovery::restore(&storage).await?;
+    let state = restore_checkpoint(&storage).await?;
     let state = Consensus::replay(&storage, state, others).await;
     let state = state.map_err(StartError::Restore)?;
     let closed = storage.log.close().await;

@@ -24,7 +24,7 @@ use super::{
     status::Callers,
     survey::{ASK_INTERVAL, Survey},
 };
-use crate::{http::Activity, server::StartError};
+use crate::{http::Activity, start::StartError};
 
 /// How often the answers are evaluated.
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
@@ -238,10 +238,10 @@ async fn end(
 
 /// Lets the chosen member lead as soon as a majority can vote, instead of after an election timeout.
 #[derive(Default)]
-pub(in crate::server) struct FirstElection(Option<Survey>);
+pub(in crate::start) struct FirstElection(Option<Survey>);
 
 impl FirstElection {
-    pub(in crate::server) async fn hold(self, node: Arc<Node>) {
+    pub(in crate::start) async fn hold(self, node: Arc<Node>) {
         let Some(survey) = self.0 else {
             return;
         };

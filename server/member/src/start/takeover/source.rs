@@ -17,7 +17,7 @@ use quorate_storage::{EtcdFiles, Layout};
 use super::{TakeoverError, founders};
 use crate::{
     import::{EtcdDirectory, EtcdPaths, ImportedValues, ReadError},
-    server::{StartError, Tuning},
+    start::{StartError, Tuning},
 };
 
 /// The space that a new log takes, in segments: one in use, two empty ones, and the ballast.

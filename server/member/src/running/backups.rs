@@ -13,9 +13,9 @@ use quorate_config::BackupConfig;
 use quorate_node::Node;
 use quorate_runtime::{clock, task};
 
-use super::Server;
+use super::RunningMember;
 
-impl Server {
+impl RunningMember {
     /// Starts to write backups to `store`, on a thread with low priority.
     ///
     /// # Errors

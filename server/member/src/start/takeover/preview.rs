@@ -14,7 +14,7 @@ use quorate_storage::{EtcdFiles, Owner};
 use super::{TakeoverError, source};
 use crate::{
     import::EtcdPaths,
-    server::{StartError, Tuning, certificates::Certificates, options::node_options},
+    start::{StartError, Tuning, certificates::Certificates, options::node_options},
 };
 
 /// The data of a member of etcd.

@@ -7,31 +7,25 @@ use quorate_config::Config;
 use quorate_core::Version;
 use quorate_founding::takeover::EtcdLog;
 use quorate_ids::ClusterId;
-use quorate_net::{ConnectionLimit, GrpcServices, PortSignals, ServeOptions, Services};
+use quorate_net::{ConnectionLimit, GrpcServices, ServeOptions, Services};
 use quorate_node::{Node, slow_requests::SlowRequests};
 use quorate_runtime::{
     Signal, clock,
-    task::{self, JoinHandle, Workers},
+    task::{self, Workers},
 };
 
-use super::{
-    certificates::{Bound, Listeners},
-    options::Tuning,
-    takeover::TakeoverStatus,
-};
+use super::{certificates::Bound, options::Tuning, takeover::TakeoverStatus};
 use crate::{
     http::{self, Activity},
     metrics::Metrics,
     peer_service,
+    port::{CALLS_TIMEOUT, Gate},
     request_times::RequestTimes,
     stage::Stage,
     traces::Traces,
 };
 
-/// How long client calls may continue after their port is closed.
-pub(super) const CALLS_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// After that, calls are refused. This is how long clients have to receive the refusals.
+/// After [`CALLS_TIMEOUT`], calls are refused. This is how long clients have to receive the refusals.
 const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// See [`Tuning::release_memory`].
@@ -51,17 +45,6 @@ pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {
         workers.spawn_on_each(repeat);
     }
     Ok(workers)
-}
-
-/// The listeners of a port until the member serves on them.
-pub(super) struct Gate {
-    listeners: Listeners,
-    workers: Workers,
-    options: ServeOptions,
-    /// Whether calls are served before the member is ready.
-    is_open_at_once: bool,
-    /// The port if it has provisional services.
-    port: Option<Port>,
 }
 
 /// The ports of a starting member.
@@ -92,10 +75,7 @@ impl Gates {
         };
         let for_clients = client_serve_options(config, tuning);
         Self {
-            clients: Gate {
-                is_open_at_once: false,
-                ..Gate::new(bound.clients, workers.clone(), for_clients)
-            },
+            clients: Gate::new(bound.clients, workers.clone(), for_clients).closed_until_ready(),
             peers: Gate::new(bound.peers, Workers::current(), for_peers),
             monitoring: Gate::new(bound.metrics, workers.clone(), for_monitoring),
         }
@@ -115,73 +95,6 @@ impl Gates {
         let pages = http::starting_pages(activity.clone());
         let services = Services::new(Arc::new(status.services()), pages);
         self.peers.serve_meanwhile(services);
-    }
-}
-
-impl Gate {
-    /// A gate that serves calls at once.
-    pub(super) fn new(listeners: Listeners, workers: Workers, options: ServeOptions) -> Self {
-        Self {
-            listeners,
-            workers,
-            options,
-            is_open_at_once: true,
-            port: None,
-        }
-    }
-
-    /// Serves `services` until the next call, or [`Self::serve`], replaces them. That closes no connection.
-    pub(super) fn serve_meanwhile(&mut self, services: Services) {
-        self.port = Some(self.serve(services));
-    }
-
-    /// Serves `services` for good.
-    pub(super) fn serve(&mut self, services: Services) -> Port {
-        match self.port.take() {
-            Some(port) => {
-                port.services.hand_over(services);
-                port
-            }
-            None => self.open(services),
-        }
-    }
-
-    fn open(&mut self, services: Services) -> Port {
-        let (services, phases) = (Arc::new(services), PortSignals::default());
-        if self.is_open_at_once {
-            phases.ready.raise();
-        }
-        let serve = |(listener, security)| {
-            let (services, workers) = (services.clone(), self.workers.clone());
-            let options = ServeOptions {
-                security,
-                ..self.options.clone()
-            };
-            let serving = quorate_net::serve(listener, services, workers, phases.clone(), options);
-            task::spawn(serving)
-        };
-        Port {
-            serving: self.listeners.drain(..).map(serve).collect(),
-            phases,
-            services,
-        }
-    }
-}
-
-/// The running listeners for clients, or those for other members.
-pub(super) struct Port {
-    pub(super) phases: PortSignals,
-    services: Arc<Services>,
-    serving: Vec<JoinHandle<()>>,
-}
-
-impl Port {
-    /// Waits until all connections are closed. May be canceled and called again.
-    pub(super) async fn closed(&mut self) {
-        while let Some(serving) = self.serving.last_mut() {
-            let _ = serving.await;
-            self.serving.pop();
-        }
     }
 }
 

@@ -35,7 +35,7 @@ use crate::stage::Stage;
 const CALLERS_MAX: usize = 1024;
 
 /// How far this member is.
-pub(in crate::server) enum TakeoverStatus {
+pub(in crate::start) enum TakeoverStatus {
     /// It has no data and no identity. As a founder, it would have these IDs.
     Empty(ClusterId, MemberId),
     /// It reads the data of etcd.
@@ -53,7 +53,7 @@ pub(in crate::server) enum TakeoverStatus {
 
 /// The members that have reached the peer port. Clones share the list.
 #[derive(Clone, Default)]
-pub(in crate::server) struct Callers(Arc<Mutex<BTreeSet<(ClusterId, MemberId)>>>);
+pub(in crate::start) struct Callers(Arc<Mutex<BTreeSet<(ClusterId, MemberId)>>>);
 
 impl Callers {
     /// The callers that belong to this cluster.
@@ -113,7 +113,7 @@ impl Service<http::Request<RequestBody>> for StandIn {
 
 impl TakeoverStatus {
     /// The services of the peer port.
-    pub(in crate::server) fn services(self) -> GrpcServices {
+    pub(in crate::start) fn services(self) -> GrpcServices {
         let stand_in = |callers: &Callers, own_id| {
             let callers = callers.clone();
             GrpcServices::default().with(StandIn { callers, own_id })

@@ -20,7 +20,7 @@ use quorate_tls::Tls;
 use super::{Hooks, StartError, Tuning, members::KnownCluster, random_id};
 
 /// Restores the state from the newest checkpoint.
-pub(super) async fn restore(storage: &Storage) -> Result<StateMachine, StartError> {
+pub(crate) async fn restore(storage: &Storage) -> Result<StateMachine, StartError> {
     let Some(checkpoint) = storage.checkpoints.latest() else {
         return Ok(StateMachine::with_threshold(
             storage.values.options().threshold,

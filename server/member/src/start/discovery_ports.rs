@@ -10,11 +10,14 @@ use quorate_runtime::{
     task::{self, Workers},
 };
 
-use super::{StartError, certificates::Listeners, options::Tuning, serving::Gate};
-use crate::discovery::{
-    Servers,
-    consul::{self, ConsulServer},
-    dns::NameServer,
+use super::{StartError, options::Tuning};
+use crate::{
+    discovery::{
+        Servers,
+        consul::{self, ConsulServer},
+        dns::NameServer,
+    },
+    port::{Gate, Listeners},
 };
 
 /// Maximum number of requests on one HTTP/2 connection to Consul's API. Clients open another one for more.

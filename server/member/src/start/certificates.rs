@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 use tracing::{error, info, warn};
 
 use super::StartError;
+use crate::port::Listeners;
 
 /// How often the files are checked for changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -19,8 +20,6 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A warning is logged when a certificate is valid for less than each of these numbers of days, and
 /// finally when it has expired.
 const WARNING_DAYS: [i64; 4] = [30, 7, 1, 0];
-
-pub(super) type Listeners = Vec<(Listener, Security)>;
 
 /// The open listeners.
 pub(super) struct Bound {

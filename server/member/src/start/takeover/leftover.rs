@@ -15,7 +15,7 @@ use quorate_storage::{Layout, REPLACES_FILE, Space, StateFiles, ValueOptions};
 use super::{TakeoverError, source::apart};
 use crate::{
     import::{EtcdDirectory, EtcdPaths, ReadError, fingerprint},
-    server::StartError,
+    start::StartError,
 };
 
 /// Checks that the files of etcd are what the directory was meant to replace.
