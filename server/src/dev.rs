@@ -8,10 +8,10 @@ use std::{
 };
 
 use crate::logging;
-use quorate_config::{LogLevel, cli::DevCommand};
+use quorate_config::LogLevel;
 use quorate_runtime::clock;
 use quorate_server::local::LocalCluster;
-use quorate_tools::{Result, StopSignals, say};
+use quorate_tools::{Result, StopSignals, cli::DevCommand, say};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::signal::unix::{SignalKind, signal};

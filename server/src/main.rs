@@ -19,11 +19,13 @@ use std::{
 
 use quorate_config::{
     Config, LogLevel,
-    cli::{self, ConfigCommand, DoctorCommand, Invocation, MemberCommand, Sources, Subcommand},
+    cli::{self, Invocation, Sources},
     version,
 };
-
-use quorate_tools as tools;
+use quorate_tools::{
+    self as tools,
+    cli::{ConfigCommand, DoctorCommand, MemberCommand, Subcommand, completions, help, manual},
+};
 
 use log_outputs::LogOutputs;
 
@@ -43,7 +45,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
     match subcommand {
         Subcommand::Backup(command) => finish(tools::run(tools::backup::run(command))),
         Subcommand::Cert(command) => finish(command.run().map(print)),
-        Subcommand::Completions { shell, .. } => success(cli::completions(shell)),
+        Subcommand::Completions { shell, .. } => success(completions(shell)),
         Subcommand::Config(command) => configuration(command),
         Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
         Subcommand::Dev(command) => finish(tools::run(dev::run(command))),
@@ -56,7 +58,7 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::GrpcProxy(_) => refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
         Subcommand::Inspect(command) => finish(tools::run(tools::inspect::run(command))),
         Subcommand::Kv(command) => exit(tools::run(tools::kv::run(*command))),
-        Subcommand::Man(_) => success(cli::manual()),
+        Subcommand::Man(_) => success(manual()),
         Subcommand::Member(MemberCommand::Compare { directories }) => {
             finish(tools::run(tools::compare::run(directories)))
         }
@@ -75,6 +77,7 @@ fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
     let arguments = iter::once("quorate".into()).chain(flags);
     let (options, warnings) = match with_sources(|sources| cli::parse(arguments, sources)) {
         Ok(Invocation::Run { options, warnings }) => (options, warnings),
+        Ok(Invocation::Help) => return success(help()),
         Ok(Invocation::Print(text)) => return success(text),
         Err(error) => return refuse(&error, error.exit_code()),
     };
@@ -135,6 +138,7 @@ fn doctor(mut command: DoctorCommand) -> ExitCode {
         Ok(Invocation::Run { options, warnings }) => Config::new(*options)
             .map(|it| (it, warnings))
             .map_err(|it| it.to_string()),
+        Ok(Invocation::Help) => return success(help()),
         Ok(Invocation::Print(text)) => return success(text),
         Err(error) => Err(error.to_string()),
     };
@@ -145,7 +149,7 @@ fn doctor(mut command: DoctorCommand) -> ExitCode {
 fn configuration(command: ConfigCommand) -> ExitCode {
     let (ConfigCommand::Show(given) | ConfigCommand::Check(given)) = &command;
     if given.flags.iter().any(|it| it == "--help" || it == "-h") {
-        return success(cli::help());
+        return success(help());
     }
     with_sources(|sources| match command {
         ConfigCommand::Show(given) => match cli::show(given.flags, sources) {
@@ -179,6 +183,7 @@ fn with_sources<T>(parse: impl FnOnce(&Sources<'_>) -> T) -> T {
             Ok(content)
         },
         has_data: &tools::has_data,
+        similar_subcommand: tools::cli::similar,
     })
 }
 

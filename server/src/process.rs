@@ -18,7 +18,7 @@ use std::{
 };
 
 use quorate_auth::audit::AuditLog;
-use quorate_config::{Config, cli::GatewayCommand};
+use quorate_config::Config;
 use quorate_member::{Hooks, RunningMember, StartError, Tuning};
 use quorate_net::ConnectionLimit;
 use quorate_runtime::{
@@ -27,9 +27,10 @@ use quorate_runtime::{
     task,
 };
 use quorate_storage::ValueOptions;
-use quorate_tools::{StopSignals, placement};
 use quorate_tools::{
-    backup_store,
+    StopSignals, backup_store,
+    cli::GatewayCommand,
+    placement,
     tcp_proxy::{ProxyError, TcpProxy},
 };
 use rustix::process::{Resource, getrlimit, setrlimit};

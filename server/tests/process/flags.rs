@@ -79,7 +79,7 @@ fn existing_deployments_are_accepted() {
                 let warnings = [warnings, config.warnings].concat();
                 assert_eq!(warnings, expected, "{name}");
             }
-            Ok(Invocation::Print(text)) => panic!("{name}: {text}"),
+            Ok(other) => panic!("{name}: {other:?}"),
             Err(error) => panic!("{name}: {error}"),
         }
     }

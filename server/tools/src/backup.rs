@@ -10,12 +10,13 @@ use std::{
 
 use humantime::format_rfc3339_seconds as format_time;
 use quorate_backup::{Backup, BackupId, Catalog, Selection, Store, load_through};
-use quorate_config::cli::{BackupCommand, RestoreBackup};
 use quorate_member::import::Imported;
 use quorate_runtime::disk;
 
 use super::{
-    Result, at, data_dir,
+    Result, at,
+    cli::{BackupCommand, RestoreBackup},
+    data_dir,
     progress::{Counted, Step},
     restore::{self, Input},
     say, snapshot_file,

@@ -8,14 +8,14 @@ use std::{
 };
 
 use quorate_client::{CallOptions, Client, Credentials};
-use quorate_config::{SrvService, cli::ConnectionFlags};
+use quorate_config::SrvService;
 use quorate_net::{ChannelOptions, Endpoint, dns::Resolver, url::Url};
 use quorate_runtime::clock;
 use quorate_tls::{Tls, TlsOptions};
 use rustix::termios::{self, LocalModes, OptionalActions};
 use tonic::Status;
 
-use super::Result;
+use super::{Result, cli::ConnectionFlags};
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use quorate_config::{Config, cli::NewMemberFlags};
+use quorate_config::Config;
 use quorate_founding::InitialData;
 use quorate_member::{
     RestoredMember,
@@ -21,7 +21,7 @@ use quorate_storage::{
 };
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use super::{Result, at, progress::Step, say};
+use super::{Result, at, cli::NewMemberFlags, progress::Step, say};
 
 /// Directory in the data directory for files while they are written.
 const PARTIAL: &str = ".restoring";

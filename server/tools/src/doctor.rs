@@ -2,10 +2,7 @@
 
 use std::process::ExitCode;
 
-use quorate_config::{
-    Config,
-    cli::{DoctorCommand, Output},
-};
+use quorate_config::Config;
 use quorate_doctor::units::{bytes, counted};
 use quorate_net::GRPC_REFUSED;
 use quorate_proto::insight::{Details, Finding, Member, OverviewResponse, finding::Severity};
@@ -14,6 +11,7 @@ use tonic::{Code, Status};
 
 use super::{
     Result,
+    cli::{DoctorCommand, Output},
     connection::Connection,
     examination::{examine, is_silence},
     progress::Step,

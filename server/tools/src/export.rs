@@ -13,13 +13,14 @@ use std::{
     sync::Arc,
 };
 
-use quorate_config::cli::ExportCommand;
 use quorate_founding::takeover::winner;
 use quorate_ids::MemberId;
 use quorate_storage::Unreadable;
 
 use super::{
-    Result, at, salvage, say, snapshot_file,
+    Result, at,
+    cli::ExportCommand,
+    salvage, say, snapshot_file,
     stopped::{self, Stopped, open_values, read},
 };
 

@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod backup_store;
+pub mod cli;
 pub mod compare;
 mod connection;
 pub mod console;

@@ -7,13 +7,15 @@
 use std::{fs, time::Duration};
 
 use quorate_client::WatchError;
-use quorate_config::{Config, cli::MigrateCommand};
+use quorate_config::Config;
 use quorate_member::{RestoredMember, import::Imported};
 use quorate_proto::etcdserverpb::{AuthStatusRequest, HashKvRequest, alarm_request::AlarmAction};
 use quorate_runtime::{clock, disk::RealDisk, task};
 
 use super::{
-    Result, data_dir,
+    Result,
+    cli::MigrateCommand,
+    data_dir,
     progress::Progress,
     say, snapshot_file,
     source::{Follower, Source},

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_client::Rpc;
-use quorate_config::cli::{Output, QuotaAction, QuotaCommand};
 use quorate_doctor::units::bytes;
 use quorate_proto::{
     etcdserverpb::StatusRequest,
@@ -16,6 +15,7 @@ use tonic::Code;
 
 use super::{
     Result,
+    cli::{Output, QuotaAction, QuotaCommand},
     connection::Connection,
     say,
     text::{escape, table, unescape},

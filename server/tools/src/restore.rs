@@ -2,13 +2,16 @@
 
 use std::{fs::File, mem, path::Path};
 
-use quorate_config::{
-    Config,
-    cli::{BumpFlags, RestoreCommand},
-};
+use quorate_config::Config;
 use quorate_member::{RestoredMember, import::Imported};
 
-use super::{Result, at, data_dir, etcd_dir, progress::Step, say, snapshot_file};
+use super::{
+    Result, at,
+    cli::{BumpFlags, RestoreCommand},
+    data_dir, etcd_dir,
+    progress::Step,
+    say, snapshot_file,
+};
 
 /// How the members of the new cluster get their data.
 pub(super) enum Input {

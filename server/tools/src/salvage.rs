@@ -3,13 +3,15 @@
 
 use std::{io, path::PathBuf, process::ExitCode, sync::Arc};
 
-use quorate_config::cli::ExportCommand;
 use quorate_doctor::units::counted;
 use quorate_member::stopped::{self, Losses, Salvaged};
 use quorate_runtime::disk::{Disk, RealDisk};
 use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY};
 
-use super::{Result, at, data_dir, etcd_dir, progress::Step, say, snapshot_file, text::escape};
+use super::{
+    Result, at, cli::ExportCommand, data_dir, etcd_dir, progress::Step, say, snapshot_file,
+    text::escape,
+};
 
 /// The exit code if the snapshot was written, but lacks something.
 const INCOMPLETE: u8 = 3;

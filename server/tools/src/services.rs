@@ -1,7 +1,6 @@
 //! `quorate services`: lists instances and their health.
 
 use quorate_client::Client;
-use quorate_config::cli::{Output, ServicesCommand};
 use quorate_dns::{Instance, InstanceKey, Malformed, Prefix};
 use quorate_proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
@@ -9,6 +8,7 @@ use tonic::{Code, Status};
 
 use super::{
     Result,
+    cli::{Output, ServicesCommand},
     connection::Connection,
     say,
     text::{escape, table},

@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, io::Write as _, path::Path, sync::Arc, time::Du
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{CallOptions, Client, Credentials, Rpc, Watch, prefix_range};
-use quorate_config::cli::MigrateCommand;
 use quorate_core::{Import, kv::LeaseId};
 use quorate_member::import::{Imported, ImportedValues};
 use quorate_net::{ChannelOptions, Endpoint, url::Url};
@@ -20,7 +19,7 @@ use quorate_runtime::{clock, task};
 use quorate_tls::{Tls, TlsOptions};
 use tonic::Status;
 
-use super::{Result, at, progress::Progress, say, snapshot_file};
+use super::{Result, at, cli::MigrateCommand, progress::Progress, say, snapshot_file};
 
 /// Time limit of a call, and for the next message of a stream. Hashing many keys takes long.
 const TIMEOUT: Duration = Duration::from_secs(120);

@@ -14,7 +14,6 @@ use std::{
     time::Duration,
 };
 
-use quorate_config::cli::GatewayCommand;
 use quorate_net::dns::SrvRecord;
 use quorate_runtime::{clock, task};
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
@@ -22,6 +21,8 @@ use tokio::{
     io::copy_bidirectional,
     net::{TcpListener, TcpStream},
 };
+
+use crate::cli::GatewayCommand;
 
 /// Interval between attempts to reach failed endpoints if `--retry-delay` is 0, as in etcd.
 const DEFAULT_RETRY_DELAY: Duration = Duration::from_secs(5 * 60);

@@ -371,6 +371,7 @@ impl Config {
             Invocation::Run { options, .. } => {
                 Self::new(*options).map_err(|error| error.to_string())
             }
+            Invocation::Help => Err("these flags only print information: the help".to_owned()),
             Invocation::Print(text) => Err(format!("these flags only print information:\n{text}")),
         }
     }

@@ -182,7 +182,7 @@ mod tests {
     fn options(flags: &str) -> Options {
         match parse(format!("quorate {flags}").split(' '), &Sources::NONE).unwrap() {
             Invocation::Run { options, .. } => *options,
-            Invocation::Print(text) => panic!("{text}"),
+            other => panic!("{other:?}"),
         }
     }
 

@@ -15,7 +15,6 @@ use axum::{
 };
 use http::header;
 use quorate_client::Credentials;
-use quorate_config::cli::ConsoleCommand;
 use quorate_gateway::Gateway;
 use quorate_net::{Listener, PortSignals, ServeOptions, Services};
 use quorate_proto::etcdserverpb::StatusRequest;
@@ -24,7 +23,7 @@ use serde_json::json;
 
 use self::guard::Guard;
 use super::{Result, connection::Connection, examination::is_silence, say};
-use crate::StopSignals;
+use crate::{StopSignals, cli::ConsoleCommand};
 
 /// Maximum size of a request, in bytes. The cluster has its own limit, which is usually lower.
 const REQUEST_BYTES_MAX: usize = 16 << 20;

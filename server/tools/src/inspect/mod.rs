@@ -10,10 +10,10 @@ mod verify;
 use std::ffi::OsString;
 
 use bytes::Bytes;
-use quorate_config::cli::{InspectCommand, Inspection};
 
 use self::source::Source;
 use super::{Result, text::unescape};
+use crate::cli::{InspectCommand, Inspection};
 
 /// Runs `quorate inspect`.
 pub async fn run(command: InspectCommand) -> Result {

@@ -8,14 +8,13 @@ use std::{
 
 use humantime::format_rfc3339_seconds as format_time;
 use quorate_backup::{BackupId, Selection};
-use quorate_config::cli::InspectCommand;
 use quorate_core::{StateMachine, members::Member};
 use quorate_member::import::Imported;
 use quorate_snapshot::ReadValue;
 use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY};
 
 use super::member::StoppedMember;
-use crate::{Result, at, backup, etcd_dir, progress::Step, snapshot_file};
+use crate::{Result, at, backup, cli::InspectCommand, etcd_dir, progress::Step, snapshot_file};
 
 pub(super) enum Source {
     Member(PathBuf),

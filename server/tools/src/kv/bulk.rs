@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use quorate_config::cli::{ChangeFlags, CopyKeys};
 use quorate_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
 use super::{
@@ -13,7 +12,11 @@ use super::{
     remark,
     store::{Selection, State},
 };
-use crate::{Result, text::unescape};
+use crate::{
+    Result,
+    cli::{ChangeFlags, CopyKeys},
+    text::unescape,
+};
 
 /// Returns the changes that make one state equal to another. They may have no effect.
 pub(super) fn difference(from: &State, to: &State) -> Vec<Change> {

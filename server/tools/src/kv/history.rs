@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use quorate_client::WatchError;
-use quorate_config::cli::LogCommand;
 use quorate_doctor::units::counted;
 use quorate_proto::{
     etcdserverpb::WatchCreateRequest,
@@ -22,6 +21,7 @@ use super::{
 };
 use crate::{
     Result,
+    cli::LogCommand,
     etcd_insight::{self, or_else},
     text::unescape,
 };

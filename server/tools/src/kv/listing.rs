@@ -3,7 +3,6 @@
 use std::{os::unix::ffi::OsStringExt as _, process::ExitCode};
 
 use bytes::Bytes;
-use quorate_config::cli::FindCommand;
 use quorate_doctor::units::{bytes, counted};
 use quorate_proto::insight::{Entry, FindRequest, ListRequest, Version};
 use serde_json::{Value, json};
@@ -15,6 +14,7 @@ use super::{
 };
 use crate::{
     Result,
+    cli::FindCommand,
     etcd_insight::{self, or_else},
     text::{escape, table, unescape},
 };

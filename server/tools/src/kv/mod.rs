@@ -14,7 +14,6 @@ mod transfer;
 
 use std::{io, process::ExitCode};
 
-use quorate_config::cli::{KvAction, KvCommand};
 use tonic::Status;
 
 use self::{show::Screen, store::Store};
@@ -24,6 +23,7 @@ use super::{
     examination::is_silence,
     text::{escape, unescape},
 };
+use crate::cli::{KvAction, KvCommand};
 
 /// What all subcommands use.
 struct Kv {

@@ -5,7 +5,6 @@ use std::{
     io::{self, BufRead as _, BufReader, IsTerminal as _, Write as _},
 };
 
-use quorate_config::cli::ChangeFlags;
 use quorate_doctor::units::counted;
 use quorate_proto::etcdserverpb::TxnRequest;
 use serde_json::{Value, json};
@@ -19,7 +18,7 @@ use super::{
     show::{quoted, summary},
     store::{Selection, State},
 };
-use crate::{Result, examination::is_silence, say};
+use crate::{Result, cli::ChangeFlags, examination::is_silence, say};
 
 /// How often one large transaction is tried while other keys of its prefix change.
 const ATTEMPTS_MAX: usize = 5;

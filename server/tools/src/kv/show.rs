@@ -8,7 +8,6 @@ use std::{
 
 use chrono::{DateTime, SecondsFormat};
 use quorate_api::browse::is_secret;
-use quorate_config::cli::Output;
 use quorate_doctor::units::{bytes, counted};
 use quorate_proto::insight::{Stamp, Version};
 use serde_json::{Value, json};
@@ -19,7 +18,7 @@ use super::{
     files::value_json,
     moment::local,
 };
-use crate::{Result, text::escape};
+use crate::{Result, cli::Output, text::escape};
 
 pub(super) const SECRET: &str = "(a Secret of Kubernetes)";
 const UNKNOWN: &str = "unknown";

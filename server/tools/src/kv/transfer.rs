@@ -3,7 +3,6 @@
 use std::{io, path::Path};
 
 use bytes::Bytes;
-use quorate_config::cli::{ExportKeys, ImportKeys, KeysFormat};
 use quorate_doctor::units::counted;
 use serde_json::json;
 
@@ -16,7 +15,12 @@ use super::{
     show::{quoted, summary},
     store::Selection,
 };
-use crate::{Result, at, say, text::unescape};
+use crate::{
+    Result, at,
+    cli::{ExportKeys, ImportKeys, KeysFormat},
+    say,
+    text::unescape,
+};
 
 impl Kv {
     pub(super) async fn import(&self, command: ImportKeys) -> Result {

@@ -10,7 +10,6 @@ use std::{
 
 use futures_util::future::{join, select};
 use http::HeaderMap;
-use quorate_config::cli::ServiceFlags;
 use quorate_dns::{Address, Health};
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::health::{
@@ -27,7 +26,7 @@ use tokio::{
 use tonic::metadata::MetadataMap;
 
 use super::children::Child;
-use crate::Result;
+use crate::{Result, cli::ServiceFlags};
 
 /// How much of the output of a check is kept.
 const OUTPUT_BYTES_MAX: usize = 1024;

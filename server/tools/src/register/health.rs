@@ -3,13 +3,12 @@
 use std::{convert::Infallible, time::Duration};
 
 use futures_util::future::join_all;
-use quorate_config::cli::ServiceFlags;
 use quorate_dns::Health;
 use quorate_member::registration::HealthCell;
 use quorate_runtime::clock::{self, Instant};
 
 use super::check::Check;
-use crate::Result;
+use crate::{Result, cli::ServiceFlags};
 
 /// Minimum time between two updates of the output alone. Each is a write, and some outputs always differ.
 const OUTPUT_INTERVAL: Duration = Duration::from_secs(30);

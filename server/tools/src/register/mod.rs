@@ -15,7 +15,7 @@ use std::{
 
 use futures_util::future::{join_all, select_all};
 use quorate_client::Client;
-use quorate_config::cli::{FILE_BYTES_MAX, RegisterCommand, ServiceFlags};
+use quorate_config::cli::FILE_BYTES_MAX;
 use quorate_dns::{Health, Instance, Prefix};
 use quorate_member::registration::{HealthCell, Progress, Registration};
 use quorate_runtime::clock;
@@ -23,6 +23,7 @@ use rustix::process::Signal;
 
 use self::{health::Monitor, program::Program};
 use super::{Result, at, connection::Connection, text::escape};
+use crate::cli::{RegisterCommand, ServiceFlags};
 
 /// Maximum size of a registration without the output of a check, which needs room, too.
 const INSTANCE_BYTES_MAX: usize = 8 << 10;

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use quorate_config::{SrvService, cli::GatewayCommand};
+use quorate_config::SrvService;
 use quorate_net::dns::{Resolver, SrvRecord};
 use quorate_runtime::clock;
 use quorate_tls::{Tls, TlsOptions};
@@ -10,6 +10,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, rustls::pki_types::ServerName};
 
 use super::{CONNECT_TIMEOUT, ProxyError};
+use crate::cli::GatewayCommand;
 
 /// Services of the client ports with and without TLS.
 const SERVICES: [(&str, bool); 2] = [("etcd-client-ssl", true), ("etcd-client", false)];

@@ -1,11 +1,8 @@
-//! Flags of scheduled backups, and arguments of `quorate backup`.
+//! Flags of scheduled backups.
 
-use std::time::SystemTime;
+use clap::Args;
 
-use clap::{Args, Subcommand};
-use quorate_backup::BackupId;
-
-use super::{BACKUPS, GoDuration, NewMemberFlags, restore::BumpFlags};
+use super::{BACKUPS, GoDuration};
 
 /// Values of the `--backup-…` flags.
 #[derive(Clone, Debug, Args)]
@@ -22,52 +19,4 @@ pub struct BackupFlags {
     /// How far back a restore must be possible; 0 keeps all backups
     #[arg(long, value_name = "TIME", help_heading = BACKUPS, default_value = "168h")]
     pub backup_retention: GoDuration,
-}
-
-/// Arguments of `quorate backup`.
-#[derive(Clone, Debug, Subcommand)]
-pub enum BackupCommand {
-    /// Print a line for each series: a full backup and the incremental ones after it
-    List {
-        /// Directory or s3://BUCKET/PREFIX
-        location: String,
-        /// Print a line for each backup
-        #[arg(long)]
-        all: bool,
-    },
-    /// Restore each series in memory, and report those that fail
-    Verify {
-        /// Directory or s3://BUCKET/PREFIX
-        location: String,
-        /// Only this series, as in 7, or this backup, as in 7.12
-        #[arg(long, value_name = "ID")]
-        backup: Option<BackupId>,
-    },
-    /// Create the data directory of a member, by default from the newest backup
-    Restore(Box<RestoreBackup>),
-}
-
-/// Arguments of `quorate backup restore`.
-#[derive(Clone, Debug, Args)]
-pub struct RestoreBackup {
-    /// Directory or s3://BUCKET/PREFIX
-    pub location: String,
-    /// Use this series, as in 7, or this backup, as in 7.12
-    #[arg(long, value_name = "ID")]
-    pub backup: Option<BackupId>,
-    /// Restore the keys as they were at this revision
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..))]
-    pub revision: Option<i64>,
-    /// Use the last backup up to this time in UTC, as in 2026-01-31T10:15:00Z
-    #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = humantime::parse_rfc3339)]
-    pub time: Option<SystemTime>,
-    /// Succeed without a change if the directory comes from a restore with the same URLs and cluster token
-    #[arg(long)]
-    pub once: bool,
-    /// The member
-    #[command(flatten)]
-    pub member: NewMemberFlags,
-    /// The new revision
-    #[command(flatten)]
-    pub bump: BumpFlags,
 }

@@ -217,7 +217,7 @@ fn check_spelling(
 }
 
 /// Returns the value as it would be written on the command line, or `None` for a map.
-pub(super) fn text(value: &Node) -> Option<String> {
+pub fn text(value: &Node) -> Option<String> {
     match value {
         Node::Null => Some(String::new()),
         Node::Bool(value) => Some(value.to_string()),

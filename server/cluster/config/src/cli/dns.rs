@@ -7,7 +7,7 @@ use quorate_net::url::UrlError;
 use super::{GoDuration, UrlList};
 
 /// Default prefix of registrations.
-pub(super) const SERVICES_PREFIX: &str = "/services/";
+pub const SERVICES_PREFIX: &str = "/services/";
 
 const DNS: &str = "DNS";
 const CONSUL: &str = "Consul's API";

@@ -17,7 +17,7 @@ use clap::{
 use super::{
     DEFAULT_CLIENT_URL, GoDuration, Options, UrlList, UsageError,
     config_file::{self, Accepts, FileFlags},
-    overrides, subcommand, unneeded,
+    overrides, unneeded,
 };
 use crate::version::{self, EtcdVersion};
 
@@ -36,7 +36,9 @@ pub enum Invocation {
         /// Warnings to be logged, for example about flags without effect.
         warnings: Vec<String>,
     },
-    /// Print this text, which is the help or the version, and exit.
+    /// Print the help, and exit.
+    Help,
+    /// Print this text, which is the version, and exit.
     Print(String),
 }
 
@@ -48,6 +50,8 @@ pub struct Sources<'a> {
     pub read_file: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
     /// Whether a directory contains the data of a member.
     pub has_data: &'a dyn Fn(&Path) -> bool,
+    /// Returns the subcommand that a word resembles.
+    pub similar_subcommand: fn(&str) -> Option<String>,
 }
 
 impl Sources<'_> {
@@ -56,7 +60,21 @@ impl Sources<'_> {
         environment: &BTreeMap::new(),
         read_file: &|_| Err(io::ErrorKind::NotFound.into()),
         has_data: &|_| false,
+        similar_subcommand: |_| None,
     };
+
+    /// Like [`refusal`], for the command line, where a word may be a misspelled subcommand.
+    pub(super) fn refusal(&self, error: &clap::Error) -> UsageError {
+        let refusal = refusal(error);
+        if let UsageError::Positional(word) = &refusal
+            && let Some(similar) = (self.similar_subcommand)(word)
+        {
+            return UsageError::Flag(format!(
+                "{word:?} is not a valid flag; did you mean `quorate {similar}`?"
+            ));
+        }
+        refusal
+    }
 }
 
 /// Flags that are set, by origin. Each has the form `--name=value`, except on the command line.
@@ -85,9 +103,9 @@ pub fn parse<A: Into<OsString>>(
     let matches = match matches_of(&arguments) {
         Ok(matches) => matches,
         Err(error) if error.kind() == ErrorKind::DisplayHelp => {
-            return Ok(Invocation::Print(help()));
+            return Ok(Invocation::Help);
         }
-        Err(error) => return Err(refusal(&error)),
+        Err(error) => return Err(sources.refusal(&error)),
     };
     if matches.get_flag("version") {
         let reported = reported_version(arguments, &matches, sources)?;
@@ -133,11 +151,6 @@ fn reported_version(
         .get_one("report_version")
         .copied()
         .unwrap_or_default())
-}
-
-/// Returns the help of the whole program.
-pub fn help() -> String {
-    subcommand::described().render_help().to_string()
 }
 
 /// Parses flags without the name of the program.
@@ -303,7 +316,7 @@ pub(super) fn unknown_key(key: &str) -> String {
 }
 
 /// The clap command. Adds environment variables to the help of the flags, next to the default.
-pub(super) fn command() -> Command {
+pub fn command() -> Command {
     unneeded::add_to(Options::command().mut_args(|argument| {
         let Some(variable) = variable_of(&argument) else {
             return argument;
@@ -412,12 +425,7 @@ pub(super) fn refusal(error: &clap::Error) -> UsageError {
     }
     let unknown = context(error, ContextKind::InvalidArg).unwrap_or_default();
     if !unknown.starts_with('-') {
-        return match subcommand::similar(&unknown) {
-            Some(similar) => UsageError::Flag(format!(
-                "{unknown:?} is not a valid flag; did you mean `quorate {similar}`?"
-            )),
-            None => UsageError::Positional(unknown),
-        };
+        return UsageError::Positional(unknown);
     }
     let advice = match suggestion(error) {
         Some(similar) => format!("did you mean {similar}?"),

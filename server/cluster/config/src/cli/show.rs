@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, ffi::OsString, fmt::Write as _};
 use super::{
     Options, Sources, UsageError,
     overrides::{self, default_of, values_of},
-    parse::{Given, command, matches_of, refusal, unknown_key, variable_of, with_two_dashes},
+    parse::{Given, command, matches_of, unknown_key, variable_of, with_two_dashes},
 };
 
 /// Returns one line for each flag, with its value and origin.
@@ -14,7 +14,7 @@ use super::{
 /// See [`UsageError`].
 pub fn show(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<String, UsageError> {
     let flags = with_two_dashes(flags.into_iter());
-    let matches = matches_of(&flags).map_err(|error| refusal(&error))?;
+    let matches = matches_of(&flags).map_err(|error| sources.refusal(&error))?;
     let given = Given::new(flags, &matches, sources)?;
     let file = given.path.clone().unwrap_or_default();
     // The last origin that sets a flag determines its value.
@@ -51,7 +51,7 @@ pub fn show(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<String, Usage
 /// One line for each error.
 pub fn check(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<Options, String> {
     let flags = with_two_dashes(flags.into_iter());
-    let matches = matches_of(&flags).map_err(|error| refusal(&error).to_string())?;
+    let matches = matches_of(&flags).map_err(|error| sources.refusal(&error).to_string())?;
     let given = Given::new(flags, &matches, sources).map_err(|error| error.to_string())?;
     let unknown = given.unknown_keys.iter().map(|key| unknown_key(key));
     let mut errors: Vec<_> = unknown.collect();

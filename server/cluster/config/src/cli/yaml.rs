@@ -21,13 +21,18 @@ const MERGE_KEY: &str = "<<";
 
 /// A value in a file.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Node {
+pub enum Node {
+    /// No value.
     Null,
+    /// `true` or `false`.
     Bool(bool),
+    /// A whole number.
     Integer(i128),
+    /// Any other number.
     Float(f64),
     /// Includes what only YAML 1.1 reads as a number or boolean, such as `1_000` and `yes`.
     Text(String),
+    /// A sequence.
     List(Vec<Node>),
     /// Each key occurs once, in lower case.
     Map(Vec<(String, Node)>),
@@ -37,7 +42,7 @@ pub(super) enum Node {
 ///
 /// # Errors
 /// The file is invalid, ambiguous, or exceeds a limit.
-pub(super) fn parse(file: &[u8]) -> Result<Node, String> {
+pub fn parse(file: &[u8]) -> Result<Node, String> {
     if file.len() > FILE_BYTES_MAX {
         return Err(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10));
     }
@@ -68,7 +73,7 @@ pub(super) fn parse(file: &[u8]) -> Result<Node, String> {
 }
 
 /// The byte order mark determines the encoding.
-pub(super) fn decode(file: &[u8]) -> Option<String> {
+pub fn decode(file: &[u8]) -> Option<String> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
         (units, []) => char::decode_utf16(units.iter().copied().map(unit))
             .map(Result::ok)

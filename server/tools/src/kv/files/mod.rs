@@ -14,7 +14,6 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use quorate_config::cli::KeysFormat;
 use serde::{
     Deserialize, Deserializer,
     de::{self, MapAccess, Visitor},
@@ -24,6 +23,7 @@ use serde_json::{Map, Value, json};
 use super::show::{line, quoted};
 use crate::{
     Result,
+    cli::KeysFormat,
     text::{escape, unescape},
 };
 

@@ -4,12 +4,13 @@ use std::{ffi::OsString, path::PathBuf};
 
 use clap::{Arg, Args, Command, CommandFactory as _, FromArgMatches as _, Parser};
 use clap_complete::Shell;
+use quorate_config::cli;
 use quorate_tls::cert::CertCommand;
 
 use super::{
     BackupCommand, ConsoleCommand, DevCommand, DoctorCommand, ExportCommand, GatewayCommand,
     InspectCommand, KvCommand, MigrateCommand, QuotaCommand, RegisterCommand, RestoreCommand,
-    ServicesCommand, parse,
+    ServicesCommand,
 };
 
 /// A word with more typos than this does not resemble a subcommand.
@@ -169,14 +170,19 @@ pub(super) fn program() -> Command {
 
 /// Like [`program`], for pages that describe `--help` once, among the flags of a member.
 pub(super) fn described() -> Command {
-    let flags = parse::command();
+    let flags = cli::command();
     let help = flags.get_arguments().filter(|flag| flag.get_id() == "help");
     let help = help.map(|flag| flag.clone().next_line_help(true));
     program().disable_help_flag(true).args(help)
 }
 
+/// Returns the help of the whole program.
+pub fn help() -> String {
+    described().render_help().to_string()
+}
+
 /// Returns the subcommand that a word resembles.
-pub(super) fn similar(word: &str) -> Option<String> {
+pub fn similar(word: &str) -> Option<String> {
     let program = Subcommand::command();
     let visible = program.get_subcommands().filter(|it| !it.is_hide_set());
     let of_kv = program
@@ -193,7 +199,7 @@ pub(super) fn similar(word: &str) -> Option<String> {
 
 /// The flags of a member that are shown to users, without `--help`.
 pub(super) fn listed_flags() -> impl Iterator<Item = Arg> {
-    let flags: Vec<_> = parse::command().get_arguments().cloned().collect();
+    let flags: Vec<_> = cli::command().get_arguments().cloned().collect();
     let is_listed = |flag: &Arg| !flag.is_hide_set() && flag.get_id() != "help";
     flags.into_iter().filter(is_listed)
 }
@@ -213,6 +219,28 @@ mod tests {
     fn the_description_is_consistent() {
         program().debug_assert();
         described().debug_assert();
+    }
+
+    #[test]
+    fn help_contains_headings_defaults_variables_and_an_example() {
+        let help = help();
+        for part in [
+            "Member:\n",
+            "Clustering:\n",
+            "Limits:\n",
+            "Logging:\n",
+            "[env: ETCD_LISTEN_CLIENT_URLS] [default: http://localhost:2379]\n",
+            "[env: ETCD_ELECTION_TIMEOUT] [default: 1000]\n",
+            "[env: ETCD_SNAPSHOT_COUNT] [default: by the size of the log]\n",
+            "Example",
+        ] {
+            assert!(help.contains(part), "{part:?} is not in\n{help}");
+        }
+        assert!(!help.contains("ETCD_HELP") && !help.contains("ETCD_VERSION"));
+        assert!(
+            help.lines().all(|line| line.chars().count() <= 100),
+            "too wide:\n{help}"
+        );
     }
 
     #[test]

@@ -63,7 +63,7 @@ pub struct NewMemberFlags {
 }
 
 impl NewMemberFlags {
-    /// Returns the flags for [`Config::from_flags`](crate::Config::from_flags).
+    /// Returns the flags for [`Config::from_flags`](quorate_config::Config::from_flags).
     pub fn to_flags(&self) -> Vec<String> {
         let flags = [
             ("data-dir", &self.data_dir),

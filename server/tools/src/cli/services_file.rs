@@ -1,12 +1,13 @@
 //! The file of `quorate register --file`.
 
 use clap::{Args as _, Command, FromArgMatches as _};
-use yaml_serde::Value;
-
-use super::{
-    ServiceFlags, config_file, verbatim,
+use quorate_config::cli::{
+    flag_text,
     yaml::{self, Node},
 };
+use yaml_serde::Value;
+
+use super::{ServiceFlags, verbatim};
 
 /// The keys of a service in a file, besides `name`, with their flags.
 const KEYS: [(&str, &str); 18] = [
@@ -66,7 +67,7 @@ impl ServiceFlags {
             let values = match value {
                 Node::Null => return Err(format!("{key:?} has no value; give one, or remove it")),
                 _ if TYPED.contains(&key.as_str()) => {
-                    vec![config_file::text(value).ok_or_else(|| no_text(key))?]
+                    vec![flag_text(value).ok_or_else(|| no_text(key))?]
                 }
                 _ => texts(key, field(written, key))?,
             };

@@ -4,9 +4,10 @@ use std::{ffi::OsString, path::PathBuf, time::Duration};
 
 use clap::{ArgAction, Args, builder::NonEmptyStringValueParser, value_parser};
 use http::{HeaderName, HeaderValue};
+use quorate_config::cli::{GoDuration, SERVICES_PREFIX};
 use quorate_dns::{Address, DEFAULT_WEIGHT, Domain, Label, Prefix};
 
-use super::{ConnectionFlags, GoDuration, Output, dns::SERVICES_PREFIX};
+use super::{ConnectionFlags, Output};
 
 /// Limits of the times of a service.
 const TIME_MIN: Duration = Duration::from_millis(10);

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args, ValueEnum, builder::BoolishValueParser};
-
-use super::GoDuration;
+use quorate_config::cli::GoDuration;
 
 /// The connection flags and variables of `etcdctl`.
 #[derive(Clone, Debug, Args)]

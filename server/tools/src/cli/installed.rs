@@ -8,9 +8,9 @@ use clap_mangen::{
     Man,
     roff::{Roff, roman},
 };
+use quorate_config::version;
 
 use super::subcommand::{NOTES, described, listed_flags, program};
-use crate::version;
 
 /// Returns the completions for a shell.
 pub fn completions(shell: Shell) -> String {

@@ -2,12 +2,11 @@
 
 use std::fmt;
 
+use quorate_config::cli::yaml::decode;
 use serde::de::{self, Deserialize as _, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use yaml_serde::{Deserializer, Mapping, Value};
 
-use super::yaml::decode;
-
-/// Returns the content of a file that [`yaml::parse`](super::yaml::parse) has accepted.
+/// Returns the content of a file that [`yaml::parse`](quorate_config::cli::yaml::parse) has accepted.
 ///
 /// # Errors
 /// A key is repeated.

@@ -1,8 +1,7 @@
 //! Arguments of `quorate gateway`.
 
 use clap::{ArgAction, Args, ValueEnum, builder::BoolishValueParser};
-
-use super::GoDuration;
+use quorate_config::cli::GoDuration;
 
 /// Arguments of `quorate gateway`, with the names and defaults of `etcd gateway`.
 #[derive(Clone, Debug, Args)]

@@ -3,8 +3,9 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use quorate_config::cli::UrlList;
 
-use super::{NewMemberFlags, UrlList};
+use super::NewMemberFlags;
 
 /// Arguments of `quorate migrate`.
 #[derive(Clone, Debug, Args)]

@@ -1,0 +1,36 @@
+//! The subcommands and their flags. Those of a member are in [`quorate_config::cli`].
+
+mod backup;
+mod connection;
+mod dev;
+mod export;
+mod gateway;
+mod inspect;
+mod installed;
+mod kv;
+mod migrate;
+mod quota;
+mod restore;
+mod services;
+mod services_file;
+mod subcommand;
+mod verbatim;
+
+pub use backup::{BackupCommand, RestoreBackup};
+pub use connection::{ConnectionFlags, ConsoleCommand, DoctorCommand, Output};
+pub use dev::DevCommand;
+pub use export::ExportCommand;
+pub use gateway::{GatewayAction, GatewayCommand};
+pub use inspect::{InspectCommand, Inspection};
+pub use installed::{completions, manual};
+pub use kv::{
+    ChangeFlags, CopyKeys, ExportKeys, FindCommand, ImportKeys, KeysFormat, KvAction, KvCommand,
+    LogCommand,
+};
+pub use migrate::MigrateCommand;
+pub use quota::{QuotaAction, QuotaCommand};
+pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
+pub use services::{RegisterCommand, ServiceFlags, ServicesCommand};
+pub use subcommand::{
+    ConfigCommand, Ignored, MemberCommand, MemberFlags, Subcommand, help, similar,
+};
