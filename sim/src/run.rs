@@ -160,7 +160,7 @@ mod simulated {
         let injector = Injector::start(&plan, cluster.clone(), node);
         injector.run().await;
         injector.finish_programs().await;
-        injector.give_up(&plan);
+        injector.losses.give_up(&plan);
         let core = injector.settle_members(&plan).await;
         let (lineage, clients) = (cluster.lineage(), injector.clients());
         let recorder = &lineage.recorder;
@@ -172,14 +172,14 @@ mod simulated {
             removed_stopped
                 && cluster.has_final_version()
                 && cluster.has_preferred_leader(&core)
-                && !injector.has_second_cluster()
+                && !injector.roster.has_second_cluster()
                 && recorder.is_settled(&core)
         };
         let mut pending = Vec::new();
-        let lost = injector.lost_members(&plan);
+        let lost = injector.losses.lost_members(&plan);
         if !lost.is_empty() {
-            let (injector, operator) = (injector.clone(), clients.operator.clone());
-            let disarm = async move { injector.disarm_the_lost(&lost, &operator).await };
+            let (losses, operator) = (injector.losses.clone(), clients.operator.clone());
+            let disarm = async move { losses.disarm_the_lost(&lost, &operator).await };
             pending.push(spawn(disarm));
         }
         for &member in &core {

@@ -33,7 +33,11 @@ pub use options::{
     peer_addr, peer_url,
 };
 
-use crate::{history::What, plan::Plan, recorder::Recorder};
+use crate::{
+    history::What,
+    plan::{Plan, Target},
+    recorder::Recorder,
+};
 
 /// All members of a run.
 pub struct Cluster {
@@ -161,5 +165,10 @@ impl Cluster {
             .current_members()
             .filter_map(|(number, member)| Some((member.leading_term()?, number)));
         terms.max().map(|(_, number)| number)
+    }
+
+    /// Returns the member that `target` means at the moment.
+    pub fn resolve(&self, target: Target) -> u64 {
+        target.resolve(self.len(), self.leader())
     }
 }

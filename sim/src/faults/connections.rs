@@ -1,15 +1,16 @@
 //! Faults of single connections and ports.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::sleep;
 use quorate_net::{self as net, OpenConnections};
 
-use super::Injector;
+use super::{Links, Setup};
 use crate::{
-    cluster::{member_ip, peer_addr},
+    cluster::{Cluster, member_ip, peer_addr},
     history::{ConnectionFault, Incident},
     plan::{Side, Target},
+    recorder::Recorder,
 };
 
 /// One side of the open connections from one member to another.
@@ -22,9 +23,24 @@ pub(super) struct Ends {
     open: OpenConnections,
 }
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Connections {
+    cluster: Arc<Cluster>,
+    links: Links,
+    recorder: Recorder,
+}
+
+impl Connections {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            links: setup.links.clone(),
+            recorder: setup.recorder.clone(),
+        }
+    }
+
     pub(super) fn ends(&self, caller: Target, callee: Target, side: Side) -> Ends {
-        let (caller, callee) = (self.resolve(caller), self.resolve(callee));
+        let (caller, callee) = (self.cluster.resolve(caller), self.cluster.resolve(callee));
         let (at, side) = match side {
             Side::Caller => (caller, net::Side::Caller),
             Side::Callee => (callee, net::Side::Callee),
@@ -60,7 +76,7 @@ impl Injector {
     }
 
     pub(super) async fn refuse_peers(&self, target: Target, time: Duration) {
-        let victim = self.resolve(target);
+        let victim = self.cluster.resolve(target);
         let refuse = |begins| {
             for other in (1..=self.cluster.len()).filter(|other| *other != victim) {
                 self.links
@@ -73,7 +89,7 @@ impl Injector {
     }
 
     pub(super) async fn misdirect(&self, target: Target, to: Target, time: Duration) {
-        let (meant, reached) = (self.resolve(target), self.resolve(to));
+        let (meant, reached) = (self.cluster.resolve(target), self.cluster.resolve(to));
         net::set_misdirected(peer_addr(meant), Some(peer_addr(reached)));
         for other in (1..=self.cluster.len()).filter(|other| *other != meant) {
             OpenConnections::between(member_ip(other), member_ip(meant)).reset();

@@ -1,16 +1,36 @@
 //! Faults of data directories and of the memory that are never skipped, and that nobody undoes.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::sleep;
+use tokio::sync::RwLock;
 
-use super::Injector;
+use super::{Setup, disks::Disks};
 use crate::{
+    cluster::Cluster,
     history::{DiskFault, ProcessEvent},
     plan::{Harm, Part, Target},
+    recorder::Recorder,
 };
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Damages {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    member_changes: Arc<RwLock<()>>,
+    disks: Disks,
+}
+
+impl Damages {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            member_changes: setup.member_changes.clone(),
+            disks: Disks::new(setup),
+        }
+    }
+
     pub(super) async fn damage(
         &self,
         target: Target,
@@ -20,12 +40,12 @@ impl Injector {
     ) {
         // The state with which a lineage begins is read before its members start.
         drop(self.member_changes.read().await);
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let damage = || {
             if let Some(fault) = self.cluster.member(number).disk().damage(part, how) {
-                self.disk_breaks(number, fault);
+                self.disks.disk_breaks(number, fault);
                 if part == Part::Values {
-                    self.disk_is_well(number);
+                    self.disks.disk_is_well(number);
                 }
             }
         };
@@ -33,7 +53,7 @@ impl Injector {
     }
 
     pub(super) async fn set_back(&self, target: Target, age: Duration, down: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         // An empty directory is a fault of another kind.
         if member.member_id().is_none() {
@@ -46,13 +66,13 @@ impl Injector {
         let replace = || {
             member.disk().crash();
             member.disk().restore_files(copy);
-            self.disk_breaks(number, DiskFault::IsSetBack);
+            self.disks.disk_breaks(number, DiskFault::IsSetBack);
         };
         self.while_down(number, true, down, replace).await;
     }
 
     pub(super) fn flip_hash(&self, target: Target) {
-        let member = self.cluster.member(self.resolve(target));
+        let member = self.cluster.member(self.cluster.resolve(target));
         member.set_flips_hash(true);
     }
 

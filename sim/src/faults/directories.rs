@@ -2,18 +2,19 @@
 //! start with such a directory, however often it is started. In the end the operator restores the
 //! newest directory.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_ids::MemberId;
 use quorate_runtime::disk::memory::Files;
 use quorate_storage::Progress;
 
-use super::Injector;
+use super::{Setup, disks::Disks};
 use crate::{
-    cluster::Member,
+    cluster::{Cluster, Member},
     history::{DiskFault, ProcessEvent},
     plan::Target,
+    recorder::Recorder,
 };
 
 /// How often to check whether a member has started or exited.
@@ -27,12 +28,27 @@ const SUPERVISOR_PAUSE: Duration = Duration::from_millis(100);
 const REPLACED: &str = "with another data directory";
 const OUT_OF_DATE: &str = "is outdated or incomplete";
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Directories {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    disks: Disks,
+}
+
+impl Directories {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            disks: Disks::new(setup),
+        }
+    }
+
     /// Removes the data directory of a member. Does nothing if the member has no power, if another
     /// fault affects its disk, or if no other member knows its directory from the log yet: then it
     /// cannot be distinguished from a new member.
     pub(super) async fn wipe(&self, target: Target, down: Duration, time: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         if member.may_halt() || !self.is_known(number) || !member.crash() {
             return;
@@ -42,7 +58,7 @@ impl Injector {
         self.recorder.process(number, ProcessEvent::LosesPower);
         sleep(down).await;
         let files = member.disk().take_files();
-        self.disk_breaks(number, DiskFault::IsWiped);
+        self.disks.disk_breaks(number, DiskFault::IsWiped);
         self.refuses(number, excuses, REPLACED, time).await;
         self.restore_files(number, files);
     }
@@ -57,7 +73,7 @@ impl Injector {
         for_ms: u64,
     ) {
         let [age, down, time] = [age_ms, down_ms, for_ms].map(Duration::from_millis);
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         let Some(server) = member.server() else {
             return;
@@ -77,7 +93,7 @@ impl Injector {
         let files = member.disk().take_files();
         if self.is_remembered(number, copied) {
             member.disk().restore_files(copy);
-            self.disk_breaks(number, DiskFault::HasOldCopy);
+            self.disks.disk_breaks(number, DiskFault::HasOldCopy);
             self.refuses(number, excuses, OUT_OF_DATE, time).await;
         }
         self.restore_files(number, files);
@@ -113,8 +129,8 @@ impl Injector {
         let member: &Member = self.cluster.member(number);
         member.end();
         member.disk().restore_files(files);
-        self.disk_is_well(number);
-        self.start_again(member, number, false);
+        self.disks.disk_is_well(number);
+        self.disks.start_again(member, number, false);
     }
 
     /// Whether another member knows from the log which data directory the member has.

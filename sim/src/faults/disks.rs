@@ -3,16 +3,17 @@
 //! A member may exit because of a disk fault. It is excused, and starts again when the fault is
 //! over.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 
-use super::Injector;
+use super::Setup;
 use crate::{
-    cluster::Member,
+    cluster::{Cluster, Member},
     disk::{Failure, Rot},
     history::{DiskFault, Incident, ProcessEvent},
     plan::{Span, Target},
+    recorder::Recorder,
 };
 
 /// How often to check whether a member has started.
@@ -28,9 +29,24 @@ pub(super) enum Operation {
     Write,
 }
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Disks {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    patience: Duration,
+}
+
+impl Disks {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            patience: setup.patience,
+        }
+    }
+
     pub(super) async fn fail(&self, target: Target, what: Operation, power: bool, time: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         member.excuse();
         let fault = match what {
@@ -59,7 +75,7 @@ impl Injector {
     }
 
     pub(super) async fn stall_fsync(&self, target: Target, time: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         self.disk_breaks(number, DiskFault::Stalls(time.as_millis() as u64));
         let disk = self.cluster.member(number).disk();
         disk.stall_until(TimeHandle::current().elapsed() + time);
@@ -74,7 +90,7 @@ impl Injector {
         copies: bool,
         time: Duration,
     ) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         member.excuse();
         self.disk_breaks(number, DiskFault::IsFull(room_bytes));
@@ -89,7 +105,7 @@ impl Injector {
 
     /// Damages a file of a member. Does nothing if the member has no power.
     pub(super) async fn rot(&self, target: Target, down: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         if !member.crash() {
             return;
@@ -136,7 +152,7 @@ impl Injector {
         fsync_us: Span,
         time: Duration,
     ) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         self.recorder.fault(Incident::SyncsSlow {
             member: number,
             min_us: fsync_us.min(),

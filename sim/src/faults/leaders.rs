@@ -1,15 +1,16 @@
 //! Faults after which a leader must be replaced at once, and similar ones that it must survive.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::{Instant, sleep};
 use quorate_net::reset_connections;
 
-use super::Injector;
+use super::{Links, Setup, disks::Disks};
 use crate::{
-    cluster::member_ip,
+    cluster::{Cluster, member_ip},
     history::{Incident, ProcessEvent},
     plan::{Span, Target},
+    recorder::Recorder,
 };
 
 /// How often to check which member leads.
@@ -21,9 +22,28 @@ const HAND_OVER_LIMIT: Duration = Duration::from_secs(8);
 /// A smaller cluster needs its leader for a majority.
 const MEMBERS_MIN: u64 = 3;
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Leaders {
+    cluster: Arc<Cluster>,
+    links: Links,
+    recorder: Recorder,
+    election: Duration,
+    disks: Disks,
+}
+
+impl Leaders {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            links: setup.links.clone(),
+            recorder: setup.recorder.clone(),
+            election: setup.election,
+            disks: Disks::new(setup),
+        }
+    }
+
     pub(super) async fn kill(&self, target: Target, down: Duration, checked: bool) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let was_leader = self.cluster.leader() == Some(number);
         if !self.cluster.member(number).kill() {
             return;
@@ -47,7 +67,7 @@ impl Injector {
     }
 
     pub(super) async fn forge_reset(&self, target: Target, refused: Duration) {
-        let (number, Some(leader)) = (self.resolve(target), self.cluster.leader()) else {
+        let (number, Some(leader)) = (self.cluster.resolve(target), self.cluster.leader()) else {
             return;
         };
         let mut followers: Vec<u64> = (1..=self.cluster.len()).collect();
@@ -95,7 +115,9 @@ impl Injector {
                 sleep(LEADER_POLL).await;
             }
         };
-        let slow = self.slow_fsync(fault, Target::Member(number), fsync_us, time);
+        let slow = self
+            .disks
+            .slow_fsync(fault, Target::Member(number), fsync_us, time);
         tokio::join!(biased; slow, check);
     }
 

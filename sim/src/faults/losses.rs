@@ -1,24 +1,62 @@
 //! Faults that last until the end of the run.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use madsim::time::{TimeHandle, sleep};
+use madsim::{
+    task::NodeId,
+    time::{TimeHandle, sleep},
+};
 use quorate_core::alarm::AlarmKind;
 use quorate_net::{OpenConnections, swallow_link};
 use tokio::sync::Mutex;
 
-use super::{Injector, network::both_ways, operations::LATE_ALARM};
+use super::{
+    Links, Setup,
+    disks::Disks,
+    network::{Network, both_ways},
+    operations::{LATE_ALARM, Operations},
+    roster::Roster,
+};
 use crate::{
-    cluster::{Member, member_ip},
+    cluster::{Cluster, Member, member_ip},
     history::{ConnectionFault, DiskFault, Incident, ProcessEvent},
     plan::{AlarmName, Loss, LossKind, Plan},
+    recorder::Recorder,
     workload::Session,
 };
 
 /// Longer than any run.
 const FOR_EVER: Duration = Duration::from_secs(1_000_000);
 
-impl Injector {
+/// Breaks members for good.
+#[derive(Clone)]
+pub struct Losses {
+    cluster: Arc<Cluster>,
+    links: Links,
+    clients_node: NodeId,
+    recorder: Recorder,
+    election: Duration,
+    network: Network,
+    disks: Disks,
+    roster: Roster,
+    operations: Operations,
+}
+
+impl Losses {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            links: setup.links.clone(),
+            clients_node: setup.clients_node,
+            recorder: setup.recorder.clone(),
+            election: setup.election,
+            network: Network::new(setup),
+            disks: Disks::new(setup),
+            roster: Roster::new(setup),
+            operations: Operations::new(setup),
+        }
+    }
+
     /// Breaks the members in `plan.schedule.lost` for good, and records it.
     pub fn give_up(&self, plan: &Plan) {
         for &Loss { member, how } in &plan.schedule.lost {
@@ -28,15 +66,16 @@ impl Injector {
                     self.recorder.process(member, ProcessEvent::Fails);
                 }
                 LossKind::CutOff => {
-                    let mut others = self.others(&[member]);
+                    let mut others = self.network.others(&[member]);
                     others.push(self.clients_node);
-                    self.links.cut(&both_ways(&[self.node(member)], &others));
+                    self.links
+                        .cut(&both_ways(&[self.network.node(member)], &others));
                     self.recorder.fault(Incident::CutForGood { member });
                 }
                 LossKind::StalledDisk => {
                     let disk = self.cluster.member(member).disk();
                     disk.stall_until(TimeHandle::current().elapsed() + FOR_EVER);
-                    self.disk_breaks(member, DiskFault::StallsForGood);
+                    self.disks.disk_breaks(member, DiskFault::StallsForGood);
                 }
                 LossKind::RefusesPeers => {
                     for other in (1..=self.cluster.len()).filter(|other| *other != member) {
@@ -61,7 +100,7 @@ impl Injector {
     /// end, and those whose machines have failed with a raised alarm, unless they were removed. The leader
     /// must clear those.
     pub fn lost_members(&self, plan: &Plan) -> Vec<u64> {
-        let view = self.newest_server().map(|server| server.view());
+        let view = self.roster.newest_server().map(|server| server.view());
         let has_alarm = |member: &Member| {
             let is_removed = |id| view.as_ref().is_some_and(|it| it.members().is_removed(id));
             let alarms = view.iter().flat_map(|it| it.alarms());
@@ -84,7 +123,9 @@ impl Injector {
             }
             for &number in lost {
                 if let Some(member_id) = self.cluster.member(number).member_id() {
-                    self.disarm(AlarmName::NoSpace, member_id, operator).await;
+                    self.operations
+                        .disarm(AlarmName::NoSpace, member_id, operator)
+                        .await;
                 }
             }
         }

@@ -6,17 +6,18 @@ use madsim::{
     runtime::Handle,
     time::{TimeHandle, sleep},
 };
-use quorate_core::{
-    Command,
-    auth::Author,
-    members::{MemberChange, Members, Role, Rules},
-};
-use quorate_node::Node;
+use quorate_core::members::{MemberChange, Role, Rules};
+use tokio::sync::RwLock;
 
-use super::Injector;
+use super::{
+    Setup,
+    roster::{POLL, Roster},
+};
 use crate::{
+    cluster::Cluster,
     history::ProcessEvent,
     plan::{MemberStep, Plan, Target},
+    recorder::Recorder,
 };
 
 /// The checks that protect the quorum are disabled, so that changes also happen during faults.
@@ -28,16 +29,32 @@ const RULES: Rules = Rules {
 /// How long the operator waits until a new member takes part.
 const JOIN_TIME: Duration = Duration::from_secs(5);
 
-/// How often the operator looks at the state of the members.
-const POLL: Duration = Duration::from_millis(100);
+#[derive(Clone)]
+pub(super) struct Membership {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    patience: Duration,
+    member_changes: Arc<RwLock<()>>,
+    roster: Roster,
+}
 
-impl Injector {
+impl Membership {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            patience: setup.patience,
+            member_changes: setup.member_changes.clone(),
+            roster: Roster::new(setup),
+        }
+    }
+
     /// Does nothing while a member is replaced.
     pub(super) async fn change_member(&self, target: Target, step: MemberStep) {
         let Ok(_change) = self.member_changes.try_read() else {
             return;
         };
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         match step {
             MemberStep::Add => self.add_member(number, false).await,
             MemberStep::AddLearner => self.add_member(number, true).await,
@@ -50,10 +67,10 @@ impl Injector {
     pub(super) async fn replace_member(&self, target: Target, by: u64) {
         let _change = self.member_changes.write().await;
         // After this, earlier changes are applied or lost.
-        let Some(members) = self.written_members().await else {
+        let Some(members) = self.roster.written_members().await else {
             return;
         };
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let failed = self.cluster.member(number);
         let voters: Vec<u64> = members.voters().collect();
         let id = failed.member_id().filter(|id| voters.contains(id));
@@ -72,7 +89,7 @@ impl Injector {
             id: by,
             peer_urls: peer_urls.clone(),
         };
-        while self.newest_members().get(by).is_none() {
+        while self.roster.newest_members().get(by).is_none() {
             if TimeHandle::current().elapsed() > self.patience {
                 return;
             }
@@ -107,7 +124,7 @@ impl Injector {
         let member = self.cluster.member(number);
         let deadline = TimeHandle::current().elapsed() + JOIN_TIME;
         while TimeHandle::current().elapsed() < deadline && member.server().is_none() {
-            let members = self.newest_members();
+            let members = self.roster.newest_members();
             let is_listed = members.iter().any(|other| other.peer_urls == peer_urls);
             if is_listed && member.may_join() {
                 member.join(&members);
@@ -134,7 +151,11 @@ impl Injector {
 
     /// Sends a change to the leader, or to another running member if there is none.
     async fn change_members(&self, change: MemberChange) {
-        let all = self.leading().into_iter().chain(1..=self.cluster.len());
+        let all = self
+            .roster
+            .leading()
+            .into_iter()
+            .chain(1..=self.cluster.len());
         let mut running = all.filter_map(|number| {
             let member = self.cluster.member(number);
             Some((member.node(), member.server()?))
@@ -151,50 +172,15 @@ impl Injector {
         let _ = changed.await;
     }
 
-    /// Returns the member that leads in the highest term. Unlike [`Cluster::leader`], this does not
-    /// depend on clocks, which differ between the members and this node.
-    ///
-    /// [`Cluster::leader`]: crate::cluster::Cluster::leader
-    pub(super) fn leading(&self) -> Option<u64> {
-        let terms = self
-            .cluster
-            .current_members()
-            .filter_map(|(number, member)| {
-                let term = member.server()?.consensus().leading_term()?;
-                Some((term, number))
-            });
-        terms.max().map(|(_, number)| number)
-    }
-
-    /// Returns the running member of the newest cluster that has applied most.
-    pub(super) fn newest_server(&self) -> Option<Arc<Node>> {
-        let servers = self.cluster.current_members();
-        let servers = servers.filter_map(|(_, member)| member.server());
-        servers.max_by_key(|server| server.with_state(|state| state.applied_index()))
-    }
-
-    /// Returns the members according to that one.
-    pub(super) fn newest_members(&self) -> Members {
-        let newest = self.newest_server();
-        newest.map(|server| server.members()).unwrap_or_default()
-    }
-
     /// Waits until no change of the members is in progress, promotes learners, and returns the
-    /// members that must recover. All faults must be over.
-    pub async fn settle_members(&self, plan: &Plan) -> Vec<u64> {
-        let time = Duration::from_millis(plan.schedule.quiet_ms);
-        if plan.needs_remedies() {
-            self.apply_remedies().await;
-        }
-        if plan.has_procedures() || plan.needs_remedies() {
-            return self.settle_lineage(time).await;
-        }
+    /// members that must recover.
+    pub(super) async fn settle_changes(&self, plan: &Plan, time: Duration) -> Vec<u64> {
         if plan.cluster.spares == 0 {
             return plan.core();
         }
         let deadline = TimeHandle::current().elapsed() + time;
         loop {
-            let members = self.written_members().await;
+            let members = self.roster.written_members().await;
             let running = self.cluster.members().filter_map(|(number, member)| {
                 let id = member.server()?.member_id();
                 Some((number, members.as_ref()?.get(id.get())?.role, id))
@@ -215,20 +201,5 @@ impl Injector {
             }
             sleep(POLL).await;
         }
-    }
-
-    /// Writes an entry, and returns the members after it. Changes that were proposed earlier are
-    /// then applied or lost.
-    pub(super) async fn written_members(&self) -> Option<Members> {
-        let leader = self.cluster.member(self.leading()?);
-        let server: Arc<Node> = leader.server()?;
-        let node = Handle::current().get_node(leader.node())?;
-        let written = node.spawn(async move {
-            // No member leads in this term, so the command has no effect.
-            let nothing = Command::LeaseRenewalsFlushed { term: 0 };
-            let written = server.propose(&Author::Member, &nothing).await;
-            written.ok().map(|_| server.members())
-        });
-        written.await.ok()?
     }
 }

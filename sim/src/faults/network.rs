@@ -1,6 +1,6 @@
 //! Network faults: partitions, delays and broken connections.
 
-use std::{net::IpAddr, time::Duration};
+use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use madsim::{
     task::NodeId,
@@ -9,18 +9,39 @@ use madsim::{
 use quorate_net::reset_connections;
 use quorate_replication::raft::RaftState;
 
-use super::Injector;
+use super::{Links, Setup};
 use crate::{
-    cluster::member_ip,
+    cluster::{Cluster, member_ip},
     history::{Incident, Partition, SlowLinks},
     plan::{Target, ring_gaps},
+    programs::Hosts,
+    recorder::Recorder,
     run::CLIENTS_IP,
 };
 
 /// How often to check whether a member has fallen behind.
 const BEHIND_POLL: Duration = Duration::from_millis(20);
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Network {
+    cluster: Arc<Cluster>,
+    links: Links,
+    clients_node: NodeId,
+    hosts: Arc<Hosts>,
+    recorder: Recorder,
+}
+
+impl Network {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            links: setup.links.clone(),
+            clients_node: setup.clients_node,
+            hosts: setup.hosts.clone(),
+            recorder: setup.recorder.clone(),
+        }
+    }
+
     pub(super) async fn isolate(
         &self,
         target: Target,
@@ -28,7 +49,7 @@ impl Injector {
         until_behind: bool,
         time: Duration,
     ) {
-        let victim = self.resolve(target);
+        let victim = self.cluster.resolve(target);
         let mut others = self.others(&[victim]);
         let mut partition = Partition::Member(victim);
         if clients {
@@ -83,7 +104,7 @@ impl Injector {
     }
 
     pub(super) async fn one_way(&self, from: Target, to: Target, time: Duration) {
-        let (from, to) = (self.resolve(from), self.resolve(to));
+        let (from, to) = (self.cluster.resolve(from), self.cluster.resolve(to));
         let links = [(self.node(from), self.node(to))];
         let partition = Partition::OneWay { from, to };
         self.cut_links(&links, partition, time).await;
@@ -107,7 +128,7 @@ impl Injector {
     }
 
     pub(super) async fn hold(&self, from: Target, to: Target, time: Duration) {
-        let (from, to) = (self.resolve(from), self.resolve(to));
+        let (from, to) = (self.cluster.resolve(from), self.cluster.resolve(to));
         let link = (member_ip(from), member_ip(to));
         self.recorder.fault(Incident::Held { from, to });
         self.links.hold(link);
@@ -123,7 +144,7 @@ impl Injector {
         delay_ms: u64,
         time: Duration,
     ) {
-        let (from, to) = (self.resolve(from), self.resolve(to));
+        let (from, to) = (self.cluster.resolve(from), self.cluster.resolve(to));
         let slow = SlowLinks::Between { from, to };
         let links = [(member_ip(from), member_ip(to))];
         self.delay_links(fault, &links, slow, delay_ms, time).await;
@@ -136,7 +157,7 @@ impl Injector {
         delay_ms: u64,
         time: Duration,
     ) {
-        let victim = self.resolve(target);
+        let victim = self.cluster.resolve(target);
         let (ip, slow) = (member_ip(victim), SlowLinks::Around(victim));
         let links: Vec<_> = self
             .neighbours(victim, true)
@@ -166,7 +187,7 @@ impl Injector {
     }
 
     pub(super) fn cut(&self, target: Target, clients: bool) {
-        let victim = self.resolve(target);
+        let victim = self.cluster.resolve(target);
         let whose = if clients {
             "members and clients"
         } else {

@@ -1,15 +1,43 @@
 //! Faults of the nodes that run programs.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::{Instant, sleep, timeout};
 use quorate_net::reset_connections;
 use quorate_runtime::clock::set_node_clock;
 
-use super::{Injector, network::both_ways};
-use crate::{cluster::member_ip, history::NodeEvent, plan::NodeFault, programs::Host};
+use super::{
+    Links, Setup,
+    network::{Network, both_ways},
+};
+use crate::{
+    cluster::{Cluster, member_ip},
+    history::NodeEvent,
+    plan::NodeFault,
+    programs::{Host, Hosts},
+    recorder::Recorder,
+};
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Nodes {
+    cluster: Arc<Cluster>,
+    links: Links,
+    hosts: Arc<Hosts>,
+    recorder: Recorder,
+    network: Network,
+}
+
+impl Nodes {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            links: setup.links.clone(),
+            hosts: setup.hosts.clone(),
+            recorder: setup.recorder.clone(),
+            network: Network::new(setup),
+        }
+    }
+
     pub(super) async fn disturb_node(&self, name: &str, fault: NodeFault, time: Duration) {
         let host = self.hosts.named(name);
         match fault {
@@ -30,7 +58,7 @@ impl Injector {
     }
 
     async fn isolate_node(&self, host: &Host, time: Duration) {
-        let links = both_ways(&[host.id], &self.others(&[]));
+        let links = both_ways(&[host.id], &self.network.others(&[]));
         host.record(NodeEvent::IsCutOff);
         self.links.cut(&links);
         sleep(time).await;

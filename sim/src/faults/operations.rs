@@ -10,10 +10,12 @@ use quorate_core::auth::AuthRequest;
 use quorate_node::Node;
 use tokio::sync::Mutex;
 
-use super::Injector;
+use super::Setup;
 use crate::{
+    cluster::Cluster,
     history::{Incident, Outcome, Request},
     plan::{AlarmName, AuthStep, Target},
+    recorder::Recorder,
     workload::Session,
 };
 
@@ -42,7 +44,24 @@ async fn hash(member: u64, revision: i64, operator: &Mutex<Session>) {
     operator.execute(Request::HashKv(revision)).await;
 }
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Operations {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    election: Duration,
+    patience: Duration,
+}
+
+impl Operations {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            election: setup.election,
+            patience: setup.patience,
+        }
+    }
+
     /// Raises an alarm, and disarms it after `time`. A request without an answer may still raise
     /// the alarm later, so the alarm is disarmed once more when this is impossible.
     pub(super) async fn alarm(
@@ -52,7 +71,7 @@ impl Injector {
         time: Duration,
         operator: &Mutex<Session>,
     ) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let Some(server) = self.cluster.member(number).server() else {
             return;
         };
@@ -88,7 +107,7 @@ impl Injector {
     }
 
     pub(super) async fn transfer_leader(&self, to: Target) {
-        let to = self.resolve(to);
+        let to = self.cluster.resolve(to);
         let Some(from) = self.cluster.leader() else {
             return;
         };
@@ -104,7 +123,7 @@ impl Injector {
     }
 
     pub(super) fn defragment(&self, target: Target) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let text = format!("n{number} is asked to defragment");
         self.ask(number, Incident::Harmless(text), async move |server| {
             let _ = server.defragment().await;
@@ -113,7 +132,7 @@ impl Injector {
 
     /// Adds a role, or removes the one that the fault with the previous number may have added.
     pub(super) async fn change_roles(&self, fault: u64, target: Target, operator: &Mutex<Session>) {
-        let at = self.resolve(target);
+        let at = self.cluster.resolve(target);
         let (adds, name) = (fault.is_multiple_of(2), format!("role-{}", fault / 2));
         let what = if adds { "added" } else { "removed" };
         self.recorder.harmless(format!("{name} is {what} at n{at}"));
@@ -146,7 +165,7 @@ impl Injector {
         step: &AuthStep,
         operator: &Mutex<Session>,
     ) {
-        let at = self.resolve(target);
+        let at = self.cluster.resolve(target);
         let mut operator = operator.lock().await;
         operator.go_to(at);
         operator.administer(step).await;
@@ -161,7 +180,7 @@ impl Injector {
         if revision <= recorder.inherited_revision() {
             return;
         }
-        let leader = self.resolve(Target::Leader);
+        let leader = self.cluster.resolve(Target::Leader);
         hash(leader, revision, operator).await;
         {
             let mut operator = operator.lock().await;

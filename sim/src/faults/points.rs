@@ -1,15 +1,28 @@
 //! Power failures at given points in the server's code.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::{sleep, timeout};
 
-use super::Injector;
-use crate::{history::ProcessEvent, plan::CrashAt};
+use super::Setup;
+use crate::{cluster::Cluster, history::ProcessEvent, plan::CrashAt, recorder::Recorder};
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct CrashPoints {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+}
+
+impl CrashPoints {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+        }
+    }
+
     pub(super) async fn crash_at(&self, fault: u64, crash: &CrashAt) {
-        let (number, point) = (self.resolve(crash.target), crash.point);
+        let (number, point) = (self.cluster.resolve(crash.target), crash.point);
         let (cluster, recorder) = (self.cluster.clone(), self.recorder.clone());
         let trap = move || {
             // The current task continues until it waits next, but without power its disk does

@@ -1,23 +1,50 @@
 //! Damage to logs and checkpoints that no operator repairs.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use madsim::time::{TimeHandle, sleep};
 
-use super::Injector;
+use super::{Setup, disks::Disks};
 use crate::{
+    cluster::Cluster,
     disk::Rot,
     history::{DiskFault, ProcessEvent},
     plan::Target,
+    recorder::Recorder,
 };
 
 /// How often to check whether a member has started or exited.
 const POLL: Duration = Duration::from_millis(10);
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Repairs {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    patience: Duration,
+    damaged: Arc<AtomicU64>,
+    disks: Disks,
+}
+
+impl Repairs {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            patience: setup.patience,
+            damaged: setup.damaged.clone(),
+            disks: Disks::new(setup),
+        }
+    }
+
     /// Damages a file, and starts the member until it runs, as a supervisor would.
     pub(super) async fn damage_log(&self, target: Target, down: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         let is_minority = 2 * (self.damaged.load(Relaxed) + 1) < self.cluster.len();
         let is_sound = member.server().is_some() && member.disk().is_repairable();
@@ -30,7 +57,8 @@ impl Injector {
             && let Some(Rot { name, offset, .. }) = member.disk().rot()
         {
             let (file, offset) = (name, offset as u64);
-            self.disk_breaks(number, DiskFault::Rots { file, offset });
+            self.disks
+                .disk_breaks(number, DiskFault::Rots { file, offset });
         }
         self.damaged.fetch_add(1, Relaxed);
         member.excuse();
@@ -52,7 +80,7 @@ impl Injector {
             }
             sleep(POLL).await;
         }
-        self.start_again(member, number, false);
+        self.disks.start_again(member, number, false);
         self.damaged.fetch_sub(1, Relaxed);
     }
 }

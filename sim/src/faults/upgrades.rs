@@ -1,19 +1,38 @@
 //! An operator who installs other releases.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::sleep;
 
-use super::Injector;
+use super::{Setup, leaders::Leaders, processes::Processes};
 use crate::{
+    cluster::Cluster,
     history::{ProcessEvent, reason},
     plan::{Release, Target},
+    recorder::Recorder,
 };
 
 /// How often the operator looks for members that are too old for their cluster.
 const REFUSAL_POLL: Duration = Duration::from_millis(300);
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Upgrades {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    leaders: Leaders,
+    processes: Processes,
+}
+
+impl Upgrades {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            leaders: Leaders::new(setup),
+            processes: Processes::new(setup),
+        }
+    }
+
     /// If the member is down already, the fault that caused this starts it with the release.
     pub(super) async fn install(
         &self,
@@ -22,11 +41,11 @@ impl Injector {
         kills: bool,
         down: Duration,
     ) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         self.cluster.member(number).install(release);
         match kills {
-            true => self.kill(Target::Member(number), down, false).await,
-            false => self.restart(Target::Member(number), down).await,
+            true => self.leaders.kill(Target::Member(number), down, false).await,
+            false => self.processes.restart(Target::Member(number), down).await,
         }
     }
 

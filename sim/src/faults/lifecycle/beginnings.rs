@@ -1,6 +1,10 @@
 //! Procedures and mistakes after which there is a new lineage.
 
-use std::{io::Cursor, sync::Arc, time::Duration};
+use std::{
+    io::Cursor,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{
@@ -12,11 +16,16 @@ use quorate_core::{
 use quorate_member::{RestoredMember, stopped};
 use quorate_snapshot::{Export, Snapshot};
 
-use super::{Injector, POLL, numbers};
+use super::machines::Machines;
 use crate::{
-    cluster::{BUMP_REVISION, Flags, Lineage, Start, with_all_values},
+    cluster::{BUMP_REVISION, Cluster, Flags, Lineage, Start, with_all_values},
+    faults::{
+        NewestClients, Setup,
+        disks::Disks,
+        roster::{POLL, Roster, numbers},
+    },
     history::{Beginning, DiskFault, Procedure, ProcessEvent, What},
-    plan::{Founder, Target},
+    plan::{Founder, Plan, Target},
     recorder::Recorder,
     workload::{Clients, Users},
 };
@@ -27,7 +36,34 @@ const EARLIER: Duration = Duration::from_millis(500);
 /// The log index of the entry that founds a cluster.
 pub(super) const FOUNDING_INDEX: u64 = 1;
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Beginnings {
+    plan: Arc<Plan>,
+    cluster: Arc<Cluster>,
+    clients: NewestClients,
+    recorder: Recorder,
+    patience: Duration,
+    backup: Arc<Mutex<Option<Import>>>,
+    roster: Roster,
+    machines: Machines,
+    disks: Disks,
+}
+
+impl Beginnings {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            plan: setup.plan.clone(),
+            cluster: setup.cluster.clone(),
+            clients: setup.clients.clone(),
+            recorder: setup.recorder.clone(),
+            patience: setup.patience,
+            backup: setup.backup.clone(),
+            roster: Roster::new(setup),
+            machines: Machines::new(setup),
+            disks: Disks::new(setup),
+        }
+    }
+
     pub(super) async fn restore_cluster(
         &self,
         from_backup: bool,
@@ -53,8 +89,8 @@ impl Injector {
         for (number, _) in self.cluster.members() {
             let founder = founders.get(number as usize - 1);
             let stays = founder.map_or(leaves_others, |founder| *founder == Founder::Old);
-            if !(stays && may_stay && self.runs(number)) {
-                self.switch_off(number);
+            if !(stays && may_stay && self.roster.runs(number)) {
+                self.machines.switch_off(number);
             }
         }
         self.found_restored(
@@ -93,7 +129,7 @@ impl Injector {
                 |member: &RestoredMember| member.state().state_hash() == state.state_hash();
             let belongs = restored.as_ref().map_or(!bumps, is_same);
             let member = self.cluster.member(number);
-            self.empty_directory(number);
+            self.machines.empty_directory(number);
             member.move_to(if belongs {
                 lineage.clone()
             } else {
@@ -104,13 +140,13 @@ impl Injector {
                 let written = restored.write(Arc::new(member.disk().clone())).await;
                 written.expect("no fault of these plans makes a write fail");
             }
-            self.start_machine(number, flags.clone());
+            self.machines.start_machine(number, flags.clone());
         }
     }
 
     /// Saves a snapshot of the member that has applied most, and reads it again.
     pub(super) fn snapshot(&self) -> Option<Import> {
-        let server = self.newest_server()?;
+        let server = self.roster.newest_server()?;
         let view = server.view();
         if view.revision() < self.cluster.lineage().recorder.inherited_revision() {
             return None;
@@ -133,7 +169,7 @@ impl Injector {
     }
 
     pub(super) async fn force(&self, members: &Members, target: Target, others_return: bool) {
-        let Some(number) = self.select(members, target) else {
+        let Some(number) = self.roster.select(members, target) else {
             return;
         };
         let member = self.cluster.member(number);
@@ -142,8 +178,8 @@ impl Injector {
             return;
         }
         let mut others: Vec<u64> = (1..=self.cluster.len()).collect();
-        others.retain(|other| *other != number && self.runs(*other));
-        self.switch_all_off();
+        others.retain(|other| *other != number && self.roster.runs(*other));
+        self.machines.switch_all_off();
         if !self.force_member(number).await {
             return self.start_all();
         }
@@ -171,7 +207,8 @@ impl Injector {
         lineage.continues(&member.lineage());
         member.move_to(lineage);
         let is_forced = true;
-        self.start_machine(number, Flags { is_forced, ..flags });
+        self.machines
+            .start_machine(number, Flags { is_forced, ..flags });
         // The flag is refused while another member answers.
         while member.server().is_none() && TimeHandle::current().elapsed() < self.patience {
             sleep(POLL).await;
@@ -193,7 +230,7 @@ impl Injector {
         target: Target,
         for_ms: Option<u64>,
     ) {
-        let Some(number) = self.select(members, target) else {
+        let Some(number) = self.roster.select(members, target) else {
             return;
         };
         let member = self.cluster.member(number);
@@ -202,28 +239,28 @@ impl Injector {
             return;
         };
         let is_total_loss = members.len() == 1 && flags.founds_alone();
-        let is_spare = own.role != Role::Voter || self.can_lose_a_voter(members);
+        let is_spare = own.role != Role::Voter || self.roster.can_lose_a_voter(members);
         // A member whose directory the cluster does not know yet may rightly get another one.
-        if own.instance == 0 || !(is_total_loss || is_spare) || self.has_waiting_founder() {
+        if own.instance == 0 || !(is_total_loss || is_spare) || self.roster.has_waiting_founder() {
             return;
         }
         // These could rightly join the member, or form a cluster with it.
         for (other, machine) in self.cluster.members() {
             if !self.cluster.is_current(other) || machine.member_id().is_none() {
-                self.switch_off(other);
+                self.machines.switch_off(other);
             }
         }
-        self.empty_directory(number);
-        self.disk_breaks(number, DiskFault::IsWiped);
-        self.disk_is_well(number);
+        self.machines.empty_directory(number);
+        self.disks.disk_breaks(number, DiskFault::IsWiped);
+        self.disks.disk_is_well(number);
         member.move_to(match flags.founds_alone() {
             true => self.found_again(number, is_total_loss),
             false => self.stray(),
         });
-        self.start_machine(number, flags);
+        self.machines.start_machine(number, flags);
         if let Some(for_ms) = for_ms.filter(|_| !is_total_loss) {
             sleep(Duration::from_millis(for_ms)).await;
-            self.switch_off(number);
+            self.machines.switch_off(number);
         }
     }
 
@@ -287,8 +324,9 @@ impl Injector {
         if !members.any(|(_, member)| member.server().is_some()) {
             parent.recorder.close();
         }
-        let users = self.clients().users.inherited(state, &lineage.recorder);
-        self.replace_clients(Clients::start(&self.plan, users, &lineage.recorder));
+        let users = self.clients.get().users.inherited(state, &lineage.recorder);
+        self.clients
+            .replace(Clients::start(&self.plan, users, &lineage.recorder));
     }
 
     /// Returns a lineage for a member that must not take part in any cluster.
@@ -298,9 +336,14 @@ impl Injector {
         Lineage::new(&self.plan, recorder, FOUNDING_INDEX)
     }
 
-    pub(super) fn start_machine(&self, number: u64, flags: Flags) {
-        self.recorder.process(number, ProcessEvent::StartsAgain);
-        self.cluster.member(number).start_with(flags);
+    /// Makes a state without value files the backup.
+    pub(super) fn keep_backup(&self, state: &View) {
+        let export = Export::new(state).expect("names of users and roles are short");
+        *self.backup() = Some(read_back(export));
+    }
+
+    pub(super) fn backup(&self) -> std::sync::MutexGuard<'_, Option<Import>> {
+        self.backup.lock().expect("lock is not poisoned")
     }
 }
 

@@ -1,6 +1,6 @@
 //! Members that join, fail or are removed, as `docs/members.md` describes it.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::{
     runtime::Handle,
@@ -10,11 +10,16 @@ use madsim::{
 use quorate_core::members::{MemberChange, Members, Rules};
 use quorate_ids::MemberId;
 
-use super::{Injector, POLL, numbers};
+use super::machines::Machines;
 use crate::{
-    cluster::{Flags, Start, member_number, peer_url},
+    cluster::{Cluster, Flags, Start, member_number, peer_url},
+    faults::{
+        Setup,
+        roster::{POLL, Roster, numbers},
+    },
     history::{Incident, ProcessEvent},
     plan::Target,
+    recorder::Recorder,
 };
 
 /// The default checks of a server.
@@ -30,13 +35,35 @@ const SUPERVISOR_PAUSE: Duration = Duration::from_millis(500);
 const REMOVAL_ATTEMPTS: usize = 8;
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Joins {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    election: Duration,
+    patience: Duration,
+    roster: Roster,
+    machines: Machines,
+}
+
+impl Joins {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            election: setup.election,
+            patience: setup.patience,
+            roster: Roster::new(setup),
+            machines: Machines::new(setup),
+        }
+    }
+
     /// Does nothing if the machine was used in this lineage: the oracles identify members by it.
     pub(super) fn join(&self, members: &Members, number: u64, replaces: bool, closed_ms: u64) {
         if self.cluster.lineage().recorder.has_had(number) {
             return;
         }
-        let is_dead = |urls: &[String]| member_number(urls).is_some_and(|it| self.is_dead(it));
+        let is_dead =
+            |urls: &[String]| member_number(urls).is_some_and(|it| self.roster.is_dead(it));
         let dead = members.iter().find(|member| is_dead(&member.peer_urls));
         let own = members
             .iter()
@@ -48,7 +75,7 @@ impl Injector {
         // A member that is listed, but has never started, needs no change of the members.
         let replaced = dead.filter(|_| replaces && own.is_none());
         let replaced = replaced.map(|member| member.id);
-        self.empty_directory(number);
+        self.machines.empty_directory(number);
         self.cluster.member(number).move_to(self.cluster.lineage());
         let opens_at = TimeHandle::current().elapsed() + Duration::from_millis(closed_ms);
         self.recorder
@@ -58,8 +85,8 @@ impl Injector {
     }
 
     fn start_joining(&self, number: u64, replaced: Option<u64>, is_closed: bool) {
-        let mut via = numbers(&self.newest_members());
-        via.retain(|other| *other != number && !self.is_dead(*other));
+        let mut via = numbers(&self.roster.newest_members());
+        via.retain(|other| *other != number && !self.roster.is_dead(*other));
         // The flag needs a value, even while all members are down.
         via.extend(via.is_empty().then_some(number));
         self.recorder.process(number, ProcessEvent::StartsAgain);
@@ -77,7 +104,7 @@ impl Injector {
         loop {
             sleep(SUPERVISOR_PAUSE).await;
             let is_moved = member.lineage().number() != lineage;
-            if is_moved || self.is_dead(number) {
+            if is_moved || self.roster.is_dead(number) {
                 return;
             }
             let is_closed = TimeHandle::current().elapsed() < opens_at;
@@ -108,15 +135,15 @@ impl Injector {
     }
 
     pub(super) fn lose(&self, members: &Members, target: Target) {
-        if let Some(number) = self.select(members, target)
-            && self.can_lose_a_voter(members)
+        if let Some(number) = self.roster.select(members, target)
+            && self.roster.can_lose_a_voter(members)
         {
-            self.switch_off(number);
+            self.machines.switch_off(number);
         }
     }
 
     pub(super) async fn remove(&self, members: &Members, target: Target) {
-        let member = self.select(members, target);
+        let member = self.roster.select(members, target);
         let id = member.and_then(|number| self.cluster.member(number).member_id());
         let (Some(number), Some(id)) = (member, id) else {
             return;
@@ -129,7 +156,8 @@ impl Injector {
                 }
                 sleep(POLL).await;
             }
-            if self.has_waiting_founder() || TimeHandle::current().elapsed() > self.patience {
+            if self.roster.has_waiting_founder() || TimeHandle::current().elapsed() > self.patience
+            {
                 return;
             }
             self.recorder.note(format!("n{number} is removed"));
@@ -149,11 +177,12 @@ impl Injector {
 
     /// Whether the leader has not heard from any dead member for an election timeout.
     fn has_noticed_the_dead(&self, members: &Members) -> bool {
-        let Some(leader) = self.leading() else {
+        let Some(leader) = self.roster.leading() else {
             return false;
         };
         let leader = self.cluster.member(leader);
-        let is_dead = |urls: &[String]| member_number(urls).is_some_and(|it| self.is_dead(it));
+        let is_dead =
+            |urls: &[String]| member_number(urls).is_some_and(|it| self.roster.is_dead(it));
         let mut dead = members.iter().filter(|member| is_dead(&member.peer_urls));
         leader.server().is_some_and(|server| {
             let silences = server.consensus().silences();
@@ -167,7 +196,11 @@ impl Injector {
 
     /// Sends a change to the leader, and records a refusal. Returns whether it is known to be made.
     async fn change_strictly(&self, change: MemberChange) -> bool {
-        let Some(leader) = self.leading().map(|number| self.cluster.member(number)) else {
+        let Some(leader) = self
+            .roster
+            .leading()
+            .map(|number| self.cluster.member(number))
+        else {
             return false;
         };
         let (Some(node), Some(server)) =

@@ -4,16 +4,25 @@
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
-use quorate_core::{Import, StateMachine, View, alarm::AlarmKind, members::Members};
+use quorate_core::{StateMachine, alarm::AlarmKind, members::Members};
 use quorate_member::stopped::{self, Losses, SalvageError, Salvaged};
 use quorate_runtime::disk::Disk;
 use quorate_snapshot::Export;
 
-use super::{Injector, POLL, beginnings::read_back, numbers};
+use super::{
+    beginnings::{Beginnings, read_back},
+    machines::Machines,
+    members::Joins,
+};
 use crate::{
-    cluster::{Flags, Remedy, Start},
+    cluster::{Cluster, Flags, Remedy, Start},
+    faults::{
+        NewestClients, Setup,
+        roster::{POLL, Roster, numbers},
+    },
     history::{Procedure, ProcessEvent},
-    plan::{AlarmName, Founder},
+    plan::{AlarmName, Founder, Plan},
+    recorder::Recorder,
 };
 
 /// Pause before the supervisor starts a member again.
@@ -34,18 +43,45 @@ const STEPS_MAX: u32 = 8;
 /// How often the operator disarms the CORRUPT alarm before other steps.
 const DISARMS_MAX: u32 = 3;
 
-impl Injector {
+#[derive(Clone)]
+pub(in crate::faults) struct Remedies {
+    plan: Arc<Plan>,
+    cluster: Arc<Cluster>,
+    clients: NewestClients,
+    recorder: Recorder,
+    election: Duration,
+    beginnings: Beginnings,
+    roster: Roster,
+    machines: Machines,
+    joins: Joins,
+}
+
+impl Remedies {
+    pub(in crate::faults) fn new(setup: &Setup) -> Self {
+        Self {
+            plan: setup.plan.clone(),
+            cluster: setup.cluster.clone(),
+            clients: setup.clients.clone(),
+            recorder: setup.recorder.clone(),
+            election: setup.election,
+            beginnings: Beginnings::new(setup),
+            roster: Roster::new(setup),
+            machines: Machines::new(setup),
+            joins: Joins::new(setup),
+        }
+    }
+
     /// Starts members again that have exited. Makes backups until the first fault.
     pub(in crate::faults) async fn supervise_all(self) {
         self.cluster.members().for_each(|(_, it)| it.excuse());
-        self.keep_backup(&StateMachine::new());
+        self.beginnings.keep_backup(&StateMachine::new());
         let first_ms = self.plan.schedule.faults.first().map_or(0, |it| it.at_ms);
         loop {
             sleep(SUPERVISOR_PAUSE).await;
             if TimeHandle::current().elapsed() < Duration::from_millis(first_ms)
-                && let Some(snapshot) = self.snapshot()
+                && let Some(snapshot) = self.beginnings.snapshot()
             {
-                *self.backup() = Some(snapshot);
+                *self.beginnings.backup() = Some(snapshot);
             }
             for (number, member) in self.cluster.current_members() {
                 if !member.has_failed() && !member.may_join() && member.restart_halted() {
@@ -53,16 +89,6 @@ impl Injector {
                 }
             }
         }
-    }
-
-    /// Makes a state without value files the backup.
-    pub(super) fn keep_backup(&self, state: &View) {
-        let export = Export::new(state).expect("names of users and roles are short");
-        *self.backup() = Some(read_back(export));
-    }
-
-    fn backup(&self) -> std::sync::MutexGuard<'_, Option<Import>> {
-        self.backup.lock().expect("lock is not poisoned")
     }
 
     /// Returns when all members of the newest cluster work, or when no remedy helps.
@@ -75,7 +101,7 @@ impl Injector {
         let mut values_due = self.plan.may_lose_values().then(|| now() + 2 * patience);
         let mut disarmed = 0;
         while now() < deadline && now() < sound_since + WATCH_TIME {
-            let members = self.written_members().await;
+            let members = self.roster.written_members().await;
             let is_sound = |it: &Members| numbers(it).into_iter().all(|it| self.is_sound(it));
             let was_sound = members.as_ref().is_some_and(is_sound);
             if was_sound && !self.corrupt_members().is_empty() {
@@ -111,12 +137,12 @@ impl Injector {
     /// Whether a member runs, and has all of its values.
     fn is_sound(&self, number: u64) -> bool {
         let server = self.cluster.member(number).server();
-        self.runs(number) && server.is_some_and(|it| it.values().usage().damaged == 0)
+        self.roster.runs(number) && server.is_some_and(|it| it.values().usage().damaged == 0)
     }
 
     /// What the manual says about a member of the newest cluster that does not run.
     fn remedy(&self, number: u64) -> Option<Remedy> {
-        match self.is_dead(number) {
+        match self.roster.is_dead(number) {
             true => Some(Remedy::Replace),
             false => self.cluster.member(number).remedy(),
         }
@@ -128,7 +154,7 @@ impl Injector {
             *disarmed = 0;
             return self.recover_majority().await;
         }
-        let operator = self.clients().operator.clone();
+        let operator = self.clients.get().operator.clone();
         let mut operator = operator.lock().await;
         for member_id in self.corrupt_members() {
             let disarm = operator.alarm(false, AlarmName::Corrupt, member_id);
@@ -141,7 +167,7 @@ impl Injector {
 
     /// Returns the member IDs of all CORRUPT alarms. An alarm has the ID 0 if no majority had the same hash.
     fn corrupt_members(&self) -> Vec<u64> {
-        let view = self.newest_server().map(|server| server.view());
+        let view = self.roster.newest_server().map(|server| server.view());
         let alarms = view.iter().flat_map(|it| it.alarms());
         let corrupt = alarms.filter(|alarm| alarm.kind == AlarmKind::Corrupt);
         corrupt.map(|alarm| alarm.member_id).collect()
@@ -161,7 +187,7 @@ impl Injector {
                     ..
                 })
             );
-            replaces && !self.is_dead(it) && member.member_id().is_none()
+            replaces && !self.roster.is_dead(it) && member.member_id().is_none()
         };
         let stuck = numbers(members)
             .into_iter()
@@ -169,13 +195,14 @@ impl Injector {
         let Some(stuck) = stuck.filter(|_| !spares.clone().any(is_joining)) else {
             return;
         };
-        self.switch_off(stuck);
+        self.machines.switch_off(stuck);
         match spares.find(|it| !self.cluster.member(*it).was_invited()) {
-            Some(spare) => self.join(members, spare, true, 0),
+            Some(spare) => self.joins.join(members, spare, true, 0),
             // The plan has no further machine, so the cluster goes on with fewer members.
             None => {
-                let (injector, id) = (self.clone(), self.cluster.member(stuck).member_id());
-                madsim::task::spawn(async move { injector.remove_by_id(id).await });
+                let id = self.cluster.member(stuck).member_id();
+                let joins = self.joins.clone();
+                madsim::task::spawn(async move { joins.remove_by_id(id).await });
             }
         }
     }
@@ -184,7 +211,7 @@ impl Injector {
     fn has_lost_majority(&self) -> bool {
         let is_damaged =
             |it| matches!(self.remedy(it), Some(Remedy::StartOthers | Remedy::Replace));
-        let voters = numbers(&self.newest_members());
+        let voters = numbers(&self.roster.newest_members());
         if voters.is_empty() {
             return self.cluster.current_members().any(|(it, _)| is_damaged(it));
         }
@@ -202,9 +229,9 @@ impl Injector {
 
     /// Switches all machines off, and returns those that were not lost before.
     fn stop_survivors(&self) -> Vec<u64> {
-        let machines = (1..=self.cluster.len()).filter(|it| !self.is_dead(*it));
+        let machines = (1..=self.cluster.len()).filter(|it| !self.roster.is_dead(*it));
         let machines = machines.collect();
-        self.switch_all_off();
+        self.machines.switch_all_off();
         machines
     }
 
@@ -233,11 +260,12 @@ impl Injector {
             .filter(|it| it.is_forced)
         {
             let is_forced = false;
-            self.start_machine(number, Flags { is_forced, ..flags });
+            self.machines
+                .start_machine(number, Flags { is_forced, ..flags });
             sleep(WATCH_TIME).await;
-            self.switch_off(number);
+            self.machines.switch_off(number);
         }
-        self.force_member(number).await;
+        self.beginnings.force_member(number).await;
     }
 
     /// Restores what is left in the directories, or the backup if that is nothing.
@@ -260,7 +288,7 @@ impl Injector {
             }
         };
         let (how, data) = match salvaged {
-            None => (Procedure::Restored, self.backup().clone()),
+            None => (Procedure::Restored, self.beginnings.backup().clone()),
             Some(Salvaged {
                 state,
                 values,
@@ -277,7 +305,8 @@ impl Injector {
         };
         let data = data.expect("each lineage has a backup");
         let promised = (how, data.revision);
-        self.found_restored((data.clone(), data), promised, false, &[Founder::Restored])
+        self.beginnings
+            .found_restored((data.clone(), data), promised, false, &[Founder::Restored])
             .await;
     }
 }

@@ -12,14 +12,18 @@ use quorate_snapshot::WalOwner;
 use quorate_storage::EtcdFiles;
 
 use super::{
-    Injector,
-    beginnings::FOUNDING_INDEX,
+    beginnings::{Beginnings, FOUNDING_INDEX},
     etcd::{BASE, Etcd},
+    machines::Machines,
 };
 use crate::{
-    cluster::{Flags, Lineage, Start, member_ip, member_number, peer_url, with_all_values},
+    cluster::{
+        Cluster, Flags, Lineage, Start, member_ip, member_number, peer_url, with_all_values,
+    },
+    faults::{Setup, connections::Connections},
     history::{Incident, Procedure},
-    plan::{EtcdChange, Stream, Takeover, Target},
+    plan::{EtcdChange, Plan, Stream, Takeover, Target},
+    recorder::Recorder,
 };
 
 /// Duration of a round of etcd.
@@ -36,7 +40,7 @@ const LOG: &str = "member/wal/0000000000000000-0000000000000000.wal";
 
 /// A takeover in progress.
 struct Run<'a> {
-    injector: &'a Injector,
+    takeovers: &'a Takeovers,
     etcd: Etcd,
     lineage: Arc<Lineage>,
     flags: Flags,
@@ -49,13 +53,36 @@ struct Run<'a> {
     unreachable: Option<(u64, Duration)>,
 }
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Takeovers {
+    plan: Arc<Plan>,
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+    patience: Duration,
+    connections: Connections,
+    beginnings: Beginnings,
+    machines: Machines,
+}
+
+impl Takeovers {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            plan: setup.plan.clone(),
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+            patience: setup.patience,
+            connections: Connections::new(setup),
+            beginnings: Beginnings::new(setup),
+            machines: Machines::new(setup),
+        }
+    }
+
     pub(super) async fn take_over_etcd(&self, takeover: &Takeover) {
-        let Some(data) = self.snapshot() else {
+        let Some(data) = self.beginnings.snapshot() else {
             return;
         };
         for (number, _) in self.cluster.members() {
-            self.empty_directory(number);
+            self.machines.empty_directory(number);
         }
         let mut run = Run::new(self, takeover, data);
         if let Some(unreachable) = takeover.unreachable {
@@ -64,9 +91,9 @@ impl Injector {
                 Duration::from_millis(unreachable.for_ms),
             );
             run.unreachable = Some((member, TimeHandle::current().elapsed() + time));
-            let injector = self.clone();
+            let connections = self.connections.clone();
             madsim::task::spawn(async move {
-                injector.refuse_peers(Target::Member(member), time).await
+                connections.refuse_peers(Target::Member(member), time).await
             });
         }
         for switch in &takeover.switches {
@@ -104,10 +131,14 @@ fn peer_urls(takeover: &Takeover, number: u64) -> Vec<String> {
 }
 
 impl<'a> Run<'a> {
-    fn new(injector: &'a Injector, takeover: &Takeover, data: Import) -> Self {
-        let lineage = Lineage::new(&injector.plan, injector.new_recorder(), FOUNDING_INDEX);
+    fn new(takeovers: &'a Takeovers, takeover: &Takeover, data: Import) -> Self {
+        let lineage = Lineage::new(
+            &takeovers.plan,
+            takeovers.beginnings.new_recorder(),
+            FOUNDING_INDEX,
+        );
         let flags = Flags::new(Start::New((1..=takeover.voters).collect()));
-        let config = flags.config(&injector.plan, 1, lineage.number());
+        let config = flags.config(&takeovers.plan, 1, lineage.number());
         let founded = config.initial.cluster().expect("the flags are valid");
         let id = |number: u64| {
             let mut founders = founded.members.iter();
@@ -137,7 +168,7 @@ impl<'a> Run<'a> {
         let base = data.finish((1..=listed).map(member).collect());
         let mut base = base.expect("the data of a cluster is valid");
         base.skip(BASE.index, BASE.term);
-        let stream = Stream::new(injector.plan.seed, &format!("etcd/{}", lineage.number()));
+        let stream = Stream::new(takeovers.plan.seed, &format!("etcd/{}", lineage.number()));
         let mut etcd = Etcd::new(base, owners.iter().map(|it| it.member_id), stream);
         for change in &takeover.changes {
             etcd.want(match change {
@@ -151,7 +182,7 @@ impl<'a> Run<'a> {
             });
         }
         Self {
-            injector,
+            takeovers,
             etcd,
             lineage,
             flags,
@@ -172,12 +203,12 @@ impl<'a> Run<'a> {
                     revision,
                     term,
                 };
-                self.injector.recorder.fault(acknowledged);
+                self.takeovers.recorder.fault(acknowledged);
             }
             sleep(ROUND).await;
             self.check_unreachable();
             let mut servers = self
-                .injector
+                .takeovers
                 .cluster
                 .members()
                 .filter_map(|(_, it)| it.server());
@@ -194,7 +225,7 @@ impl<'a> Run<'a> {
             .take_if(|(_, until)| TimeHandle::current().elapsed() >= *until);
         if let Some((number, _)) = self.unreachable {
             let is_fenced = self
-                .injector
+                .takeovers
                 .cluster
                 .member(number)
                 .disk()
@@ -217,10 +248,15 @@ impl<'a> Run<'a> {
         let (voters, learners) = (numbers(Role::Voter), numbers(Role::Learner));
         // Without the first entries of the log.
         let state = Import::of(found).finish(members).expect("a state is valid");
-        let (injector, recorder) = (self.injector, &self.lineage.recorder);
-        injector.record_beginning(recorder, Procedure::TakenOver, self.promised, &state);
+        let (takeovers, recorder) = (self.takeovers, &self.lineage.recorder);
+        takeovers.beginnings.record_beginning(
+            recorder,
+            Procedure::TakenOver,
+            self.promised,
+            &state,
+        );
         recorder.members_changed(FOUNDING_INDEX, voters, learners);
-        injector.take_over(&self.lineage, &state);
+        takeovers.beginnings.take_over(&self.lineage, &state);
         self.has_begun = true;
     }
 
@@ -231,7 +267,7 @@ impl<'a> Run<'a> {
             return;
         }
         self.etcd.set_running(owner.member_id, false);
-        let member = self.injector.cluster.member(number);
+        let member = self.takeovers.cluster.member(number);
         let (disk, (database, log)) = (member.disk(), self.etcd.files(owner));
         disk.take_files();
         disk.power_on();
@@ -254,29 +290,33 @@ impl<'a> Run<'a> {
                 .expect("no fault of these plans makes a write fail");
         }
         member.move_to(self.lineage.clone());
-        self.injector
+        self.takeovers
             .recorder
             .note(format!("n{number} is switched from etcd"));
-        self.injector.start_machine(number, self.flags.clone());
+        self.takeovers
+            .machines
+            .start_machine(number, self.flags.clone());
     }
 
     /// Cuts the power of a machine, and starts etcd. If that refuses the directory, starts Quorate again.
     async fn go_back(&mut self, number: u64) {
-        let member = self.injector.cluster.member(number);
+        let member = self.takeovers.cluster.member(number);
         if member.is_down() {
             return;
         }
-        self.injector.cut_power(number);
+        self.takeovers.machines.cut_power(number);
         member.disk().power_on();
         let has = async |path| member.disk().open(path, false).await.is_ok();
         if has(DATABASE).await && !has("proxy").await {
-            self.injector
+            self.takeovers
                 .recorder
                 .note(format!("n{number} goes back to etcd"));
             self.etcd
                 .set_running(self.owners[number as usize - 1].member_id, true);
         } else {
-            self.injector.start_machine(number, self.flags.clone());
+            self.takeovers
+                .machines
+                .start_machine(number, self.flags.clone());
         }
     }
 }

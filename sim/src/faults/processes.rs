@@ -1,13 +1,26 @@
 //! Faults of whole members: of their processes and their clocks.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use madsim::time::sleep;
 
-use super::Injector;
-use crate::{history::ProcessEvent, plan::Target};
+use super::Setup;
+use crate::{cluster::Cluster, history::ProcessEvent, plan::Target, recorder::Recorder};
 
-impl Injector {
+#[derive(Clone)]
+pub(super) struct Processes {
+    cluster: Arc<Cluster>,
+    recorder: Recorder,
+}
+
+impl Processes {
+    pub(super) fn new(setup: &Setup) -> Self {
+        Self {
+            cluster: setup.cluster.clone(),
+            recorder: setup.recorder.clone(),
+        }
+    }
+
     pub(super) async fn power_failure(&self, down: Duration) {
         let all: Vec<u64> = self.cluster.members().map(|(number, _)| number).collect();
         self.crash(&all, down).await;
@@ -32,7 +45,7 @@ impl Injector {
     /// Stops the member gracefully while clients use it, and starts it again. If it loses its power
     /// meanwhile, the fault that caused this starts it again.
     pub(super) async fn restart(&self, target: Target, down: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         let Some(process) = member.begin_stop() else {
             return;
@@ -48,7 +61,7 @@ impl Injector {
 
     /// Stops the process without closing its connections. Data sent to it is queued.
     pub(super) async fn pause(&self, target: Target, time: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         self.recorder.process(number, ProcessEvent::IsPaused);
         member.pause();
@@ -59,7 +72,7 @@ impl Injector {
 
     /// Like [`Self::pause`], but also stops the member's clocks.
     pub(super) async fn suspend(&self, target: Target, time: Duration) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         let member = self.cluster.member(number);
         self.recorder.process(number, ProcessEvent::IsSuspended);
         member.pause();
@@ -71,19 +84,19 @@ impl Injector {
     }
 
     pub(super) fn change_clock_rate(&self, target: Target, ppm: i64) {
-        let member = self.cluster.member(self.resolve(target));
+        let member = self.cluster.member(self.cluster.resolve(target));
         member.set_clock_rate(ppm);
     }
 
     pub(super) fn jump_wall_clock(&self, target: Target, wall_ms: i64) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         self.recorder
             .harmless(format!("wall clock of n{number} jumps by {wall_ms} ms"));
         self.cluster.member(number).jump_wall_clock(wall_ms);
     }
 
     pub(super) fn skip_clock(&self, target: Target, by_ms: u64) {
-        let number = self.resolve(target);
+        let number = self.cluster.resolve(target);
         self.recorder
             .note(format!("clock of n{number} skips {by_ms} ms"));
         self.cluster.member(number).skip_clock(by_ms);
