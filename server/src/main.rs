@@ -25,6 +25,7 @@ use quorate_config::{
 use quorate_tools::{
     self as tools,
     cli::{ConfigCommand, DoctorCommand, MemberCommand, Subcommand, completions, help, manual},
+    commands,
 };
 
 use log_outputs::LogOutputs;
@@ -43,33 +44,33 @@ fn main() -> ExitCode {
 
 fn run_subcommand(subcommand: Subcommand) -> ExitCode {
     match subcommand {
-        Subcommand::Backup(command) => finish(tools::run(tools::backup::run(command))),
+        Subcommand::Backup(command) => finish(commands::backup(command)),
         Subcommand::Cert(command) => finish(command.run().map(print)),
         Subcommand::Completions { shell, .. } => success(completions(shell)),
         Subcommand::Config(command) => configuration(command),
-        Subcommand::Console(command) => finish(tools::run(tools::console::run(*command))),
+        Subcommand::Console(command) => finish(commands::console(*command)),
         Subcommand::Dev(command) => finish(tools::run(dev::run(command))),
         Subcommand::Doctor(command) => doctor(*command),
-        Subcommand::Export(command) => exit(tools::run(tools::export::run(command))),
+        Subcommand::Export(command) => exit(commands::export(command)),
         Subcommand::Gateway(command) => {
             logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
             finish(process::run_gateway(&command))
         }
         Subcommand::GrpcProxy(_) => refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
-        Subcommand::Inspect(command) => finish(tools::run(tools::inspect::run(command))),
-        Subcommand::Kv(command) => exit(tools::run(tools::kv::run(*command))),
+        Subcommand::Inspect(command) => finish(commands::inspect(command)),
+        Subcommand::Kv(command) => exit(commands::kv(*command)),
         Subcommand::Man(_) => success(manual()),
         Subcommand::Member(MemberCommand::Compare { directories }) => {
-            finish(tools::run(tools::compare::run(directories)))
+            finish(commands::compare(directories))
         }
         Subcommand::Member(MemberCommand::Replace { member, flags }) => {
             run_member(iter::once(format!("--replace={member}").into()).chain(flags.flags))
         }
-        Subcommand::Migrate(command) => finish(tools::run(tools::migrate::run(*command))),
-        Subcommand::Quota(command) => finish(tools::run(tools::quota::run(*command))),
-        Subcommand::Register(command) => exit(tools::run(tools::register::run(*command))),
-        Subcommand::Restore(command) => finish(tools::run(tools::restore::run(command))),
-        Subcommand::Services(command) => finish(tools::run(tools::services::run(*command))),
+        Subcommand::Migrate(command) => finish(commands::migrate(*command)),
+        Subcommand::Quota(command) => finish(commands::quota(*command)),
+        Subcommand::Register(command) => exit(commands::register(*command)),
+        Subcommand::Restore(command) => finish(commands::restore(command)),
+        Subcommand::Services(command) => finish(commands::services(*command)),
     }
 }
 
@@ -131,7 +132,7 @@ fn log_start(config: &Config, warnings: &[String]) {
 
 fn doctor(mut command: DoctorCommand) -> ExitCode {
     let Some(flags) = command.before_takeover.take() else {
-        return exit(tools::run(tools::doctor::run(command)));
+        return exit(commands::doctor(command));
     };
     let arguments = iter::once("quorate".into()).chain(flags);
     let config = match with_sources(|sources| cli::parse::<OsString>(arguments, sources)) {
@@ -142,7 +143,7 @@ fn doctor(mut command: DoctorCommand) -> ExitCode {
         Ok(Invocation::Print(text)) => return success(text),
         Err(error) => Err(error.to_string()),
     };
-    exit(tools::run(tools::doctor::before_takeover(command, config)))
+    exit(commands::before_takeover(command, config))
 }
 
 /// Runs `quorate config show` or `quorate config check`.

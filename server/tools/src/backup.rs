@@ -23,8 +23,7 @@ use super::{
 };
 use crate::backup_store;
 
-/// Runs `quorate backup`.
-pub async fn run(command: BackupCommand) -> Result {
+pub(crate) async fn run(command: BackupCommand) -> Result {
     match command {
         BackupCommand::List { location, all } => list(&location, all).await,
         BackupCommand::Verify { location, backup } => verify(&location, backup).await,

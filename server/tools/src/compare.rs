@@ -8,8 +8,7 @@ use super::{
     stopped::{self, Stopped},
 };
 
-/// Runs `quorate member compare`.
-pub async fn run(directories: Vec<PathBuf>) -> Result {
+pub(crate) async fn run(directories: Vec<PathBuf>) -> Result {
     let values = stopped::open_values(&directories).await;
     let (mut ids, mut members) = (Vec::new(), Vec::new());
     for directory in &directories {

@@ -21,8 +21,7 @@ use super::{
 
 mod takeover;
 
-/// Runs `quorate doctor`.
-pub async fn run(command: DoctorCommand) -> Result<ExitCode> {
+pub(crate) async fn run(command: DoctorCommand) -> Result<ExitCode> {
     let connection = Connection::new(&command.connection).await?;
     let step = Step::begin("examining");
     let examined = examine(&connection, None, !command.skip_hashes).await;
@@ -38,7 +37,7 @@ pub async fn run(command: DoctorCommand) -> Result<ExitCode> {
 }
 
 /// Runs `quorate doctor --before-takeover`. `config` is what the flags of etcd give, with warnings about them.
-pub async fn before_takeover(
+pub(crate) async fn before_takeover(
     command: DoctorCommand,
     config: std::result::Result<(Config, Vec<String>), String>,
 ) -> Result<ExitCode> {

@@ -27,8 +27,7 @@ use super::{
 /// What to do if a directory is damaged.
 const SALVAGE: &str = "give --salvage";
 
-/// Runs `quorate export`.
-pub async fn run(command: ExportCommand) -> Result<ExitCode> {
+pub(crate) async fn run(command: ExportCommand) -> Result<ExitCode> {
     check_output(&command)?;
     check_distinct(&command.directories)?;
     if command.salvage {

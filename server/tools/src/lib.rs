@@ -1,27 +1,28 @@
 //! Subcommands that run or examine a cluster, work with its keys, register services, or move data into a new one or out of a stopped one.
 
-pub mod backup;
+mod backup;
 pub mod backup_store;
 pub mod cli;
-pub mod compare;
+pub mod commands;
+mod compare;
 mod connection;
-pub mod console;
+mod console;
 mod data_dir;
-pub mod doctor;
+mod doctor;
 mod etcd_dir;
 mod etcd_insight;
 mod examination;
-pub mod export;
-pub mod inspect;
-pub mod kv;
-pub mod migrate;
+mod export;
+mod inspect;
+mod kv;
+mod migrate;
 pub mod placement;
 mod progress;
-pub mod quota;
-pub mod register;
-pub mod restore;
+mod quota;
+mod register;
+mod restore;
 mod salvage;
-pub mod services;
+mod services;
 mod signals;
 mod snapshot_file;
 mod source;
@@ -33,6 +34,7 @@ use std::{
     fmt::Display,
     io::{self, Write as _},
     path::Path,
+    pin::Pin,
 };
 
 use quorate_runtime::task;
@@ -46,6 +48,7 @@ pub type Result<T = (), E = Box<dyn std::error::Error + Send + Sync>> = std::res
 /// Runs a subcommand.
 pub fn run<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = task::main_thread()?;
+    let command: Pin<Box<dyn Future<Output = _>>> = Box::pin(command);
     let ended = runtime.block_on(command);
     runtime.shutdown_background();
     ended

@@ -41,8 +41,7 @@ struct Migration {
     source: Source,
 }
 
-/// Runs `quorate migrate`.
-pub async fn run(command: MigrateCommand) -> Result {
+pub(crate) async fn run(command: MigrateCommand) -> Result {
     let config = data_dir::configuration(&command.member)?;
     let source = Source::connect(&command).await?;
     if source.alarm(AlarmAction::Get).await? {

@@ -25,8 +25,7 @@ use super::{
 const COUNT_PATIENCE: Duration = Duration::from_secs(2);
 const COUNT_POLL: Duration = Duration::from_millis(100);
 
-/// Runs `quorate quota`.
-pub async fn run(command: QuotaCommand) -> Result {
+pub(crate) async fn run(command: QuotaCommand) -> Result {
     let connection = &Connection::new(&command.connection).await?;
     match command.action {
         QuotaAction::Set {

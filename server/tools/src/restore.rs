@@ -22,8 +22,7 @@ pub(super) enum Input {
     Varying(String),
 }
 
-/// Runs `quorate restore`.
-pub async fn run(command: RestoreCommand) -> Result {
+pub(crate) async fn run(command: RestoreCommand) -> Result {
     let config = data_dir::configuration(&command.member)?;
     let path = &command.snapshot;
     let (data, input) = if path.is_dir() {

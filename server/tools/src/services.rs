@@ -20,8 +20,7 @@ struct Row<'a> {
     output: String,
 }
 
-/// Runs `quorate services`.
-pub async fn run(command: ServicesCommand) -> Result {
+pub(crate) async fn run(command: ServicesCommand) -> Result {
     let connection = Connection::new(&command.connection).await?;
     let kvs = read(&connection.client, &command).await.map_err(|status| {
         let next_step = match status.code() {

@@ -28,8 +28,7 @@ use crate::{StopSignals, cli::ConsoleCommand};
 /// Maximum size of a request, in bytes. The cluster has its own limit, which is usually lower.
 const REQUEST_BYTES_MAX: usize = 16 << 20;
 
-/// Runs `quorate console`.
-pub async fn run(command: ConsoleCommand) -> Result {
+pub(crate) async fn run(command: ConsoleCommand) -> Result {
     let connection = Arc::new(Connection::new(&command.connection).await?);
     check(&connection).await?;
     let wanted = SocketAddr::from((Ipv4Addr::LOCALHOST, command.port.unwrap_or(0)));

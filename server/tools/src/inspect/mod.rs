@@ -15,8 +15,7 @@ use self::source::Source;
 use super::{Result, text::unescape};
 use crate::cli::{InspectCommand, Inspection};
 
-/// Runs `quorate inspect`.
-pub async fn run(command: InspectCommand) -> Result {
+pub(crate) async fn run(command: InspectCommand) -> Result {
     let source = Source::find(&command)?;
     let prefix = |given: Option<OsString>| given.map_or(Ok(Bytes::new()), |it| unescape(&it));
     match command.inspection.unwrap_or(Inspection::Summary) {

@@ -31,8 +31,7 @@ struct Kv {
     screen: Screen,
 }
 
-/// Runs `quorate kv`.
-pub async fn run(command: KvCommand) -> Result<ExitCode> {
+pub(crate) async fn run(command: KvCommand) -> Result<ExitCode> {
     let connection = Connection::new(&command.connection).await?;
     let kv = Kv {
         store: Store::new(connection.client.clone(), command.serializable),

@@ -36,8 +36,7 @@ struct Service {
     registration: Registration,
 }
 
-/// Runs `quorate register`.
-pub async fn run(command: RegisterCommand) -> Result<ExitCode> {
+pub(crate) async fn run(command: RegisterCommand) -> Result<ExitCode> {
     let connection = Connection::new(&command.connection).await?;
     let mut services = services(&command, &connection.client)?;
     children::keep_reaping()?;
