@@ -3,6 +3,7 @@
 
 use std::{env, error::Error, fs, path::Path};
 
+use prost_build::{Service, ServiceGenerator};
 use protox::prost::Message as _;
 
 /// The services for clients.
@@ -28,14 +29,61 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo:rerun-if-changed=proto");
     describe_client_services()?;
     let descriptors = protox::compile(CLIENT_PROTOS.iter().chain(OTHER_PROTOS), ["proto"])?;
-    tonic_prost_build::configure()
+    let tonic = tonic_prost_build::configure()
         // The generated code does not depend on a transport, so that both the production and the
         // simulated build can use it.
         .build_transport(false)
         .codec_path("crate::MessageCodec")
-        .bytes(".")
+        .service_generator();
+    prost_build::Config::new()
+        .service_generator(Box::new(SharedUnary(tonic)))
+        .bytes(["."])
         .compile_fds(descriptors)?;
     Ok(())
+}
+
+/// tonic's generator, with unary calls redirected to `src/unary.rs`. The service `KV` gets most requests, so
+/// it keeps tonic's code.
+struct SharedUnary(Box<dyn ServiceGenerator>);
+
+impl ServiceGenerator for SharedUnary {
+    fn generate(&mut self, service: Service, out: &mut String) {
+        const CODEC: &str = "let codec = crate::MessageCodec::default();";
+        const CLIENT: &str = "self.inner.unary(req, path, codec)";
+        const SERVER: &str = "grpc.unary(method, req)";
+        if service.proto_name == "KV" {
+            return self.0.generate(service, out);
+        }
+        let methods = service.methods.iter();
+        let unary = methods
+            .filter(|it| !it.client_streaming && !it.server_streaming)
+            .count();
+        let mut code = String::new();
+        self.0.generate(service, &mut code);
+        // Each method creates a codec, and then makes one call with it.
+        let mut parts = code.split(CODEC);
+        out.extend(parts.next());
+        let mut redirected = 0;
+        for part in parts {
+            if part.contains(CLIENT) {
+                out.push_str(
+                    &part.replace(CLIENT, "crate::unary::call(&mut self.inner, req, path)"),
+                );
+                redirected += 1;
+            } else if part.contains(SERVER) {
+                out.extend(["let (method, codec) = crate::unary::erase(method);", part]);
+                redirected += 1;
+            } else {
+                out.extend([CODEC, part]);
+            }
+        }
+        // Programs that use the client may have another version of tonic. Its own code works, too.
+        if redirected != 2 * unary {
+            println!(
+                "cargo:warning=tonic generates other code; adapt SharedUnary for a faster build"
+            );
+        }
+    }
 }
 
 /// Writes the descriptors, without comments and source locations.

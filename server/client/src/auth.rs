@@ -93,9 +93,9 @@ impl Client {
         }
         let token = None;
         let route = Route { endpoint, token };
-        let token = match self.send(&route, login.request.clone(), deadline).await {
+        let token = match self.send(&route, &login.request, deadline).await {
             Ok(answer) => {
-                let token = answer.token.parse();
+                let token = answer.of(&login.request).token.parse();
                 Some(token.map_err(|_| Status::internal("the token is not ASCII"))?)
             }
             Err(status) if status.message() == NOT_ENABLED => None,

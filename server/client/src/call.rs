@@ -1,16 +1,19 @@
 //! Executes calls: repeats them, and sends each attempt.
 
-use std::time::Duration;
+use std::{any::Any, time::Duration};
 
 use quorate_net::NotSent;
-use quorate_runtime::clock::{self, Elapsed, Instant};
+use quorate_runtime::{
+    BoxFuture,
+    clock::{self, Elapsed, Instant},
+};
 use tonic::{
     Status,
     metadata::{AsciiMetadataValue, MetadataMap},
 };
 
 use crate::{
-    Attempt, Client, Rpc, Token, Wire,
+    Attempt, Client, Repeat, Rpc, Token, Wire,
     observer::Observed,
     retry::{is_fault_of_member, may_repeat},
 };
@@ -25,6 +28,33 @@ const TIMEOUT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 pub(crate) struct Route {
     pub(crate) endpoint: usize,
     pub(crate) token: Option<Token>,
+}
+
+/// An [`Rpc`] without its types, so that the code of a call is compiled only once.
+pub(crate) trait AnyRpc: Any + Sync {
+    fn method(&self) -> &'static str;
+
+    fn send_copy(&self, wire: Wire) -> BoxFuture<'static, Result<AnyResponse, Status>>;
+}
+
+impl<R: Rpc> AnyRpc for R {
+    fn method(&self) -> &'static str {
+        R::METHOD
+    }
+
+    fn send_copy(&self, wire: Wire) -> BoxFuture<'static, Result<AnyResponse, Status>> {
+        let request = self.clone();
+        Box::pin(async { Ok(AnyResponse(Box::new(request.send(wire).await?))) })
+    }
+}
+
+pub(crate) struct AnyResponse(Box<dyn Any + Send>);
+
+impl AnyResponse {
+    /// Restores the type of the response to this request.
+    pub(crate) fn of<R: Rpc>(self, _request: &R) -> R::Response {
+        *self.0.downcast().expect("an RPC has one type of response")
+    }
 }
 
 /// The error after the deadline, with the text of grpc-go.
@@ -48,6 +78,23 @@ impl Client {
         &self,
         request: R,
     ) -> Result<(R::Response, Route), Status> {
+        let (response, route) = self.call_any(&request, R::REPEAT).await?;
+        Ok((response.of(&request), route))
+    }
+
+    fn call_any<'a>(
+        &'a self,
+        request: &'a dyn AnyRpc,
+        repeat: Repeat,
+    ) -> BoxFuture<'a, Result<(AnyResponse, Route), Status>> {
+        Box::pin(self.attempts(request, repeat))
+    }
+
+    async fn attempts(
+        &self,
+        request: &dyn AnyRpc,
+        repeat: Repeat,
+    ) -> Result<(AnyResponse, Route), Status> {
         let deadline = self.deadline();
         let endpoints = match self.options.endpoint {
             None => self.endpoints.count(),
@@ -55,13 +102,13 @@ impl Client {
         };
         let (mut attempts, mut was_sent) = (0, false);
         loop {
-            let (route, result) = self.attempt(request.clone(), deadline).await;
+            let (route, result) = self.attempt(request, deadline).await;
             let status = match result {
                 Ok(response) => return Ok((response, route)),
                 Err(status) => status,
             };
             let has_new_token = self.note_failure(&route, &status).await;
-            let repeats = has_new_token || may_repeat(R::REPEAT, &status, endpoints > 1);
+            let repeats = has_new_token || may_repeat(repeat, &status, endpoints > 1);
             attempts += 1;
             let pause = match attempts % endpoints {
                 0 => RETRY_PAUSE,
@@ -95,11 +142,11 @@ impl Client {
             .await
     }
 
-    async fn attempt<R: Rpc>(
+    async fn attempt(
         &self,
-        request: R,
+        request: &dyn AnyRpc,
         deadline: Instant,
-    ) -> (Route, Result<R::Response, Status>) {
+    ) -> (Route, Result<AnyResponse, Status>) {
         let endpoint = self.endpoint();
         let token = match self.token(endpoint, deadline).await {
             Ok(token) => token,
@@ -113,18 +160,18 @@ impl Client {
         (route, result)
     }
 
-    pub(crate) async fn send<R: Rpc>(
+    pub(crate) async fn send(
         &self,
         route: &Route,
-        request: R,
+        request: &dyn AnyRpc,
         deadline: Instant,
-    ) -> Result<R::Response, Status> {
+    ) -> Result<AnyResponse, Status> {
         let observed = Observed::begin(
             self.options.observer.as_ref(),
             &Attempt {
                 endpoint: route.endpoint,
-                method: R::METHOD,
-                request: &request,
+                method: request.method(),
+                request,
             },
         );
         let mut metadata = MetadataMap::new();
@@ -135,10 +182,10 @@ impl Client {
             metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
         }
         let channel = self.endpoints.channel(route.endpoint);
-        let wire = Wire::new(channel, R::METHOD, metadata, deadline - clock::now());
-        let sent = clock::timeout_at(deadline, request.send(wire)).await;
+        let wire = Wire::new(channel, request.method(), metadata, deadline - clock::now());
+        let sent = clock::timeout_at(deadline, request.send_copy(wire)).await;
         let result = sent.unwrap_or_else(|Elapsed| Err(deadline_exceeded()));
-        observed.end(&result);
+        observed.end(result.as_ref().map(|response| &*response.0 as &dyn Any));
         result
     }
 }

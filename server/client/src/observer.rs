@@ -35,12 +35,9 @@ impl Observed {
         Self(observer.map(|observer| (observer.clone(), observer.begin(attempt))))
     }
 
-    pub(crate) fn end<T: Any>(mut self, result: &Result<T, Status>) {
+    pub(crate) fn end(mut self, result: Result<&dyn Any, &Status>) {
         if let Some((observer, attempt)) = self.0.take() {
-            observer.end(
-                attempt,
-                result.as_ref().map(|response| response as &dyn Any),
-            );
+            observer.end(attempt, result);
         }
     }
 }

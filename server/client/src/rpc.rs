@@ -6,7 +6,9 @@ use futures_util::{Stream, stream};
 use http::uri::PathAndQuery;
 use prost::Message;
 use quorate_net::Channel;
-use quorate_proto::{MessageCodec, etcdserverpb::*, insight::*, v3electionpb::*, v3lockpb::*};
+use quorate_proto::{
+    MessageCodec, etcdserverpb::*, insight::*, unary, v3electionpb::*, v3lockpb::*,
+};
 use tonic::{Request, Response, Status, Streaming, client::Grpc, metadata::MetadataMap};
 
 use crate::{BidiStream, Repeat};
@@ -57,8 +59,7 @@ impl Wire {
         let mut request = Request::new(message);
         *request.metadata_mut() = self.metadata;
         request.set_timeout(self.timeout);
-        let codec = MessageCodec::<Q, A>::default();
-        let response = self.grpc.unary(request, self.method, codec).await;
+        let response = unary::call(&mut self.grpc, request, self.method).await;
         response.map(Response::into_inner)
     }
 

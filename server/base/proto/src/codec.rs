@@ -16,7 +16,7 @@ const BUFFER_BYTES: usize = 512;
 /// Messages of a stream are sent together up to this size, as by default.
 const BATCH_BYTES: usize = 32 << 10;
 
-fn buffer_settings() -> BufferSettings {
+pub(crate) fn buffer_settings() -> BufferSettings {
     BufferSettings::new(BUFFER_BYTES, BATCH_BYTES)
 }
 
@@ -63,8 +63,12 @@ impl<T: Message> Encoder for MessageEncoder<T> {
     }
 
     fn encode(&mut self, message: T, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
-        buffer.reserve(message.encoded_len());
-        let encoded = message.encode(buffer);
-        encoded.map_err(|error| Status::internal(error.to_string()))
+        encode(&message, buffer)
     }
+}
+
+pub(crate) fn encode(message: &impl Message, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+    buffer.reserve(message.encoded_len());
+    let encoded = message.encode(buffer);
+    encoded.map_err(|error| Status::internal(error.to_string()))
 }
