@@ -5,15 +5,16 @@ use std::path::PathBuf;
 
 use super::{
     Result, say,
-    stopped::{self, Stopped},
+    stopped::{self, Stopped, StoppedDirectory},
 };
 
 pub(crate) async fn run(directories: Vec<PathBuf>) -> Result {
     let values = stopped::open_values(&directories).await;
     let (mut ids, mut members) = (Vec::new(), Vec::new());
     for directory in &directories {
-        let (id, member, _) =
-            stopped::read(directory, &values, "use `quorate export --salvage`").await?;
+        let (id, member, _) = StoppedDirectory(directory)
+            .read(&values, "use `quorate export --salvage`")
+            .await?;
         ids.push(id);
         members.push(member);
     }

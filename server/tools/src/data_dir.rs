@@ -1,8 +1,8 @@
-//! Creates the data directory of a restored member, and locks that of a stopped one.
+//! Creates the data directory of a restored member.
 
 use std::{
     ffi::OsStr,
-    fs::{self, DirEntry, File, TryLockError},
+    fs::{self, DirEntry, File},
     io::{self, Write as _},
     path::Path,
     sync::Arc,
@@ -19,7 +19,6 @@ use quorate_storage::{
     Directory, ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY,
     REPLACES_FILE,
 };
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::{Result, at, cli::NewMemberFlags, progress::Step, say};
 
@@ -40,25 +39,6 @@ const IGNORED: [&str; 5] = [
 pub fn has_data(directory: &Path) -> bool {
     let names = [IDENTITY_FILE, MEMBER_DIRECTORY];
     names.iter().any(|name| directory.join(name).exists())
-}
-
-/// Keeps the member of a directory from starting, until the result is dropped.
-pub(super) fn lock_for_reading(directory: &Path) -> Result<File> {
-    let lock = File::open(directory).map_err(at(directory))?;
-    // A file system without locks cannot have a running member.
-    if let Err(TryLockError::WouldBlock) = lock.try_lock_shared() {
-        let advice = "in use; stop the member, or use a file from `etcdctl snapshot save`";
-        return Err(at(directory)(advice).into());
-    }
-    allow_open_files();
-    Ok(lock)
-}
-
-/// Raises the limit of open files, because each value file stays open.
-pub(super) fn allow_open_files() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    let current = maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
 }
 
 /// Returns the configuration of a new member. Its data directory must be empty.

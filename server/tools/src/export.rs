@@ -5,6 +5,8 @@
 //!
 //! If all members have only the log of etcd, the rule of the takeover chooses among these logs.
 
+mod salvage;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
@@ -20,8 +22,8 @@ use quorate_storage::Unreadable;
 use super::{
     Result, at,
     cli::ExportCommand,
-    salvage, say, snapshot_file,
-    stopped::{self, Stopped, open_values, read},
+    say, snapshot_file,
+    stopped::{self, Stopped, StoppedDirectory, open_values},
 };
 
 /// What to do if a directory is damaged.
@@ -38,7 +40,9 @@ pub(crate) async fn run(command: ExportCommand) -> Result<ExitCode> {
     let (mut members, mut last) = (BTreeMap::new(), None);
     for directory in &command.directories {
         drop(last.take());
-        let (id, member, state) = read(directory, &all_values, SALVAGE).await?;
+        let (id, member, state) = StoppedDirectory(directory)
+            .read(&all_values, SALVAGE)
+            .await?;
         check_fits(id, &member, &members)?;
         members.insert(id, member);
         last = Some((id, state));
@@ -47,7 +51,12 @@ pub(crate) async fn run(command: ExportCommand) -> Result<ExitCode> {
     let directory = &members[&id].directory;
     let (state, values) = match last.filter(|(read, _)| *read == id) {
         Some((_, state)) => state,
-        None => read(directory, &all_values, SALVAGE).await?.2,
+        None => {
+            StoppedDirectory(directory)
+                .read(&all_values, SALVAGE)
+                .await?
+                .2
+        }
     };
     let read = move |reference| {
         let own = values(reference);

@@ -8,9 +8,10 @@ use quorate_member::{RestoredMember, import::Imported};
 use super::{
     Result, at,
     cli::{BumpFlags, RestoreCommand},
-    data_dir, etcd_dir,
+    data_dir,
     progress::Step,
     say, snapshot_file,
+    stopped::StoppedDirectory,
 };
 
 /// How the members of the new cluster get their data.
@@ -33,7 +34,7 @@ pub(crate) async fn run(command: RestoreCommand) -> Result {
             false => config.initial.cluster()?.members.len(),
         };
         (
-            etcd_dir::import(path, members_max).await?,
+            StoppedDirectory(path).import_etcd(members_max).await?,
             Input::Varying(advice.to_owned()),
         )
     } else {

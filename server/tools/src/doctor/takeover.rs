@@ -20,7 +20,7 @@ use quorate_runtime::disk::RealDisk;
 use quorate_storage::{EtcdFiles, MEMBER_DIRECTORY};
 use rustix::fs::{Access, access};
 
-use crate::{data_dir, etcd_dir, placement, progress::Step};
+use crate::{data_dir, placement, progress::Step, stopped::StoppedDirectory};
 
 /// How often files are read that look damaged, because etcd may have changed them meanwhile.
 const READS_MAX: usize = 3;
@@ -113,7 +113,7 @@ fn check_directory(directory: &Path) -> Option<Finding> {
         Check("data-directory", Severity::Failure),
         directory.display(),
     );
-    if etcd_dir::locate(directory) == Some(EtcdFiles::InPlace) {
+    if StoppedDirectory(directory).etcd_files() == Some(EtcdFiles::InPlace) {
         let denied = |it: &Path| access(it, Access::READ_OK | Access::WRITE_OK).err();
         let error = denied(directory).or_else(|| denied(&directory.join(MEMBER_DIRECTORY)))?;
         let cause = "A takeover writes its files beside those of etcd.";

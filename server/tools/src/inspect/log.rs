@@ -15,17 +15,14 @@ use quorate_ids::Index;
 use quorate_replication::raft::Consensus;
 use quorate_storage::LogPosition;
 
-use super::{
-    member::{StoppedMember, describe_log},
-    source::Source,
-};
-use crate::{Result, say, text::escape};
+use super::{member::describe_log, source::Source};
+use crate::{Result, say, stopped::StoppedDirectory, text::escape};
 
 pub(super) async fn print(source: &Source, from: Option<u64>, limit: u64) -> Result {
     let Source::Member(path) = source else {
         return Err("only a data directory of Quorate has a log that can be shown; `diff` shows changes of keys".into());
     };
-    let mut member = StoppedMember::open(path).await?;
+    let mut member = StoppedDirectory(path).open().await?;
     let storage = member.storage().await?;
     let last = storage
         .recovered

@@ -11,10 +11,13 @@ use quorate_backup::{BackupId, Selection};
 use quorate_core::{StateMachine, members::Member};
 use quorate_member::import::Imported;
 use quorate_snapshot::ReadValue;
-use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY};
+use quorate_storage::MEMBER_DIRECTORY;
 
-use super::member::StoppedMember;
-use crate::{Result, at, backup, cli::InspectCommand, etcd_dir, progress::Step, snapshot_file};
+use super::member;
+use crate::{
+    Result, at, backup, cli::InspectCommand, progress::Step, snapshot_file,
+    stopped::StoppedDirectory,
+};
 
 pub(super) enum Source {
     Member(PathBuf),
@@ -41,18 +44,18 @@ impl Source {
         }
         let is_directory = path.metadata().map_err(at(path))?.is_dir();
         let directory = data_directory(path);
-        let has_identity = |place: &Path| place.join(IDENTITY_FILE).is_file();
+        let stopped = StoppedDirectory(&directory);
         let source = if !is_directory {
             Self::Snapshot(path.clone())
-        } else if has_identity(&directory) || has_identity(&directory.join(MEMBER_DIRECTORY)) {
+        } else if stopped.has_identity() {
             // The log of Quorate may still be empty, and would be shown as a store without keys.
-            if etcd_dir::locate(&directory).is_some() {
+            if stopped.etcd_files().is_some() {
                 let advice = "has data of both Quorate and etcd, as in an unfinished takeover; let the \
                               member finish it, or inspect a snapshot from `quorate export`";
                 return Err(at(path)(advice).into());
             }
             Self::Member(directory)
-        } else if etcd_dir::locate(&directory).is_some() {
+        } else if stopped.etcd_files().is_some() {
             Self::Etcd(directory)
         } else {
             return Ok(backups());
@@ -65,9 +68,10 @@ impl Source {
 
     pub(super) async fn read(&self) -> Result<Content> {
         match self {
-            Self::Member(path) => StoppedMember::open(path).await?.content().await,
+            Self::Member(path) => member::content(StoppedDirectory(path).open().await?).await,
             Self::Etcd(path) => {
-                let found = etcd_dir::find(path)
+                let found = StoppedDirectory(path)
+                    .read_etcd()
                     .await?
                     .ok_or("has no member/snap/db")
                     .map_err(at(path))?;

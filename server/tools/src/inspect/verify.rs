@@ -4,14 +4,16 @@ use std::{mem::ManuallyDrop, path::Path};
 
 use quorate_core::View;
 use quorate_doctor::units::counted;
-use quorate_runtime::disk::RealDisk;
 use quorate_storage::{Values, find_damage};
 
-use super::{
-    member::{self, StoppedMember},
-    source::Source,
+use super::source::Source;
+use crate::{
+    Result, backup,
+    progress::Step,
+    say,
+    stopped::{self, StoppedDirectory},
+    text::escape,
 };
-use crate::{Result, backup, progress::Step, say, text::escape};
 
 /// Number of damaged values that are named.
 const VALUES_NAMED_MAX: usize = 20;
@@ -30,8 +32,7 @@ pub(super) async fn run(source: &Source) -> Result {
 
 /// Goes on after damage, so that all of it is listed.
 async fn member(path: &Path) -> Result {
-    let mut member =
-        StoppedMember::open_on(path, RealDisk::read_only(path).bypassing_cache()).await?;
+    let mut member = StoppedDirectory(path).open_uncached().await?;
     let step = Step::begin("verifying the checkpoints");
     let mut damage = find_damage(&*member.disk).await?;
     drop(step);
@@ -56,7 +57,7 @@ async fn member(path: &Path) -> Result {
         Some(storage) => storage.state_files(),
         None => member.state_files().await?,
     };
-    let state = member::state(&files, storage.as_ref()).await;
+    let state = stopped::state(&files, storage.as_ref()).await;
     let state = state
         .map_err(|error| damage.push(error.to_string()))
         .ok()

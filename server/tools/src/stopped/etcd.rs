@@ -7,18 +7,16 @@ use quorate_member::import::{EtcdDirectory, EtcdPaths, Imported};
 use quorate_runtime::disk::RealDisk;
 use quorate_storage::{EtcdFiles, ValueOptions};
 
-use super::{Result, at, progress::Step, say};
+use crate::{Result, at, progress::Step, say};
 
 /// The default of etcd's `--max-learners`. Learners do not matter for the subcommands.
 const LEARNERS_MAX: usize = 1;
 
-/// Finds the files of etcd, also if an unfinished takeover has set them aside.
 pub(super) fn locate(directory: &Path) -> Option<EtcdFiles> {
     let mut places = [EtcdFiles::Pending, EtcdFiles::InPlace].into_iter();
     places.find(|it| directory.join(it.snap()).is_dir())
 }
 
-/// Returns the data in these files.
 pub(super) async fn find(directory: &Path) -> Result<Option<EtcdDirectory>> {
     let Some(files) = locate(directory) else {
         return Ok(None);
@@ -29,8 +27,6 @@ pub(super) async fn find(directory: &Path) -> Result<Option<EtcdDirectory>> {
     Ok(EtcdDirectory::read(&disk, &paths, LEARNERS_MAX, threshold).await?)
 }
 
-/// Returns the data in the database and in the write-ahead log. Fails if etcd had more than
-/// `members_max` voters.
 pub(super) async fn import(directory: &Path, members_max: usize) -> Result<Imported> {
     let missing = "has no member/snap/db; give the --data-dir of etcd, or use `quorate export` for that of Quorate";
     let read = find(directory)

@@ -1,15 +1,13 @@
 //! `quorate export --salvage`: writes a snapshot of what can be read of damaged directories, and says what it
 //! lacks.
 
-use std::{io, path::PathBuf, process::ExitCode, sync::Arc};
+use std::{io, process::ExitCode, sync::Arc};
 
 use quorate_doctor::units::counted;
 use quorate_member::stopped::{self, Losses, Salvaged};
-use quorate_runtime::disk::{Disk, RealDisk};
-use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY};
 
-use super::{
-    Result, at, cli::ExportCommand, data_dir, etcd_dir, progress::Step, say, snapshot_file,
+use crate::{
+    Result, cli::ExportCommand, progress::Step, say, snapshot_file, stopped::StoppedDirectory,
     text::escape,
 };
 
@@ -17,16 +15,11 @@ use super::{
 const INCOMPLETE: u8 = 3;
 
 pub(super) async fn run(command: &ExportCommand) -> Result<ExitCode> {
-    let (mut locks, mut directories) = (Vec::new(), Vec::<(PathBuf, Arc<dyn Disk>)>::new());
+    let (mut locks, mut directories) = (Vec::new(), Vec::new());
     for path in &command.directories {
-        locks.push(data_dir::lock_for_reading(path)?);
-        if etcd_dir::locate(path).is_some() {
-            return Err(at(path)("has the files of etcd; export it without --salvage").into());
-        }
-        if !path.join(MEMBER_DIRECTORY).is_dir() && !path.join(IDENTITY_FILE).exists() {
-            return Err(at(path)("not a data directory; give the one that has member/").into());
-        }
-        directories.push((path.clone(), Arc::new(RealDisk::read_only(path))));
+        let (lock, disk) = StoppedDirectory(path).open_for_salvage()?;
+        locks.push(lock);
+        directories.push((path.clone(), disk));
     }
     let step = Step::begin("reading the directories");
     let Salvaged {

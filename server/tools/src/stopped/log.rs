@@ -1,4 +1,4 @@
-//! Reads the data directory of a stopped member.
+//! Reads the log of a stopped member, so that it can be compared with those of others.
 //!
 //! A member whose takeover has not begun or is unfinished has only the log of etcd. It has acknowledged
 //! nothing to Quorate, so it counts as one with an empty log.
@@ -23,39 +23,40 @@ use quorate_runtime::disk::{Overlay, RealDisk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY, Space, ValueOptions, Values};
 
-use super::{Result, at, data_dir, etcd_dir};
+use super::{allow_open_files, etcd};
+use crate::{Result, at};
 
 /// A stopped member.
-pub(super) struct Stopped {
-    pub(super) directory: PathBuf,
-    pub(super) name: String,
-    pub(super) cluster_id: ClusterId,
+pub(crate) struct Stopped {
+    pub(crate) directory: PathBuf,
+    pub(crate) name: String,
+    pub(crate) cluster_id: ClusterId,
     /// `None` if it has only the log of etcd.
-    pub(super) origin_state: Option<OriginState>,
+    pub(crate) origin_state: Option<OriginState>,
     /// In Quorate, a change of the members counts as soon as it is in the log.
-    pub(super) log: EtcdLog,
+    pub(crate) log: EtcdLog,
     /// The end of etcd's log that its cluster has continued, if it knows that.
-    pub(super) chosen: Option<Mark>,
+    pub(crate) chosen: Option<Mark>,
     /// Whether the end of its log is damaged.
-    pub(super) has_lost_end: bool,
+    pub(crate) has_lost_end: bool,
     /// Whether it has other data than its cluster.
-    pub(super) has_diverged: bool,
+    pub(crate) has_diverged: bool,
 }
 
 impl Stopped {
     /// The order of logs. One of Quorate continues those of etcd.
-    pub(super) fn rank(&self) -> (bool, (u64, u64)) {
+    pub(crate) fn rank(&self) -> (bool, (u64, u64)) {
         (self.origin_state.is_some(), self.log.last.position())
     }
 
     /// Whether the cluster of this member has gone on without writes that etcd has committed in the `other`.
-    pub(super) fn has_dropped_writes_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_dropped_writes_of(&self, other: &Self) -> bool {
         self.chosen
             .is_some_and(|it| !it.covers(other.log.committed))
     }
 
     /// Whether the logs of both can be compared, if they have the same cluster ID.
-    pub(super) fn has_lineage_of(&self, other: &Self) -> bool {
+    pub(crate) fn has_lineage_of(&self, other: &Self) -> bool {
         match (self.origin_state, other.origin_state) {
             (Some(one), Some(other)) => is_same_lineage(one, other),
             (Some(OriginState::Known(origin)), None) | (None, Some(OriginState::Known(origin))) => {
@@ -67,12 +68,12 @@ impl Stopped {
 }
 
 /// The state after all entries of a log, and the values that it refers to.
-pub(super) type State = (StateMachine, ReadValue);
+pub(crate) type State = (StateMachine, ReadValue);
 
 /// Opens the value files of all directories, because each may have what another one has lost. What is wrong
 /// with a directory is reported when it is read.
-pub(super) async fn open_values(directories: &[PathBuf]) -> AnyValues {
-    data_dir::allow_open_files();
+pub(crate) async fn open_values(directories: &[PathBuf]) -> AnyValues {
+    allow_open_files();
     let mut all = AnyValues::default();
     for directory in directories.iter().filter(|_| directories.len() > 1) {
         let files = match directory.join(IDENTITY_FILE).exists() {
@@ -87,12 +88,10 @@ pub(super) async fn open_values(directories: &[PathBuf]) -> AnyValues {
 }
 
 /// Says what to do if a value is damaged.
-pub(super) fn with_remedy(error: impl Display, salvage: &str) -> String {
+pub(crate) fn with_remedy(error: impl Display, salvage: &str) -> String {
     format!("{error}; add the directories of other members, or {salvage} to save what is left")
 }
 
-/// Returns the ID of the member in a directory, and its state after all entries. `salvage` says how to get
-/// `quorate export --salvage`.
 pub(super) async fn read(
     directory: &Path,
     values: &AnyValues,
@@ -115,7 +114,7 @@ pub(super) async fn read(
         has_diverged: false,
     };
     let disk = Arc::new(RealDisk::open(directory)?);
-    let has_etcd_files = etcd_dir::locate(directory).is_some();
+    let has_etcd_files = etcd::locate(directory).is_some();
     if has_etcd_files && directory.join(IDENTITY_FILE).exists() {
         let both =
             "has the files of Quorate, and others of etcd in member/; move the outdated ones away";
@@ -133,7 +132,7 @@ pub(super) async fn read(
             Ok((found.member_id, member, (state, Arc::new(values.reader()))))
         }
         Ok(_) | Err(StartError::NoData(_)) => {
-            let found = etcd_dir::find(directory).await?.ok_or_else(no_data)?;
+            let found = etcd::find(directory).await?.ok_or_else(no_data)?;
             if found.is_corrupt {
                 let corrupt = "etcd has the alarm CORRUPT, so its data may be damaged, or outdated after \
                                `quorate migrate`; give the directory of the copy, or resolve the alarm";

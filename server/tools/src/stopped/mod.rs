@@ -1,0 +1,105 @@
+//! Reads the data directory of a stopped member, of Quorate or of etcd. Begin at [`StoppedDirectory`].
+
+mod etcd;
+mod log;
+mod member;
+
+use std::{
+    fs::{File, TryLockError},
+    path::Path,
+    sync::Arc,
+};
+
+use quorate_ids::MemberId;
+use quorate_member::{
+    import::{EtcdDirectory, Imported},
+    stopped::AnyValues,
+};
+use quorate_runtime::disk::{Disk, RealDisk};
+use quorate_storage::{EtcdFiles, IDENTITY_FILE, MEMBER_DIRECTORY};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+pub(crate) use self::{
+    log::{State, Stopped, open_values, with_remedy},
+    member::{StoppedMember, state},
+};
+use crate::{Result, at};
+
+/// A path that an operator has given as a data directory.
+#[derive(Clone, Copy)]
+pub(crate) struct StoppedDirectory<'a>(pub(crate) &'a Path);
+
+impl StoppedDirectory<'_> {
+    /// Whether it has the identity of a member of Quorate, in the place of any release.
+    pub(crate) fn has_identity(self) -> bool {
+        let is_in = |place: &Path| place.join(IDENTITY_FILE).is_file();
+        is_in(self.0) || is_in(&self.0.join(MEMBER_DIRECTORY))
+    }
+
+    /// Finds the files of etcd, also if an unfinished takeover has set them aside.
+    pub(crate) fn etcd_files(self) -> Option<EtcdFiles> {
+        etcd::locate(self.0)
+    }
+
+    /// Returns the member's ID, the end of its log, and its state after all entries, whichever program has
+    /// written them. `salvage` says how to get `quorate export --salvage`.
+    pub(crate) async fn read(
+        self,
+        values: &AnyValues,
+        salvage: &str,
+    ) -> Result<(MemberId, Stopped, State)> {
+        log::read(self.0, values, salvage).await
+    }
+
+    /// Returns the data in the files of etcd, if there are any.
+    pub(crate) async fn read_etcd(self) -> Result<Option<EtcdDirectory>> {
+        etcd::find(self.0).await
+    }
+
+    /// Returns the data of etcd for a restore. Fails if etcd had more than `members_max` voters.
+    pub(crate) async fn import_etcd(self, members_max: usize) -> Result<Imported> {
+        etcd::import(self.0, members_max).await
+    }
+
+    /// Opens the files of Quorate, so that they can be read one by one.
+    pub(crate) async fn open(self) -> Result<StoppedMember> {
+        StoppedMember::open(self.0, RealDisk::read_only(self.0)).await
+    }
+
+    /// Like [`Self::open`], but reads bypass the page cache.
+    pub(crate) async fn open_uncached(self) -> Result<StoppedMember> {
+        StoppedMember::open(self.0, RealDisk::read_only(self.0).bypassing_cache()).await
+    }
+
+    /// Returns a lock and the files of Quorate, however damaged they are.
+    pub(crate) fn open_for_salvage(self) -> Result<(File, Arc<dyn Disk>)> {
+        let path = self.0;
+        let lock = lock_for_reading(path)?;
+        if self.etcd_files().is_some() {
+            return Err(at(path)("has the files of etcd; export it without --salvage").into());
+        }
+        if !path.join(MEMBER_DIRECTORY).is_dir() && !path.join(IDENTITY_FILE).exists() {
+            return Err(at(path)("not a data directory; give the one that has member/").into());
+        }
+        Ok((lock, Arc::new(RealDisk::read_only(path))))
+    }
+}
+
+/// Keeps the member of a directory from starting, until the result is dropped.
+fn lock_for_reading(directory: &Path) -> Result<File> {
+    let lock = File::open(directory).map_err(at(directory))?;
+    // A file system without locks cannot have a running member.
+    if let Err(TryLockError::WouldBlock) = lock.try_lock_shared() {
+        let advice = "in use; stop the member, or use a file from `etcdctl snapshot save`";
+        return Err(at(directory)(advice).into());
+    }
+    allow_open_files();
+    Ok(lock)
+}
+
+/// Raises the limit of open files, because each value file stays open.
+fn allow_open_files() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    let current = maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current, maximum });
+}
