@@ -29,7 +29,7 @@ const SIMULATED: &str = "QUORATE_BUGS";
 
 /// Test suites that must find bugs, the fastest first: name, and arguments of `cargo test`.
 const SUITES: &[(&str, &str)] = &[
-    ("scenarios", "-p quorate-tests --test scenarios"),
+    ("scenarios", "-p quorate-tests --test suite scenarios::"),
     (
         "authorization",
         "-p quorate-member --lib permissions_match_the_table",
@@ -43,7 +43,7 @@ const SUITES: &[(&str, &str)] = &[
     ("value files", "-p quorate-storage --lib values::"),
     ("ports", "-p quorate-net --lib a_port_that_stops"),
     ("model", "-p quorate-model"),
-    ("damage", "-p quorate-server --test damage"),
+    ("damage", "-p quorate-server --test process damage::"),
     ("syncs", "-p quorate-server --test process syncs::"),
 ];
 

@@ -3,6 +3,7 @@
 //! Failing cases are saved in the top-level `proptest-regressions/`, and later runs try them first.
 
 mod bytes;
+mod fuzz;
 mod runs;
 mod validation;
 

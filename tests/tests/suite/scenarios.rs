@@ -1,7 +1,7 @@
 //! Replays every scenario on the core and compares the answers with the recorded ones. Meanwhile, the
 //! core is compared with the reference model.
 //!
-//! `UPDATE_SCENARIOS=1 cargo test -p quorate-tests --test scenarios` records the answers of the
+//! `UPDATE_SCENARIOS=1 cargo test -p quorate-tests --test suite scenarios::` records the answers of the
 //! core. Review the diff before you commit it.
 
 use std::{env, fs, path::Path};

@@ -1,8 +1,6 @@
 //! Damages the directory of a single member at random. The member then serves the right data or names a remedy,
 //! and the salvage is a state that it has had.
 
-#![cfg(not(madsim))]
-
 use std::{
     collections::BTreeMap,
     fs,
@@ -27,9 +25,7 @@ use quorate_member::stopped::{self, Losses, SalvageError};
 use quorate_node::Node;
 use quorate_runtime::{clock, disk::RealDisk, task};
 
-use self::small_member::{copy_directory, with_member};
-
-mod small_member;
+use crate::small_member::{copy_directory, with_member};
 
 const CASES: u32 = 48;
 const WRITES: usize = 120;

@@ -3,9 +3,7 @@
 //! The samples have segments of 4 KiB; `format/v5.txt` describes the content of `format/v5`.
 //!
 //! After a change of a format, increment [`NEWEST`], add it to [`SUPPORTED`], and create a new sample
-//! with `cargo test -p quorate-server --test format -- --ignored`. Never change a committed sample.
-
-#![cfg(not(madsim))]
+//! with `cargo test -p quorate-server --test process format:: -- --ignored`. Never change a committed sample.
 
 use std::{
     fmt::Write as _,
@@ -27,9 +25,7 @@ use quorate_core::{
 use quorate_node::Node;
 use quorate_runtime::clock;
 
-use self::small_member::{copy_directory, with_member};
-
-mod small_member;
+use crate::small_member::{copy_directory, with_member};
 
 /// The sample in the current formats.
 const NEWEST: &str = "v12";

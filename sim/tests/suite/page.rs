@@ -84,7 +84,9 @@ op{number} ok @{revision} put"
 
 #[test]
 fn a_browser_draws_the_pages_without_an_error() {
-    let small: History = include_str!("../reports/two-leaders.txt").parse().unwrap();
+    let small: History = include_str!("../../reports/two-leaders.txt")
+        .parse()
+        .unwrap();
     assert_eq!(oracles::judge(&long(100)), []);
     let exists = |name: &&&str| Command::new(name).arg("--version").output().is_ok();
     let Some(browser) = BROWSERS.iter().find(exists) else {

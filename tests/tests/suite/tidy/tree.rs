@@ -11,8 +11,8 @@ const SKIPPED: &[&str] = &["target", ".git", "proptest-regressions"];
 const UNREAD: &[&str] = &[
     "Cargo.lock",
     "LICENSE",
-    "tests/tidy/cases.txt",
-    "tests/tidy/rules/texts.rs",
+    "suite/tidy/cases.txt",
+    "suite/tidy/rules/texts.rs",
 ];
 
 /// The files of a source tree, by their path from the root.

@@ -1,8 +1,6 @@
 //! Runs every workload against a member in this process to check that the generator works with the
 //! server. Speed is not tested.
 
-mod member;
-
 use std::{net::TcpListener, time::Duration};
 
 use clap::ValueEnum as _;
@@ -13,7 +11,7 @@ use quorate_load::{
     watch::{Crowd, Watchers},
 };
 
-use self::member::start;
+use crate::member::start;
 
 const KEYS: u64 = 250;
 

@@ -1,7 +1,7 @@
 //! Limits on the length of files and functions. Tests are exempt.
 
 use super::{Report, Tree};
-use crate::source::Function;
+use crate::tidy::source::Function;
 
 /// Longer files are reported.
 const FILE_LINES_SOFT: usize = 400;

@@ -1,0 +1,8 @@
+//! Tests of the state machine through its public items.
+
+mod entries;
+mod members;
+mod pages;
+mod quotas;
+mod stamps;
+mod values;

@@ -1,0 +1,5 @@
+//! The tests that need no server.
+
+mod differential;
+mod scenarios;
+mod tidy;
