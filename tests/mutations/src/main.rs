@@ -35,6 +35,7 @@ const SUITES: &[(&str, &str)] = &[
         "-p quorate-member --lib permissions_match_the_table",
     ),
     ("memory", "-p quorate-node --lib memory::"),
+    ("contacts", "-p quorate-node --lib contacts::"),
     ("founding", "-p quorate-founding --lib --tests"),
     ("unit tests", "-p quorate-core --lib --tests"),
     ("snapshot files", "-p quorate-snapshot --lib bolt::"),

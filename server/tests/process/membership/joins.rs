@@ -89,10 +89,6 @@ fn a_learner_that_has_stopped_is_not_promoted() {
         cluster.members[1].start();
         cluster.wait_until_caught_up().await;
         let client = cluster.members[0].client().clone();
-        // Each request for a change makes the leader check its connections. This one ensures that the
-        // leader has seen the learner connected before the learner is killed.
-        let unknown = client.call(MemberPromoteRequest { id: 1 }).await;
-        unknown.expect_err("there is no such member");
         let failures = async || client.metric("etcd_network_peer_sent_failures_total").await;
         let before = failures().await;
         cluster.members[1].kill();

@@ -41,14 +41,23 @@ struct State {
     connections: BTreeMap<MemberId, Connection>,
 }
 
-/// The connection to another member.
+/// The connection to a member that answers.
+#[derive(Clone, Copy, Debug, PartialEq)]
 struct Connection {
-    /// Since when the member has answered without interruption. `None` if it does not.
-    since: Option<Instant>,
-    /// Number of failed calls.
-    failures: u64,
-    /// When the last failed call was noticed.
+    /// Since when the member has answered without interruption.
+    since: Instant,
+    /// When a call has last failed.
     failed_at: Option<Instant>,
+}
+
+impl Connection {
+    /// Continues the `known` connection, unless a call has failed meanwhile. Returns `None` if the last
+    /// answered request, which was sent at `asked_at`, is older than the last failure.
+    fn following(self, known: Option<Self>, asked_at: Instant) -> Option<Self> {
+        let has_answered_since = self.failed_at < Some(asked_at);
+        let unbroken = known.filter(|known| known.failed_at == self.failed_at);
+        has_answered_since.then(|| unbroken.unwrap_or(self))
+    }
 }
 
 impl Contacts {
@@ -82,12 +91,8 @@ impl Contacts {
 
     fn connected_for(&self, time: Duration) -> Vec<MemberId> {
         let state = self.update();
-        let is_connected = |connection: &Connection| {
-            let since = connection.since;
-            since.is_some_and(|since| since.elapsed() >= time)
-        };
         let others = state.connections.iter();
-        let connected = others.filter(|(_, connection)| is_connected(connection));
+        let connected = others.filter(|(_, connection)| connection.since.elapsed() >= time);
         let connected = connected.map(|(id, _)| *id);
         connected.chain([self.consensus.member_id()]).collect()
     }
@@ -110,25 +115,46 @@ impl Contacts {
                 self.consensus.member_id(),
                 "a leader counts itself only once"
             );
-            let failures = self.peers.metrics().of(id).sent_failures.get();
-            let connection = known.remove(&id).unwrap_or(Connection {
-                since: None,
-                failures,
-                failed_at: None,
-            });
-            let failed_at = match failures == connection.failures {
-                true => connection.failed_at,
-                false => Some(now),
-            };
-            let has_answered_since = failed_at.is_none_or(|failed_at| now - failed_at > silence);
-            let is_connected = silence < limit && has_answered_since;
-            let connection = Connection {
-                since: is_connected.then(|| connection.since.unwrap_or(since)),
-                failures,
-                failed_at,
-            };
-            state.connections.insert(id, connection);
+            let failed_at = self.peers.metrics().of(id).failed_at();
+            let new = Connection { since, failed_at };
+            if silence < limit
+                && let Some(connection) = new.following(known.remove(&id), now - silence)
+            {
+                state.connections.insert(id, connection);
+            }
         }
         state
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(seconds: u64) -> Instant {
+        Instant::START + Duration::from_secs(seconds)
+    }
+
+    fn connection(since: u64, failed_at: Option<u64>) -> Connection {
+        Connection {
+            since: at(since),
+            failed_at: failed_at.map(at),
+        }
+    }
+
+    #[test]
+    fn a_failure_counts_although_the_member_was_never_seen_connected() {
+        let new = connection(9, Some(5));
+        assert_eq!(new.following(None, at(4)), None);
+        assert_eq!(new.following(None, at(6)), Some(new));
+    }
+
+    #[test]
+    fn a_failure_between_two_checks_interrupts_a_connection() {
+        let known = Some(connection(1, None));
+        assert_eq!(connection(9, None).following(known, at(8)), known);
+        let new = connection(9, Some(5));
+        assert_eq!(new.following(known, at(4)), None);
+        assert_eq!(new.following(known, at(8)), Some(new));
     }
 }

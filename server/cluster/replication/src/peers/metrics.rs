@@ -8,7 +8,10 @@ use std::{
 
 use prost::Message;
 use quorate_ids::MemberId;
-use quorate_runtime::metrics::{Counter, Histogram, Operations};
+use quorate_runtime::{
+    clock::{self, Instant},
+    metrics::{Counter, Histogram, Operations},
+};
 
 /// Upper bound of the first bucket for round trips, and number of buckets, as in etcd.
 const ROUND_TRIP_FIRST_BOUND: Duration = Duration::from_micros(100);
@@ -27,6 +30,7 @@ pub struct PeerMetrics {
     pub received_bytes: Counter,
     /// Calls that the peer did not answer.
     pub sent_failures: Counter,
+    failed_at: Mutex<Option<Instant>>,
     /// Times between heartbeats and their answers.
     pub round_trips: Histogram,
     /// Transfers of snapshots to the peer. Failed ones are continued later.
@@ -41,6 +45,7 @@ impl Default for PeerMetrics {
             sent_bytes: Counter::new(),
             received_bytes: Counter::new(),
             sent_failures: Counter::new(),
+            failed_at: Mutex::default(),
             round_trips: Histogram::doubling_times(ROUND_TRIP_FIRST_BOUND, ROUND_TRIP_BUCKETS),
             snapshots_sent: Operations::new(SNAPSHOT_FIRST_BOUND, SNAPSHOT_BUCKETS),
             snapshots_received: Operations::new(SNAPSHOT_FIRST_BOUND, SNAPSHOT_BUCKETS),
@@ -49,6 +54,22 @@ impl Default for PeerMetrics {
 }
 
 impl PeerMetrics {
+    /// When the last of [`Self::sent_failures`] happened.
+    pub fn failed_at(&self) -> Option<Instant> {
+        *self
+            .failed_at
+            .lock()
+            .expect("no holder of this lock panics")
+    }
+
+    pub(crate) fn failed(&self) {
+        *self
+            .failed_at
+            .lock()
+            .expect("no holder of this lock panics") = Some(clock::now());
+        self.sent_failures.increment();
+    }
+
     pub(crate) fn sent(&self, message: &impl Message) {
         self.sent_bytes.add(message.encoded_len() as u64);
     }

@@ -110,7 +110,7 @@ impl Link {
     /// Counts a failed call.
     fn counted<T>(&self, answer: Result<T, RpcError>) -> Result<T, RpcError> {
         if answer.is_err() {
-            self.metrics.sent_failures.increment();
+            self.metrics.failed();
         }
         answer
     }

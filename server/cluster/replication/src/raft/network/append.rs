@@ -259,13 +259,13 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                 }
                 Ok(None) => return None,
                 Ok(Some(Err(status))) => {
-                    self.metrics.sent_failures.increment();
+                    self.metrics.failed();
                     return Some((Err(unreachable(&status)), None));
                 }
                 Err(_) => match self.unanswered.oldest() {
                     Some(age) if age >= self.patience => {
                         probe!(AppendUnanswered);
-                        self.metrics.sent_failures.increment();
+                        self.metrics.failed();
                         return Some((Err(timed_out("append")), None));
                     }
                     // All requests are answered, and no more will follow. openraft waits until this
