@@ -47,6 +47,18 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
         what: "std::fs",
         reason: "the password is the operator's file, outside the data directory, read once at start",
     },
+    Exception {
+        rule: "dependencies are used",
+        path: "server/base/crypto/Cargo.toml",
+        what: "rcgen",
+        reason: "it only selects a feature",
+    },
+    Exception {
+        rule: "dependencies are used",
+        path: "server/base/tls/Cargo.toml",
+        what: "rustls-webpki",
+        reason: "its library is called webpki",
+    },
 ];
 
 impl Exception {

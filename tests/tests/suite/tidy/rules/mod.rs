@@ -2,6 +2,7 @@
 
 mod bans;
 mod citations;
+mod crates;
 mod modules;
 mod oracles;
 pub(super) mod size;
@@ -14,6 +15,8 @@ type Check = fn(&Tree, Report<'_>);
 pub(super) const RULES: &[(&str, Check)] = &[
     ("core is pure", bans::impure_core),
     ("core has few dependencies", bans::core_dependencies),
+    ("dependencies point down", crates::upward_dependencies),
+    ("dependencies are used", crates::unused_dependencies),
     ("openraft stays in its module", bans::openraft),
     ("madsim stays in the seams", bans::madsim),
     ("simulated code is deterministic", bans::nondeterminism),
