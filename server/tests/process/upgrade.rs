@@ -20,7 +20,10 @@ use crate::{
 /// Environment variable with the path of the newest release.
 pub(crate) const NEWEST: &str = "QUORATE_NEWEST";
 
-/// Environment variable with the path of the second newest release.
+/// Environment variable with the path of the release before quotas of prefixes.
+const BEFORE_QUOTAS: &str = "QUORATE_BEFORE_QUOTAS";
+
+/// Environment variable with the path of the release before origins.
 const PREVIOUS: &str = "QUORATE_PREVIOUS";
 
 /// Environment variable with the path of a version that cannot change its members.
@@ -87,9 +90,18 @@ pub(crate) fn origin(member: &Member) -> Option<String> {
 #[test]
 #[ignore = "needs an older server; ci/upgrade runs it"]
 fn leadership_moves_between_this_version_and_the_newest_release() {
-    let newest = program(NEWEST);
+    move_leadership(&program(NEWEST), true);
+}
+
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn leadership_moves_between_this_version_and_the_release_before_quotas() {
+    move_leadership(&program(BEFORE_QUOTAS), false);
+}
+
+fn move_leadership(old: &Path, knows_quotas: bool) {
     run(async |directory| {
-        let mut cluster = Cluster::start_program(&newest, &directory, 3, FAST).await;
+        let mut cluster = Cluster::start_program(old, &directory, 3, FAST).await;
         let writers = Writers::start(&cluster.clients(), 1, "w/");
         // With such a timeout, only hand-overs and early elections find a leader in time.
         for member in &mut cluster.members {
@@ -99,8 +111,12 @@ fn leadership_moves_between_this_version_and_the_newest_release() {
             member.serves().await;
         }
         for upgraded in 0..cluster.members.len() {
-            let said = quota(&cluster.members[0], "set q/ 1KiB").await;
-            assert!(said.is_err(), "an old member would not know it");
+            if knows_quotas {
+                set_quota(&cluster.members[0], "q/ 1KiB").await;
+            } else {
+                let said = quota(&cluster.members[0], "set q/ 1KiB").await;
+                assert!(said.is_err(), "an old member would not know it");
+            }
             cluster.members[upgraded].set_program(QUORATE.as_ref());
             kill_and_restart(&mut cluster, upgraded, &writers).await;
             for leader in 0..cluster.members.len() {
