@@ -195,6 +195,9 @@ async fn ask(
         let answer = client.operation().await;
         let ended = Instant::now();
         let phase = timeline.phase(due, ended);
+        if phase == Some(Phase::Disturbed) {
+            timeline.count_disturbed_operation();
+        }
         let mut recorders = recorders.lock().unwrap_or_else(PoisonError::into_inner);
         match (answer, phase.map(|phase| &mut recorders[phase as usize])) {
             (Ok(None), _) => return,

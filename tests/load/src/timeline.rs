@@ -26,6 +26,7 @@ pub struct Timeline {
     disturbed_from: AtomicU64,
     /// End of the last disturbance. [`NEVER`] during a disturbance.
     disturbed_until: AtomicU64,
+    disturbed_operations: AtomicU64,
 }
 
 impl Timeline {
@@ -36,6 +37,7 @@ impl Timeline {
             measured_until: AtomicU64::new(NEVER),
             disturbed_from: AtomicU64::new(NEVER),
             disturbed_until: AtomicU64::new(0),
+            disturbed_operations: AtomicU64::new(0),
         }
     }
 
@@ -47,6 +49,15 @@ impl Timeline {
         let result = function();
         self.disturbed_until.store(self.now(), Relaxed);
         (result, start.elapsed())
+    }
+
+    /// Number of disturbed operations that have ended so far.
+    pub fn disturbed_operations(&self) -> u64 {
+        self.disturbed_operations.load(Relaxed)
+    }
+
+    pub(crate) fn count_disturbed_operation(&self) {
+        self.disturbed_operations.fetch_add(1, Relaxed);
     }
 
     pub(crate) fn begin_to_measure(&self) {

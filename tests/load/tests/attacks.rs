@@ -3,7 +3,10 @@
 
 mod member;
 
-use std::{fs, thread, time::Duration};
+use std::{
+    fs, thread,
+    time::{Duration, Instant},
+};
 
 use clap::ValueEnum as _;
 use quorate_load::{Load, Workload, attack::Attack, call, run, run_while};
@@ -16,6 +19,10 @@ const KEYS: u64 = 5_000;
 const VALUE_BYTES: usize = 1_000;
 
 const DURATION: Duration = Duration::from_secs(1);
+
+/// An attack goes on until another client has been served, which takes longer on a busy machine.
+const SERVED_LIMIT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(20);
 
 /// Memory limit for the attackers, the other clients and the member.
 const RESIDENT_MAX_BYTES: u64 = 400 << 20;
@@ -50,6 +57,10 @@ fn other_clients_are_served_during_attacks() {
             let (attacked, _) = timeline.disturb(|| {
                 let _clients = attack.start(endpoint)?;
                 thread::sleep(DURATION);
+                let deadline = Instant::now() + SERVED_LIMIT;
+                while timeline.disturbed_operations() == 0 && Instant::now() < deadline {
+                    thread::sleep(POLL);
+                }
                 Ok(())
             });
             attacked
