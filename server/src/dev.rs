@@ -16,7 +16,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::process::raise_file_limit;
+use crate::{NOT_OPTIMIZED, process::raise_file_limit};
 
 /// Time before each fault, and its duration.
 const CALM_MS: RangeInclusive<u64> = 2_000..=6_000;
@@ -77,6 +77,9 @@ async fn serve(command: &DevCommand) -> Result<Infallible> {
         "# Ctrl-C stops the cluster, and {fate} its data in {:?}.",
         cluster.directory()
     ));
+    if cfg!(debug_assertions) {
+        say(format!("# {NOT_OPTIMIZED}"));
+    }
     if let Some(seed) = command.faults {
         return disturb(&mut cluster, seed).await;
     }

@@ -33,6 +33,9 @@ use log_outputs::LogOutputs;
 const NO_GRPC_PROXY: &str = "there is no grpc-proxy; etcd's works with Quorate, too: etcd grpc-proxy \
                              start --endpoints=ADDRESSES";
 
+const NOT_OPTIMIZED: &str =
+    "This build is not optimized. For measurements and real data, build with --release.";
+
 fn main() -> ExitCode {
     let arguments: Vec<_> = env::args_os().collect();
     match Subcommand::select(&arguments) {
@@ -128,6 +131,9 @@ fn log_start(config: &Config, warnings: &[String]) {
         data_dir = %config.data_dir.display(),
         "starting"
     );
+    if cfg!(debug_assertions) {
+        tracing::info!("{NOT_OPTIMIZED}");
+    }
 }
 
 fn doctor(mut command: DoctorCommand) -> ExitCode {

@@ -58,6 +58,8 @@ fn web_pages_cannot_use_it_and_the_doctor_has_no_advice_that_it_refuses() {
         let browser = answer("GET / HTTP/1.1\r\nHost: localhost\r\nAccept: text/html").await;
         assert!(browser.contains("location: console/"), "{browser}");
         doctor::has_only(|| doctor::doctor(first, &[]), &["warning slow-disk"]).await;
+        let said = fs::read_to_string(&log).expect("readable");
+        assert_eq!(said.contains("not optimized"), cfg!(debug_assertions));
     });
 }
 
