@@ -21,7 +21,7 @@ use crate::{
 pub(crate) const NEWEST: &str = "QUORATE_NEWEST";
 
 /// Environment variable with the path of the release before quotas of prefixes.
-const BEFORE_QUOTAS: &str = "QUORATE_BEFORE_QUOTAS";
+pub(crate) const BEFORE_QUOTAS: &str = "QUORATE_BEFORE_QUOTAS";
 
 /// Environment variable with the path of the release before origins.
 const PREVIOUS: &str = "QUORATE_PREVIOUS";

@@ -1,29 +1,30 @@
-//! Members of the newest release take part. `ci/upgrade` builds it.
+//! Members of the two newest releases take part. `ci/upgrade` builds them.
 
 use std::path::Path;
 
 use super::{Etcd, assert_all_kept};
 use crate::{
     harness::{Cluster, FAST, QUORATE, Writers, run},
-    upgrade::{NEWEST, program},
+    upgrade::{BEFORE_QUOTAS, NEWEST, program},
 };
 
 /// Calls `test` with the programs of each mixture: `o` is the release, and `n` this version. The first two are a
 /// majority, and the third comes late.
 fn with_each(mixtures: &[&str], test: impl AsyncFn(&Path, Vec<&Path>)) {
-    let newest = program(NEWEST);
-    let program = |letter| match letter {
-        'o' => newest.as_path(),
-        _ => Path::new(QUORATE),
-    };
-    for mixture in mixtures {
-        run(async |directory| test(&directory, mixture.chars().map(program).collect()).await);
+    for release in [NEWEST, BEFORE_QUOTAS].map(program) {
+        let program = |letter| match letter {
+            'o' => release.as_path(),
+            _ => Path::new(QUORATE),
+        };
+        for mixture in mixtures {
+            run(async |directory| test(&directory, mixture.chars().map(program).collect()).await);
+        }
     }
 }
 
 #[test]
 #[ignore = "needs an older server; ci/upgrade runs it"]
-fn etcd_is_taken_over_together_with_the_newest_release() {
+fn etcd_is_taken_over_together_with_the_newest_releases() {
     let Some(etcd) = Etcd::find() else { return };
     with_each(
         &["oon", "nno", "onn", "noo"],
@@ -43,7 +44,7 @@ fn etcd_is_taken_over_together_with_the_newest_release() {
 
 #[test]
 #[ignore = "needs an older server; ci/upgrade runs it"]
-fn a_cluster_is_founded_and_joined_together_with_the_newest_release() {
+fn a_cluster_is_founded_and_joined_together_with_the_newest_releases() {
     // Founders of this version raise the cluster version, so the release could not join them.
     with_each(&["oon", "onn", "noo"], async |directory, programs| {
         let mut cluster = Cluster::stopped(directory, 3, FAST);
