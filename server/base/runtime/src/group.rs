@@ -8,6 +8,7 @@
 use std::{
     cell::RefCell,
     io,
+    pin::Pin,
     sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError},
     thread,
 };
@@ -92,11 +93,18 @@ impl Group {
 }
 
 /// Runs a future on a new thread, which joins the group of this one if there is any.
-pub(crate) fn start_thread<F: Future<Output = ()>>(
+pub(crate) fn start_thread<F: Future<Output = ()> + 'static>(
     name: String,
     runtime: Runtime,
     make_future: impl FnOnce() -> F + Send + 'static,
 ) -> io::Result<()> {
+    start_boxed(name, runtime, Box::new(|| Box::pin(make_future())))
+}
+
+/// Boxed, so that the code of a thread and its runtime is compiled only once.
+type MakeFuture = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()>>> + Send>;
+
+fn start_boxed(name: String, runtime: Runtime, make_future: MakeFuture) -> io::Result<()> {
     match current() {
         Some(group) => group.start(name, runtime, make_future),
         None => thread::Builder::new()

@@ -197,6 +197,7 @@ mod real {
     //! Implementation with threads and tokio.
 
     use std::{
+        any::Any,
         future::Future,
         io,
         num::NonZeroUsize,
@@ -214,7 +215,7 @@ mod real {
     };
 
     use super::ThreadHandle;
-    use crate::{group::start_thread, vital::Vital, wake};
+    use crate::{BoxFuture, group::start_thread, vital::Vital, wake};
 
     /// Number of threads per worker for [`super::run_blocking`]. Further work waits. There are more than a
     /// single connection can use.
@@ -248,35 +249,47 @@ mod real {
     pub(super) async fn run_blocking<T: Send + 'static>(
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
-        Running(task::spawn_blocking(work)).output().await
+        start_blocking(Box::new(|| Box::new(work()))).output().await
+    }
+
+    fn start_blocking(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> Running {
+        Running(task::spawn_blocking(work))
     }
 
     pub(super) async fn run_reading<T: Send + 'static>(
         reads: impl Future<Output = T> + Send + 'static,
     ) -> T {
+        start_reading(Box::pin(async { Box::new(reads.await) as AnyOutput }))
+            .output()
+            .await
+    }
+
+    fn start_reading(reads: BoxFuture<'static, AnyOutput>) -> Running {
         static POOL: LazyLock<Runtime> = LazyLock::new(|| {
             let mut builder = Builder::new_current_thread();
             builder.max_blocking_threads(READING_THREADS_MAX);
             let pool = builder.thread_name("read").build();
             pool.expect("a runtime without drivers needs no resources")
         });
-        let reading = POOL.spawn_blocking(|| POOL.handle().block_on(reads));
-        Running(reading).output().await
+        Running(POOL.spawn_blocking(|| POOL.handle().block_on(reads)))
     }
 
-    /// Work that is cancelled if it has not begun when this is dropped.
-    struct Running<T>(task::JoinHandle<T>);
+    /// Work and its output are boxed, so that tokio's code for a task is compiled only once.
+    type AnyOutput = Box<dyn Any + Send>;
 
-    impl<T> Running<T> {
-        async fn output(mut self) -> T {
+    /// Work that is cancelled if it has not begun when this is dropped.
+    struct Running(task::JoinHandle<AnyOutput>);
+
+    impl Running {
+        async fn output<T: 'static>(mut self) -> T {
             match (&mut self.0).await {
-                Ok(done) => done,
+                Ok(done) => *done.downcast().expect("the work has returned this type"),
                 Err(failed) => panic::resume_unwind(failed.into_panic()),
             }
         }
     }
 
-    impl<T> Drop for Running<T> {
+    impl Drop for Running {
         fn drop(&mut self) {
             self.0.abort();
         }
@@ -301,7 +314,7 @@ mod real {
         make_future: impl FnOnce() -> F + Send + 'static,
     ) -> io::Result<ThreadHandle<T>>
     where
-        F: Future<Output = T>,
+        F: Future<Output = T> + 'static,
         T: Send + 'static,
     {
         let runtime = current_thread_runtime()?;
