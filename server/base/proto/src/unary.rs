@@ -43,7 +43,7 @@ where
 }
 
 /// Returns a method of a server without its types, and the codec for it.
-pub(crate) fn erase<S, Q>(mut method: S) -> (Method, BoxCodec)
+pub fn erase<S, Q>(mut method: S) -> (Method, BoxCodec)
 where
     S: UnaryService<Q, Response: Message + 'static, Future: Send + 'static> + Send + 'static,
     Q: Message + Default + 'static,
@@ -55,7 +55,8 @@ where
     (method, BoxCodec::decoding::<Q>())
 }
 
-pub(crate) struct Method(Box<dyn FnMut(Request<Incoming>) -> Answer + Send>);
+/// A method of a server, for [`tonic::server::Grpc::unary`].
+pub struct Method(Box<dyn FnMut(Request<Incoming>) -> Answer + Send>);
 
 impl UnaryService<Incoming> for Method {
     type Response = Outgoing;
@@ -67,7 +68,7 @@ impl UnaryService<Incoming> for Method {
 }
 
 /// A message that was decoded by a [`BoxCodec`].
-pub(crate) struct Incoming(Box<dyn Any + Send + Sync>);
+pub struct Incoming(Box<dyn Any + Send + Sync>);
 
 impl Incoming {
     fn into_message<M: 'static>(self) -> M {
@@ -76,7 +77,7 @@ impl Incoming {
 }
 
 /// A message that can be encoded.
-pub(crate) struct Outgoing(Box<Encode>);
+pub struct Outgoing(Box<Encode>);
 
 type Encode = dyn Fn(&mut EncodeBuf<'_>) -> Result<(), Status> + Send + Sync;
 
@@ -88,7 +89,7 @@ impl Outgoing {
 
 /// Encodes any message, and decodes those of one type.
 #[derive(Clone, Copy)]
-pub(crate) struct BoxCodec(fn(&mut DecodeBuf<'_>) -> Result<Option<Incoming>, Status>);
+pub struct BoxCodec(fn(&mut DecodeBuf<'_>) -> Result<Option<Incoming>, Status>);
 
 impl BoxCodec {
     fn decoding<M: Message + Default + 'static>() -> Self {

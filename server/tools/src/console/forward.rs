@@ -8,7 +8,11 @@ use std::{
 
 use quorate_client::{Credentials, Rpc};
 use quorate_net::{GrpcServices, RequestBody};
-use quorate_proto::{MessageCodec, etcdserverpb::*, insight::*};
+use quorate_proto::{
+    etcdserverpb::*,
+    insight::*,
+    unary::{self, BoxCodec, Method},
+};
 use tonic::{
     Status,
     body::Body,
@@ -65,57 +69,63 @@ impl<const SERVICE: usize> Service<Call> for Forward<SERVICE> {
 
     fn call(&mut self, call: Call) -> Self::Future {
         let connection = self.0.clone();
-        Box::pin(async move { Ok(answer(&connection, call).await) })
+        Box::pin(async move { Ok(answer(connection, call).await) })
     }
 }
 
-async fn answer(connection: &Connection, call: Call) -> Reply {
+async fn answer(connection: Arc<Connection>, call: Call) -> Reply {
     // A login in the page takes the place of the credentials in the flags.
     let token = call.headers().get(http::header::AUTHORIZATION);
     let login = token
         .and_then(|it| it.as_bytes().try_into().ok())
         .map(Credentials::Token);
-    let client = &connection.client.with(|options| {
+    let client = connection.client.with(|options| {
         if let Some(login) = &login {
             options.credentials = login.clone();
         }
     });
     macro_rules! methods {
-        ($($request:ty => $handler:expr,)* ; $($plain:ty),*) => {
+        ($($request:ty => $fallback:path,)* ; $($plain:ty),*) => {
             match call.uri().path() {
-                $(<$request>::METHOD => unary::<$request, _>(call, $handler).await,)*
-                $(<$plain>::METHOD => unary(call, |request: $plain| client.call(request)).await,)*
-                _ => Status::permission_denied("the console does not use this call").into_http(),
+                OverviewRequest::METHOD => method(move |request: OverviewRequest| async move {
+                    examine(&connection, login, request.compare_hashes).await
+                }),
+                $(<$request>::METHOD => method(move |request: $request| async move {
+                    or_else(&client, request, $fallback).await
+                }),)*
+                $(<$plain>::METHOD => method(move |request: $plain| async move {
+                    client.call(request).await
+                }),)*
+                _ => return Status::permission_denied("the console does not use this call").into_http(),
             }
         };
     }
-    methods! {
-        ListRequest => |request| or_else(client, request, etcd_insight::list),
-        HistoryRequest => |request| or_else(client, request, etcd_insight::history),
-        ChangesRequest => |request| or_else(client, request, etcd_insight::changes),
-        LogRequest => |request| or_else(client, request, etcd_insight::log),
-        FindRequest => |request| or_else(client, request, etcd_insight::find),
-        AccessRequest => |request| or_else(client, request, etcd_insight::access),
-        LeasesRequest => |request| or_else(client, request, etcd_insight::leases),
-        OverviewRequest => |request| examine(connection, login.clone(), request.compare_hashes),
+    let (method, codec) = methods! {
+        ListRequest => etcd_insight::list,
+        HistoryRequest => etcd_insight::history,
+        ChangesRequest => etcd_insight::changes,
+        LogRequest => etcd_insight::log,
+        FindRequest => etcd_insight::find,
+        AccessRequest => etcd_insight::access,
+        LeasesRequest => etcd_insight::leases,
         ; QueuesRequest, RevisionAtRequest, SizesRequest, ActivityRequest,
         RangeRequest, TxnRequest, LeaseRevokeRequest, LeaseTimeToLiveRequest,
         MemberListRequest, StatusRequest,
         AuthenticateRequest, AuthStatusRequest, AuthUserGetRequest, AuthUserListRequest,
         AuthRoleGetRequest, AuthRoleListRequest
-    }
+    };
+    let mut grpc = Grpc::new(codec).max_decoding_message_size(REQUEST_BYTES_MAX);
+    grpc.unary(method, call).await
 }
 
-async fn unary<R, F>(call: Call, handler: impl Fn(R) -> F + Send) -> Reply
+fn method<R, F>(handler: impl FnOnce(R) -> F + Clone + Send + 'static) -> (Method, BoxCodec)
 where
     R: Rpc<Response: prost::Message> + prost::Message + Default,
-    F: Future<Output = Result<R::Response, Status>> + Send,
+    F: Future<Output = Result<R::Response, Status>> + Send + 'static,
 {
     let service = tower::service_fn(move |request: tonic::Request<R>| {
-        let answer = handler(request.into_inner());
+        let answer = handler.clone()(request.into_inner());
         async { answer.await.map(tonic::Response::new) }
     });
-    let mut grpc = Grpc::new(MessageCodec::<R::Response, R>::default())
-        .max_decoding_message_size(REQUEST_BYTES_MAX);
-    grpc.unary(service, call).await
+    unary::erase(service)
 }
