@@ -105,9 +105,7 @@ impl Contacts {
         }
         let (now, limit) = (clock::now(), self.consensus.election_timeout());
         let leading_since = *state.leading_since.get_or_insert(now);
-        // Members that answer a new leader immediately were connected before, too.
         let is_new = now - leading_since < limit;
-        let since = if is_new { self.started_at } else { now };
         let mut known = mem::take(&mut state.connections);
         for (id, silence) in self.consensus.silences() {
             debug_assert_ne!(
@@ -116,6 +114,9 @@ impl Contacts {
                 "a leader counts itself only once"
             );
             let failed_at = self.peers.metrics().of(id).failed_at();
+            // Members that answer a new leader immediately were connected before, too.
+            let was_connected = is_new && failed_at < Some(leading_since);
+            let since = if was_connected { self.started_at } else { now };
             let new = Connection { since, failed_at };
             if silence < limit
                 && let Some(connection) = new.following(known.remove(&id), now - silence)

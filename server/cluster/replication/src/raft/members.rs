@@ -122,7 +122,7 @@ impl Consensus {
             .map_or(Index(0), convert::entry_index)
     }
 
-    /// If this member leads, returns the time since each other member has last answered.
+    /// If this member leads, returns for each other member the age of the newest request that it has answered.
     pub fn silences(&self) -> BTreeMap<MemberId, Duration> {
         let metrics = self.leaders.data_metrics.borrow_watched();
         let now = <Instant as openraft_rt::Instant>::now();
