@@ -1,5 +1,6 @@
 //! Tests of the server binary: they start, kill and restart processes, and send requests to their
-//! ports on the loopback interface. `harness` contains the shared parts.
+//! ports on the loopback interface. `harness` contains the shared parts. `damage` and `format` run a
+//! `small_member` in this process instead.
 
 #![cfg(not(madsim))]
 

@@ -67,6 +67,7 @@ pub fn start(
     hooks: Hooks,
 ) -> BoxFuture<'_, Result<RunningMember, StartError>> {
     tuning.values = tuning.values.within(config.memory_limit_bytes);
+    // Boxed, so that this code is compiled in this crate and not again in each program.
     Box::pin(async move {
         // Open the ports first. If this fails, the data must remain unchanged.
         let mut starting = Starting::bind(config, tuning, hooks).await?;

@@ -48,9 +48,9 @@ pub(crate) fn with_member<T>(
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();
-    runtime.expect("build a runtime").block_on(async {
+    let disk = Arc::new(RealDisk::open(data_dir).expect("open the data directory"));
+    let result = runtime.expect("build a runtime").block_on(async {
         let config = Config::from_flags(FLAGS.iter().copied()).expect("valid flags");
-        let disk = Arc::new(RealDisk::open(data_dir).expect("open the data directory"));
         let tuning = Tuning {
             checkpoint_log_bytes: CHECKPOINT_LOG_BYTES,
             catchup_entries: Some(0),
@@ -71,7 +71,7 @@ pub(crate) fn with_member<T>(
             audit_log: None,
             on_fatal: Arc::new(|reason| panic!("{reason}")),
         };
-        let server = quorate_member::start(&config, disk, tuning, hooks).await?;
+        let server = quorate_member::start(&config, disk.clone(), tuning, hooks).await?;
         let done = async {
             while server.node().leader().is_none() {
                 clock::sleep(Duration::from_millis(5)).await;
@@ -81,5 +81,8 @@ pub(crate) fn with_member<T>(
         let done = clock::timeout(LIMIT, done).await.expect("finish in time");
         server.stop().await;
         Ok(done)
-    })
+    });
+    // A process that another test is starting may have a copy of the descriptor.
+    disk.unlock();
+    result
 }

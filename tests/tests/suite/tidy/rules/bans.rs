@@ -159,6 +159,7 @@ pub(super) fn unbiased_select(tree: &Tree, report: Report<'_>) {
 
 fn is_seam(path: &str) -> bool {
     SEAMS.iter().any(|seam| path.starts_with(seam))
+        && !path.starts_with("server/base/runtime/src/metrics/")
 }
 
 /// Reports the banned names in the files for which `applies` returns true.
