@@ -19,9 +19,6 @@ use super::{Client, Member, eventually};
 /// Time limit for writes, which may have to wait for an election.
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Time limit for reading all writes. Large reads have a low priority, so a busy machine delays them.
-const READ_LIMIT: Duration = Duration::from_secs(60);
-
 /// Pause after a failed write, because the member is probably down.
 const FAILURE_PAUSE: Duration = Duration::from_millis(20);
 
@@ -126,7 +123,7 @@ impl Writer {
 
 /// Checks that a member has all acknowledged writes. Returns all its keys below `w/`.
 pub(crate) async fn assert_kept(acknowledged: &Acknowledged, member: &Member) -> Vec<KeyValue> {
-    let kvs = member.client().with_timeout(READ_LIMIT).local("w/").await;
+    let kvs = member.client().local("w/").await;
     let kvs = kvs.expect("the member answers");
     let broken = broken_writes(acknowledged, &kvs);
     let shown = &broken[..broken.len().min(10)];
