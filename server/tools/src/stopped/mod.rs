@@ -41,8 +41,8 @@ impl StoppedDirectory<'_> {
         etcd::locate(self.0)
     }
 
-    /// Returns the member's ID, the end of its log, and its state after all entries, whichever program has
-    /// written them. `salvage` says how to get `quorate export --salvage`.
+    /// Returns the member's ID, the end of its log, and its state after all entries. The directory may be
+    /// of Quorate or of etcd. `salvage` is the advice that an error gives if the directory is damaged.
     pub(crate) async fn read(
         self,
         values: &AnyValues,
