@@ -28,24 +28,25 @@ const ACTIVE: &str = "QUORATE_BUG";
 const SIMULATED: &str = "QUORATE_BUGS";
 
 /// Test suites that must find bugs, the fastest first: name, and arguments of `cargo test`.
+/// With `-p`, dependencies have other features and are compiled again, so it is for small crates.
 const SUITES: &[(&str, &str)] = &[
-    ("scenarios", "-p quorate-tests --test suite scenarios::"),
+    ("scenarios", "--workspace --test suite scenarios::"),
     (
         "authorization",
-        "-p quorate-member --lib permissions_match_the_table",
+        "--workspace --lib permissions_match_the_table",
     ),
-    ("memory", "-p quorate-node --lib memory::"),
-    ("contacts", "-p quorate-node --lib contacts::"),
+    ("memory", "--workspace --lib memory::"),
+    ("contacts", "--workspace --lib contacts::"),
     ("founding", "-p quorate-founding --lib --tests"),
     ("unit tests", "-p quorate-core --lib --tests"),
-    ("snapshot files", "-p quorate-snapshot --lib bolt::"),
-    ("layout", "-p quorate-storage --lib layout::"),
-    ("checkpoints", "-p quorate-storage --lib checkpoint::"),
-    ("value files", "-p quorate-storage --lib values::"),
-    ("ports", "-p quorate-net --lib a_port_that_stops"),
+    ("snapshot files", "--workspace --lib bolt::"),
+    ("layout", "--workspace --lib layout::"),
+    ("checkpoints", "--workspace --lib checkpoint::"),
+    ("value files", "--workspace --lib values::"),
+    ("ports", "--workspace --lib a_port_that_stops"),
     ("model", "-p quorate-model"),
-    ("damage", "-p quorate-server --test process damage::"),
-    ("syncs", "-p quorate-server --test process syncs::"),
+    ("damage", "--workspace --test process damage::"),
+    ("syncs", "--workspace --test process syncs::"),
 ];
 
 /// Who has to find the bugs.
