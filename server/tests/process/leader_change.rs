@@ -180,7 +180,7 @@ fn suspended_leader_returns_no_stale_reads() {
             let others = [(old + 1) % 3, (old + 2) % 3];
             let client = cluster.members[others[0]].client();
             client.put("k", &format!("old {round}")).await.expect("put");
-            cluster.members[old].signal(Signal::STOP);
+            cluster.members[old].freeze().await;
             let new = eventually("another leader", LIMIT, async || {
                 let status = cluster.members[others[0]].status().await?;
                 let id = status.header?.member_id;

@@ -44,6 +44,7 @@ const SUITES: &[(&str, &str)] = &[
     ("checkpoints", "--workspace --lib checkpoint::"),
     ("value files", "--workspace --lib values::"),
     ("ports", "--workspace --lib a_port_that_stops"),
+    ("frozen members", "--workspace --test process frozen::"),
     ("model", "-p quorate-model"),
     ("damage", "--workspace --test process damage::"),
     ("syncs", "--workspace --test process syncs::"),

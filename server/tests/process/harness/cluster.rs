@@ -264,6 +264,12 @@ impl Member {
             .signal(signal);
     }
 
+    /// Stops the process with `SIGSTOP`.
+    pub(crate) async fn freeze(&self) {
+        let process = self.process.as_ref().expect("the process is running");
+        process.freeze(STOP_LIMIT).await;
+    }
+
     fn is_running(&self) -> bool {
         self.process.is_some()
     }

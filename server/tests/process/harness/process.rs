@@ -7,6 +7,8 @@ use std::{
     time::Duration,
 };
 
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
 use super::{Signal, eventually};
 
 /// A running process. Dropping it kills it.
@@ -28,6 +30,15 @@ impl Process {
     /// Sends SIGKILL and waits for the end of the process.
     pub(crate) fn kill(self) {
         drop(self);
+    }
+
+    /// Sends `SIGSTOP`, and waits for its effect. On a busy machine, threads run on for a moment.
+    pub(crate) async fn freeze(&self, limit: Duration) {
+        self.signal(Signal::STOP);
+        let id = Pid::from_raw(self.0.id().cast_signed()).expect("not zero");
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
+        let stopped = async || waitid(WaitId::Pid(id), options).expect("a child");
+        eventually("the process is frozen", limit, stopped).await;
     }
 
     pub(crate) fn signal(&self, signal: Signal) {

@@ -1,5 +1,6 @@
 //! Runs the checks of docs/etcd/membership.md §1 against Quorate and, if it is available, etcd.
 
+mod frozen;
 mod joins;
 pub(crate) mod machines;
 

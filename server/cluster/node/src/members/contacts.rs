@@ -17,7 +17,7 @@ use quorate_runtime::{
     clock::{self, Instant},
 };
 
-use crate::Setup;
+use crate::{RETRY_INTERVAL, Setup};
 
 /// A connection counts as stable after this time, as in etcd.
 const STABLE_AFTER: Duration = Duration::from_secs(5);
@@ -76,6 +76,20 @@ impl Contacts {
         while !self.stopping.is_raised() {
             clock::sleep(TICK).await;
             drop(self.update());
+        }
+    }
+
+    /// Waits until each member has answered a request that was sent after this call, or no longer counts
+    /// as connected. A frozen member fails no call, so this can take an election timeout.
+    pub(super) async fn refresh(&self) {
+        let began_at = clock::now();
+        loop {
+            let (waited, connected) = (began_at.elapsed(), self.reachable());
+            let mut silences = self.consensus.silences().into_iter();
+            if silences.all(|(id, silence)| silence <= waited || !connected.contains(&id)) {
+                return;
+            }
+            clock::sleep(RETRY_INTERVAL).await;
         }
     }
 

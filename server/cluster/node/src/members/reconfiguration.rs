@@ -81,6 +81,11 @@ impl Reconfiguration {
         change: &MemberChange,
         rules: Rules,
     ) -> Result<Changed, NodeError> {
+        use MemberChange::{Promote, Remove, Replace};
+        // These change the majority at once, and cannot be undone without the new one.
+        if rules.is_strict && matches!(change, Promote { .. } | Remove { .. } | Replace { .. }) {
+            self.contacts.refresh().await;
+        }
         loop {
             let term = self.consensus.leading_term().ok_or(NodeError::NotLeader)?;
             match self.try_change(term, change, Some(rules)).await {
