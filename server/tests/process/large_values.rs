@@ -7,6 +7,7 @@ use quorate_proto::etcdserverpb::{CompactionRequest, DefragmentRequest, HashKvRe
 use crate::harness::{Client, Cluster, Member, eventually, run};
 
 mod lost;
+mod pinned;
 mod repair;
 
 const VALUE_BYTES: usize = 16 << 10;

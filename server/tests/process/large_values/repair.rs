@@ -3,7 +3,7 @@
 use quorate_proto::etcdserverpb::PutRequest;
 use tonic::Code;
 
-use super::{lost::inspect, *};
+use super::{lost::inspect, pinned::Pinned, *};
 use crate::{full_disk::images::mounted, harness::put};
 
 #[test]
@@ -80,7 +80,11 @@ fn damage_below_the_page_cache_is_found_and_repaired_from_there() {
         let mut cluster = filled(&directory, 1).await;
         let member = &mut cluster.members[0];
         assert!(member.stop().await.success());
-        // This changes the copy in the log, too, which a start reads from the cache.
+        let _pinned: Vec<_> = value_files(member)
+            .iter()
+            .map(|it| Pinned::new(it))
+            .collect();
+        // This changes the copy in the log, too, which the checkpoint has made unnecessary.
         let image = directory.join("image");
         let (content, value) = (fs::read(&image).expect("readable"), value(57, 0));
         let file = fs::File::options().write(true).open(image);
