@@ -141,7 +141,7 @@ fn directories_snapshots_and_backups_show_the_same_data() {
                 inspect(&path, "")
                     .await
                     .expect_err("it runs")
-                    .contains("in use; stop the member")
+                    .contains("in use by another process; stop the member")
             );
         }
         member.kill();

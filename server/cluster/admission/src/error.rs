@@ -66,7 +66,8 @@ pub enum AdmissionError {
         "member {peer_id:x} knows this member, {member_id:x}, with another data directory, in \
          which it may have voted, so it cannot start with this one; if that very directory was \
          moved, move it back (not an older copy of it), otherwise start all other members, empty this \
-         directory and use `quorate member replace {member_id:x}` with its usual flags (if the cluster was never formed, empty the \
+         directory and use `quorate member replace {member_id:x}` with its usual flags, but with --join and \
+         the peer URL of another member instead of --initial-cluster (if the cluster was never formed, empty the \
          data directories of all its members; if it has lost its majority, start a member that has its data \
          with --force-new-cluster)"
     )]

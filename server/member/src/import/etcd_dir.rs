@@ -23,7 +23,9 @@ use super::{Imported, etcd_log::replay};
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// etcd runs.
-    #[error("{0}: in use by etcd; stop it, or use `quorate migrate`")]
+    #[error(
+        "{0}: in use by etcd; stop it, read a file from `etcdctl snapshot save`, or move its data with `quorate migrate`"
+    )]
     InUse(String),
     /// The database has data, but the log is missing.
     #[error(
@@ -50,6 +52,18 @@ pub(super) fn at<E: Display>(disk: &dyn Disk, name: &str) -> impl FnOnce(E) -> R
     move |error| ReadError::File {
         path,
         reason: error.to_string(),
+    }
+}
+
+/// Like [`at`], with the next step for a database or log that cannot be read.
+fn unreadable<E: Display>(disk: &dyn Disk, name: &str) -> impl FnOnce(E) -> ReadError + use<E> {
+    let at = at::<String>(disk, name);
+    move |error| {
+        at(format!(
+            "{error}; if etcd cannot read it either, go on with the other members and replace this one, or \
+             restore a snapshot; `quorate restore --skip-hash-check` reads an intact member/snap/db without \
+             the log, which loses the latest writes"
+        ))
     }
 }
 
@@ -127,7 +141,7 @@ impl EtcdDirectory {
             Err(error) if error.kind() == ErrorKind::NotFound && segments.is_empty() => {
                 return Ok(None);
             }
-            opened => opened.map_err(at(disk, &name))?,
+            opened => opened.map_err(unreadable(disk, &name))?,
         };
         if paths.is_locked && !lock_soon(&*file).await.map_err(at(disk, &name))? {
             return Err(ReadError::InUse(disk.path("")));
@@ -137,7 +151,7 @@ impl EtcdDirectory {
         let mut database = match read_database(&*file, threshold).await {
             // etcd creates the file before it has found its cluster.
             Err(ImportError::NoKeys) if segments.is_empty() => return Ok(None),
-            read => read.map_err(at(disk, &name))?,
+            read => read.map_err(unreadable(disk, &name))?,
         };
         let Some(last_segment) = segments.last() else {
             return match database.applied_index == 0 && database.data.revision <= 1 {
@@ -149,7 +163,7 @@ impl EtcdDirectory {
         for name in &segments {
             let content = read_all(disk, name).await?;
             wal.read(&content, name == last_segment)
-                .map_err(at(disk, name))?;
+                .map_err(unreadable(disk, name))?;
         }
         // etcd may have stopped while it installed a snapshot from its leader.
         let received = format!("{}/{:016x}.snap.db", paths.snap, wal.snapshot_index());
@@ -159,7 +173,7 @@ impl EtcdDirectory {
         {
             database = read_database(&*file, threshold)
                 .await
-                .map_err(at(disk, &received))?;
+                .map_err(unreadable(disk, &received))?;
             source = file;
         }
         let (mut log, has_v2_keys) =
@@ -167,7 +181,7 @@ impl EtcdDirectory {
         let (owner, term) = (wal.owner(), wal.state().term.max(log.last.term));
         let is_restored = log.last.term == FOUNDING_TERM.get() && wal.snapshot_index() > 0;
         let entries = wal.into_entries(database.applied_index);
-        let entries = entries.map_err(at(disk, ""))?;
+        let entries = entries.map_err(unreadable(disk, ""))?;
         let data = Imported::take(&mut database, source);
         let replayed = replay(data, &database.alarms, &entries, log.committed.index);
         let replayed = replayed.map_err(at(disk, ""))?;

@@ -304,7 +304,7 @@ pub(super) async fn members(
 async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinError> {
     let dialer = Dialer::of_applicant(None, OriginState::Missing, outgoing);
     let mut reason = "it lists no other member".to_owned();
-    let mut remedy = "--initial-cluster or --join must contain a running member of the cluster";
+    let mut remedy = "--initial-cluster or --join must contain the peer URL of a running member";
     for url in urls {
         let mut rpc = dialer.dial("", &[url.to_string()]).rpc();
         let answer = clock::timeout(ANSWER_TIMEOUT, rpc.members(MembersRequest {})).await;

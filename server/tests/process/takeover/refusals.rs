@@ -1,6 +1,6 @@
 //! Directories of etcd that are not taken over. etcd can still start with them.
 
-use std::fs;
+use std::{fs, os::unix::fs::FileExt as _};
 
 use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 
@@ -53,6 +53,34 @@ fn unsafe_takeovers_are_refused() {
         };
         member.client().call(fence).await.expect("raised");
         assert_refused(&etcd, member, &[], "it has the alarm CORRUPT").await;
+    });
+}
+
+#[test]
+fn the_advice_for_a_damaged_log_of_etcd_saves_its_database() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let mut cluster = etcd.start(&directory, 1, &[]).await;
+        let member = &mut cluster.members[0];
+        member.client().put("a", "b").await.expect("put");
+        member.stop().await;
+        let log = member
+            .files()
+            .join("wal/0000000000000000-0000000000000000.wal");
+        let log = fs::File::options().write(true).open(log).expect("writable");
+        log.write_all_at(b"xxx", 40).expect("writable");
+
+        member.set_program(QUORATE.as_ref());
+        let said = member.fails_to_start().await;
+        assert!(said.contains("quorate restore --skip-hash-check"), "{said}");
+        let damaged = directory.join("damaged");
+        fs::rename(member.data_dir(), &damaged).expect("moved");
+        let database = damaged.join("member/snap/db");
+        let restore = [QUORATE, "restore", "--skip-hash-check", text(&database)];
+        execute(creating(&restore, member)).await.expect("restored");
+        member.start();
+        member.serves().await;
+        assert!(member.client().get("a").await.expect("read").is_some());
     });
 }
 

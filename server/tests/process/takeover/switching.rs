@@ -235,7 +235,10 @@ fn a_majority_is_exported_for_the_way_back() {
         let running = export(&cluster.members, &file, &[])
             .await
             .expect_err("they run");
-        assert!(running.contains("in use by another process"), "{running}");
+        assert!(
+            running.contains("in use by another process; stop the member"),
+            "{running}"
+        );
         cluster.members.iter_mut().for_each(Member::kill);
         let acknowledged = writers.stop().await;
 

@@ -19,11 +19,11 @@ use quorate_member::{
     StartError,
     stopped::{AnyValues, Survivor, is_same_lineage, stored_state},
 };
-use quorate_runtime::disk::{Overlay, RealDisk};
+use quorate_runtime::disk::{DirectoryError, Overlay, RealDisk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY, Space, ValueOptions, Values};
 
-use super::{allow_open_files, etcd};
+use super::{IN_USE, allow_open_files, etcd};
 use crate::{Result, at};
 
 /// A stopped member.
@@ -113,7 +113,7 @@ pub(super) async fn read(
         has_lost_end: false,
         has_diverged: false,
     };
-    let disk = Arc::new(RealDisk::open(directory)?);
+    let disk = Arc::new(lock(directory)?);
     let has_etcd_files = etcd::locate(directory).is_some();
     if has_etcd_files && directory.join(IDENTITY_FILE).exists() {
         let both =
@@ -158,6 +158,14 @@ pub(super) async fn read(
         .into()),
         Err(StartError::Restore(error)) => Err(at(directory)(with_remedy(error, salvage)).into()),
         Err(error) => Err(error.into()),
+    }
+}
+
+/// Opens a directory that no member uses.
+fn lock(directory: &Path) -> Result<RealDisk> {
+    match RealDisk::open(directory) {
+        Err(DirectoryError::Locked(_)) => Err(at(directory)(IN_USE).into()),
+        opened => Ok(opened?),
     }
 }
 

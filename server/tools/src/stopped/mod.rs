@@ -25,6 +25,9 @@ pub(crate) use self::{
 };
 use crate::{Result, at};
 
+const IN_USE: &str =
+    "in use by another process; stop the member, or use a file from `etcdctl snapshot save`";
+
 /// A path that an operator has given as a data directory.
 #[derive(Clone, Copy)]
 pub(crate) struct StoppedDirectory<'a>(pub(crate) &'a Path);
@@ -90,8 +93,7 @@ fn lock_for_reading(directory: &Path) -> Result<File> {
     let lock = File::open(directory).map_err(at(directory))?;
     // A file system without locks cannot have a running member.
     if let Err(TryLockError::WouldBlock) = lock.try_lock_shared() {
-        let advice = "in use; stop the member, or use a file from `etcdctl snapshot save`";
-        return Err(at(directory)(advice).into());
+        return Err(at(directory)(IN_USE).into());
     }
     allow_open_files();
     Ok(lock)
