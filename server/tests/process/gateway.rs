@@ -66,6 +66,9 @@ fn connections_go_to_all_members_that_accept_them() {
         }
 
         drop(first);
+        // A process that another test is starting has a copy of the socket until its `exec`.
+        let refusal = async || TcpStream::connect(("127.0.0.1", a.number())).await.err();
+        eventually("the port is closed", LIMIT, refusal).await;
         for _ in 0..2 {
             assert_eq!(visit(&proxy, &[&second]).await, 0);
         }
