@@ -74,7 +74,9 @@ def life(kubernetes: Kubernetes) -> None:
         leftover = f"kubectl delete pvc data-{NAME}-3 data-{NAME}-4"
         refused(lambda: members.upgrade("replicas=5", "shrinkTo=0"), leftover)
 
-        space.helm("uninstall", "store", "--wait", "--cascade=foreground")
+        # With --wait, Helm 4.2.0 can fail long before its time limit, while the pods are still stopping.
+        space.helm("uninstall", "store", "--cascade=foreground")
+        until(lambda: not space.get("statefulsets,services,pods")["items"], "the release is not deleted")
         refused(members.upgrade, leftover)
         members.delete_claims(3, 4)
         until(lambda: len(space.get("pvc")["items"]) == 3, "the claims are not deleted")
