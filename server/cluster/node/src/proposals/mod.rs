@@ -47,8 +47,10 @@ pub(super) const PROPOSALS_MAX: usize = 5000;
 
 /// Pause before a proposal is sent again to a leader that was unreachable or refused it. A new
 /// leader is tried as soon as it is known. Without this pause, waiting requests would keep the
-/// members busy during an election.
-const SAME_LEADER_PAUSE: Duration = Duration::from_millis(100);
+/// members busy during an election. It begins short and doubles, because a new leader refuses
+/// proposals only until a majority has answered it.
+const SAME_LEADER_PAUSE_MIN: Duration = Duration::from_millis(10);
+const SAME_LEADER_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The request of a client for which a command is proposed.
 #[derive(Clone, Copy, Default)]
@@ -173,6 +175,7 @@ impl Proposer {
         command: Bytes,
     ) -> Result<Outcome, NodeError> {
         let deadline = clock::now() + self.request_timeout;
+        let mut pause = SAME_LEADER_PAUSE_MIN;
         loop {
             if self.stopping.is_raised() {
                 return Err(NodeError::Stopped);
@@ -215,8 +218,8 @@ impl Proposer {
                         let applied_term = self.replica.with_state(|state| state.applied_term());
                         probe::proposal(request_id, ProposalStep::Retried { applied_term });
                     }
-                    let pause = clock::sleep(SAME_LEADER_PAUSE);
-                    Box::pin(self.consensus.while_led_by(leader, pause)).await;
+                    Box::pin(self.consensus.while_led_by(leader, clock::sleep(pause))).await;
+                    pause = SAME_LEADER_PAUSE_MAX.min(2 * pause);
                     continue;
                 }
                 Ok(Err(Lost::Superseded)) => {
