@@ -52,7 +52,7 @@ impl StoppedMember {
             .await
     }
 
-    /// Returns the error with which a start would report that the log has lost its end. Read the log first.
+    /// Returns an error if the end of the log is lost. Call [`Self::storage`] first.
     pub(crate) fn lost_end(&self) -> Option<StorageError> {
         let directory = &self.directory;
         directory.has_lost_end().then(|| directory.lost_end())
