@@ -27,8 +27,6 @@ fn start(member: &Member, directory: &Path) -> Process {
     command
         .env("LD_PRELOAD", library)
         .env("FAIL_SYNCS", switch(directory));
-    // For `cargo mutations`.
-    command.envs(env::vars_os().filter(|(name, _)| name == "QUORATE_BUG"));
     Process::spawn(
         &mut command,
         &directory.join(format!("{}.log", member.name())),

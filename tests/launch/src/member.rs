@@ -1,7 +1,7 @@
 //! The name, files and ports of a member.
 
 use std::{
-    fs,
+    env, fs,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -75,10 +75,12 @@ impl Place {
         ]
     }
 
-    /// Makes `program` start the member here, without any environment variables.
+    /// Makes `program` start the member here, without any environment variables except the one with which
+    /// `cargo mutations` selects a planted bug.
     pub fn command(&self, mut program: Command, initial_cluster: &str) -> Command {
         program
             .env_clear()
+            .envs(env::vars_os().filter(|(name, _)| name == "QUORATE_BUG"))
             .args(self.identity_flags(initial_cluster));
         program.arg(format!("--listen-client-urls={}", self.client_url()));
         program.arg(format!("--advertise-client-urls={}", self.client_url()));
