@@ -75,8 +75,8 @@ impl Place {
         ]
     }
 
-    /// Makes `program` start the member here, without any environment variables except the one with which
-    /// `cargo mutations` selects a planted bug.
+    /// Makes `program` start the member here. It inherits only the environment variable `QUORATE_BUG`,
+    /// which `cargo mutations` sets to select a planted bug.
     pub fn command(&self, mut program: Command, initial_cluster: &str) -> Command {
         program
             .env_clear()
