@@ -102,11 +102,11 @@ fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         // A service manager must not start it again.
         Err(error) if error.is_removal() => {
-            tracing::error!("{error}");
+            tracing::error!(code = "member-removed", "{error}");
             ExitCode::SUCCESS
         }
         Err(error) => {
-            tracing::error!("{error}");
+            tracing::error!(code = "fatal", "{error}");
             ExitCode::FAILURE
         }
     }
@@ -114,11 +114,12 @@ fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
 
 fn log_start(config: &Config, warnings: &[String]) {
     for warning in warnings.iter().chain(&config.warnings) {
-        tracing::warn!("{warning}");
+        tracing::warn!(code = "flag-warning", "{warning}");
     }
     if config.progress.is_raised {
         let interval = config.progress.interval;
         tracing::warn!(
+            code = "flag-warning",
             ?interval,
             "adjusting watch progress notify interval to minimum period"
         );

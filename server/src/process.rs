@@ -141,7 +141,10 @@ fn lock_memory() -> Result<(), StartError> {
 /// As in etcd, the flag has no effect on other systems.
 #[cfg(not(target_os = "linux"))]
 fn lock_memory() -> Result<(), StartError> {
-    tracing::warn!("--memory-mlock has no effect: it needs Linux");
+    tracing::warn!(
+        code = "flag-warning",
+        "--memory-mlock has no effect: it needs Linux"
+    );
     Ok(())
 }
 
@@ -152,6 +155,7 @@ fn handle_panics() {
         let backtrace = Backtrace::capture();
         let is_captured = backtrace.status() == BacktraceStatus::Captured;
         tracing::error!(
+            code = "panic",
             thread = thread::current().name(),
             at = panic.location().map(display),
             reason = panic.payload_as_str(),
@@ -259,7 +263,7 @@ async fn run_member(
     }
     tokio::select! {
         biased;
-        reason = server.removed() => tracing::error!("{reason}"),
+        reason = server.removed() => tracing::error!(code = "member-removed", "{reason}"),
         name = serve(config, &server, &mut stop_signals, &mut hangup) => {
             tracing::info!(signal = name, "stopping");
         }
@@ -268,7 +272,11 @@ async fn run_member(
         biased;
         () = server.stop() => tracing::info!("stopped"),
         // No acknowledged data is lost.
-        name = stop_signals.next() => tracing::warn!(signal = name, "exiting without graceful shutdown"),
+        name = stop_signals.next() => tracing::warn!(
+            code = "forced-exit",
+            signal = name,
+            "exiting without graceful shutdown"
+        ),
     }
     Ok(())
 }
@@ -348,7 +356,7 @@ async fn open_disk(data_dir: &Path) -> Result<RealDisk, DirectoryError> {
         match RealDisk::open(data_dir) {
             Err(locked @ DirectoryError::Locked(_)) => {
                 if !has_warned && clock::now() >= warning_at {
-                    tracing::warn!("{locked}; waiting for the lock");
+                    tracing::warn!(code = "data-dir-locked", "{locked}; waiting for the lock");
                     has_warned = true;
                 }
                 clock::sleep(LOCK_RETRY_INTERVAL).await;
@@ -361,6 +369,6 @@ async fn open_disk(data_dir: &Path) -> Result<RealDisk, DirectoryError> {
 /// Exits immediately, without running destructors or flushing data. After a failed write, nothing
 /// more may be acknowledged.
 fn exit_immediately(reason: String) {
-    tracing::error!("{reason}");
+    tracing::error!(code = "fatal", "{reason}");
     process::exit(EXIT_FATAL);
 }

@@ -36,7 +36,7 @@ pub(crate) async fn feed_watchdog() -> Infallible {
 
 fn notify(state: &str) {
     if let Err(error) = send(state) {
-        tracing::warn!(%error, "cannot notify the service manager");
+        tracing::warn!(code = "notify-failed", %error, "cannot notify the service manager");
     }
 }
 

@@ -30,18 +30,35 @@ use crate::stage::Stage;
 /// Minimum time between two warnings about callers from a different cluster.
 const MISMATCH_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// These warnings.
-const CLUSTER_ID_MISMATCH: &str = "request cluster ID mismatch: all members must be started with the \
-                                   same initial cluster, or restored from the same data";
-const ORIGIN_MISMATCH: &str = "request origin mismatch: the caller has another lineage, because it or \
-                               this member was restored, founded again or started with \
-                               --force-new-cluster; stop the members of the cluster that is no longer \
-                               wanted, and empty their data directories before they are added again";
-const EARLIER_RELEASE: &str = "request origin mismatch: the caller runs an earlier release, which cannot \
-                               take part in this cluster; upgrade it, or stop it if it belongs to a \
-                               cluster that is no longer wanted";
-const CALLEE_MISMATCH: &str = "a call for another member has arrived here; if this lasts, the peer URL of \
-                               that member leads to this one; correct DNS, or use `etcdctl member update`";
+/// One of these warnings.
+struct Mismatch {
+    code: &'static str,
+    message: &'static str,
+}
+
+const CLUSTER_ID_MISMATCH: Mismatch = Mismatch {
+    code: "cluster-id-mismatch",
+    message: "request cluster ID mismatch: all members must be started with the same initial \
+              cluster, or restored from the same data",
+};
+const ORIGIN_MISMATCH: Mismatch = Mismatch {
+    code: "origin-mismatch",
+    message: "request origin mismatch: the caller has another lineage, because it or this member \
+              was restored, founded again or started with --force-new-cluster; stop the members of \
+              the cluster that is no longer wanted, and empty their data directories before they \
+              are added again",
+};
+const EARLIER_RELEASE: Mismatch = Mismatch {
+    code: "origin-mismatch",
+    message: "request origin mismatch: the caller runs an earlier release, which cannot take part \
+              in this cluster; upgrade it, or stop it if it belongs to a cluster that is no longer \
+              wanted",
+};
+const CALLEE_MISMATCH: Mismatch = Mismatch {
+    code: "call-misdirected",
+    message: "a call for another member has arrived here; if this lasts, the peer URL of that \
+              member leads to this one; correct DNS, or use `etcdctl member update`",
+};
 
 /// Implements the protocol between members.
 pub(crate) struct PeerService {
@@ -142,7 +159,7 @@ impl PeerService {
             .is_some_and(|(node, id)| node.with_state(|state| state.members().is_removed(id.get())))
     }
 
-    fn warn_of_mismatch(&self, claim: Claim, message: &str) {
+    fn warn_of_mismatch(&self, claim: Claim, Mismatch { code, message }: Mismatch) {
         let mut next = self.next_warning.lock().expect("lock is not poisoned");
         if clock::now() < *next {
             return;
@@ -150,6 +167,7 @@ impl PeerService {
         *next = clock::now() + MISMATCH_WARNING_INTERVAL;
 
         tracing::warn!(
+            code,
             local_cluster_id = format!("{:x}", self.cluster_id),
             remote_cluster_id = claim.cluster_id.map(|id| format!("{id:x}")),
             remote_member_id = claim.member_id.map(|id| format!("{id:x}")),

@@ -139,7 +139,11 @@ impl TcpProxy {
                     task::spawn_for_request(async move { endpoints.forward(client).await });
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection; retrying");
+                    tracing::warn!(
+                        code = "accept-failed",
+                        %error,
+                        "cannot accept a connection; retrying"
+                    );
                     clock::sleep(ACCEPT_RETRY_PAUSE).await;
                 }
             }
@@ -191,7 +195,13 @@ impl Endpoints {
                 Err(error) => {
                     endpoint.is_active.store(false, Relaxed);
                     let (address, interval) = (&endpoint.address, self.retry_delay);
-                    tracing::warn!(address, ?interval, %error, "deactivated endpoint");
+                    tracing::warn!(
+                        code = "gateway-endpoint-down",
+                        address,
+                        ?interval,
+                        %error,
+                        "deactivated endpoint"
+                    );
                 }
             }
         }
@@ -223,7 +233,10 @@ async fn endpoints(command: &GatewayCommand) -> Result<Vec<Endpoint>, ProxyError
             };
             return Ok(found.into_iter().map(endpoint).collect());
         }
-        tracing::warn!("no valid endpoints were found; using --endpoints");
+        tracing::warn!(
+            code = "gateway-discovery",
+            "no valid endpoints were found; using --endpoints"
+        );
     }
     let given = command.endpoints.iter().map(|endpoint| host_of(endpoint));
     let given = given.filter(|address| !address.is_empty());
@@ -248,6 +261,7 @@ async fn retry_failed(endpoints: Arc<Endpoints>) {
                     tracing::info!(address, "activated");
                 }
                 Err(error) => tracing::warn!(
+                    code = "gateway-endpoint-down",
                     address, ?interval, %error,
                     "failed to activate endpoint (stay inactive for another interval)"
                 ),

@@ -466,7 +466,7 @@ impl Dialing {
     /// Logs the first failure and the next success, not every attempt.
     fn report(&self, outcome: &Result<Connection, Arc<str>>) {
         match (outcome, self.dial.failures) {
-            (Err(error), 0) => warn!("{error}; retrying"),
+            (Err(error), 0) => warn!(code = "cannot-connect", "{error}; retrying"),
             (Ok(connection), 1..) => {
                 info!(peer = %self.shared.endpoints[connection.endpoint], "reconnected")
             }

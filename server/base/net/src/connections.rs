@@ -60,6 +60,7 @@ impl Places {
         if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned_at = Some(clock::now());
             tracing::warn!(
+                code = "too-many-connections",
                 connections = self.max,
                 "new clients have to wait, because the limit of open files is nearly reached; \
                  raise it, for example with LimitNOFILE="

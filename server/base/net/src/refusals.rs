@@ -36,6 +36,7 @@ impl Refusals {
     pub(super) fn refused(&self, endpoint: &str, remote: Option<SocketAddr>, error: &str) {
         if let Some(unlogged) = self.is_due(remote.map(|addr| addr.ip()), error, clock::now()) {
             tracing::warn!(
+                code = "connection-rejected",
                 remote_addr = remote.map(tracing::field::display),
                 error,
                 unlogged = (unlogged > 0).then_some(unlogged),
@@ -48,7 +49,12 @@ impl Refusals {
     /// member's certificate.
     pub(super) fn refused_by(&self, peer: &Endpoint, error: &str) {
         if self.is_due(None, error, clock::now()).is_some() {
-            tracing::warn!(%peer, error, "TLS connection to another member failed");
+            tracing::warn!(
+                code = "peer-tls-failed",
+                %peer,
+                error,
+                "TLS connection to another member failed"
+            );
         }
     }
 

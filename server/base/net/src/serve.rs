@@ -143,7 +143,7 @@ pub fn serve(
                 }
                 Err(_) if is_stopping => break,
                 Err(error) => {
-                    warn!(%error, "cannot accept a connection; retrying");
+                    warn!(code = "accept-failed", %error, "cannot accept a connection; retrying");
                     clock::sleep(ACCEPT_RETRY_PAUSE).await;
                 }
             }
@@ -181,7 +181,12 @@ impl Connection {
     ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
         let remote = accepted.remote();
         let stream = accepted.into_stream().inspect_err(|error: &io::Error| {
-            warn!(remote = remote.map(display), %error, "cannot set up a connection");
+            warn!(
+                code = "accept-failed",
+                remote = remote.map(display),
+                %error,
+                "cannot set up a connection"
+            );
         })?;
         let too_late = async {
             self.phases.stop.raised().await;

@@ -111,7 +111,11 @@ pub fn drop_in_background<T: Send + 'static>(value: T) {
         drop(value);
     };
     if let Err(error) = spawn_thread("drop", drop_it) {
-        tracing::warn!(%error, "cannot start a thread to drop a large value");
+        tracing::warn!(
+            code = "thread-not-started",
+            %error,
+            "cannot start a thread to drop a large value"
+        );
     }
 }
 

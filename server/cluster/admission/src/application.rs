@@ -89,6 +89,7 @@ impl Admission {
             if reason != said {
                 let (answered, of) = (answers.len(), self.others().len());
                 tracing::warn!(
+                    code = "not-joined",
                     answered,
                     of,
                     "this member has not joined the cluster yet: {reason}"

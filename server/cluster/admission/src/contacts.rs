@@ -46,6 +46,7 @@ impl Contacts {
     pub fn failed(&self, peer_id: MemberId, reason: &str) {
         if [OTHER_CLUSTER, OTHER_ORIGIN].contains(&reason) && self.is_news(peer_id, false) {
             tracing::warn!(
+                code = "ignored-by-peer",
                 "remote-peer-id" = format!("{peer_id:x}"),
                 error = OTHER_CLUSTER,
                 reason,

@@ -29,6 +29,7 @@ impl Admission {
         match (start.was_forced, has_flag) {
             (false, _) => {}
             (true, true) => tracing::warn!(
+                code = "force-repeated",
                 "--force-new-cluster has no effect, because it was also set at the last start; remove \
                  the flag; after a start without it, even one that fails, it has an effect again"
             ),

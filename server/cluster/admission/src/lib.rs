@@ -299,7 +299,11 @@ impl Admission {
             _ => directory.refuse(refused.to_string()).await,
         };
         if let Err(error) = recorded {
-            tracing::error!(%error, "cannot record that this data directory was refused");
+            tracing::error!(
+                code = "refusal-not-recorded",
+                %error,
+                "cannot record that this data directory was refused"
+            );
         }
     }
 }

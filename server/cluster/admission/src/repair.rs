@@ -140,6 +140,7 @@ impl Admission {
         }
         if opening.is_forced {
             tracing::warn!(
+                code = "force-drops-log-end",
                 "--force-new-cluster: going on without the end of the log, which may have had \
                  acknowledged writes; if anything is left of it, it is in the files named {DAMAGED_PREFIX}*"
             );
@@ -171,6 +172,7 @@ impl Admission {
 
     async fn repair(&self, opening: &Opening, damage: StorageError) -> Result<Storage, OpenError> {
         tracing::error!(
+            code = "data-damaged",
             damage = damage.to_string().split("; ").next(),
             "the data is damaged; getting it from the other members; check the disk"
         );

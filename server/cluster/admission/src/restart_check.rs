@@ -123,7 +123,7 @@ impl Admission {
                 .set_unreachable(one_way_rounds >= ONE_WAY_ROUNDS_MAX)
                 && let Some(advice) = self.peers.unreachability()
             {
-                tracing::warn!("{advice}");
+                tracing::warn!(code = "member-unreachable", "{advice}");
             }
         }
     }
@@ -137,7 +137,7 @@ impl Admission {
         {
             leaderless_rounds = node.leader().map_or(leaderless_rounds + 1, |_| 0);
             if leaderless_rounds == STATELESS_ROUNDS_MAX {
-                tracing::warn!("takeover: {waiting}");
+                tracing::warn!(code = "takeover-without-state", "takeover: {waiting}");
             }
             clock::sleep(LEADERLESS_INTERVAL).await;
         }

@@ -52,7 +52,11 @@ impl PeerCalls {
             })) = proposals.message().await
             {
                 if let Err(error) = decode_command(&command) {
-                    tracing::warn!(%error, "another member has forwarded a malformed command");
+                    tracing::warn!(
+                        code = "malformed-peer-command",
+                        %error,
+                        "another member has forwarded a malformed command"
+                    );
                     let _ = refusals.send(Err(Status::invalid_argument(error.to_string())));
                     return;
                 }

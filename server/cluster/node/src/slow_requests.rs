@@ -92,11 +92,11 @@ impl CallObserver for SlowRequests {
         let remote = call.remote.map(tracing::field::display);
         let key = call.stages.key().map(shown_key);
         tracing::warn!(
+            code = ?call.code(),
             method = call.path.trim_start_matches('/'),
             key,
             took = ?rounded(call.ended - call.begun),
             stages = shown_stages(&call.stages.totals(call.ended)),
-            code = ?call.code(),
             remote,
             omitted = (omitted > 0).then_some(omitted),
             "{message}"

@@ -331,8 +331,13 @@ impl Outgoing {
     ) -> Channel {
         let endpoint = |url: &String| {
             let endpoint = Endpoint::of(&Url::parse(url).ok()?, self.tls.as_ref());
-            let reported =
-                endpoint.inspect_err(|error| tracing::error!(%error, "cannot connect to a member"));
+            let reported = endpoint.inspect_err(|error| {
+                tracing::error!(
+                    code = "peer-url-unusable",
+                    %error,
+                    "cannot connect to a member"
+                )
+            });
             Some(reported.ok()?.with_local_addr(self.local_addr))
         };
         let named: Vec<Endpoint> = peer_urls.iter().filter_map(endpoint).collect();

@@ -62,6 +62,7 @@ async fn close_gap(
 ) -> Result<(), StorageError> {
     probe!(LogDamageSkipped);
     tracing::warn!(
+        code = "old-log-damaged",
         damage = recovered.skipped,
         "an old part of the log is damaged; nothing is lost, because a checkpoint has its entries; \
          check the disk"

@@ -28,7 +28,10 @@ pub(super) async fn load(
     let chosen = content.as_deref().and_then(decode);
     if content.is_some() && chosen.is_none() {
         let path = disk.path(CHOSEN_FILE);
-        tracing::warn!("{path}: ignoring damaged file; remove it");
+        tracing::warn!(
+            code = "file-ignored",
+            "{path}: ignoring damaged file; remove it"
+        );
     }
     Ok(chosen)
 }

@@ -91,6 +91,10 @@ pub(super) async fn remove(disk: &dyn Disk, name: &str) {
     if let Err(error) = disk.remove(name).await
         && error.kind() != std::io::ErrorKind::NotFound
     {
-        tracing::warn!("cannot remove {}: {error}", disk.path(name));
+        tracing::warn!(
+            code = "file-not-removed",
+            "cannot remove {}: {error}",
+            disk.path(name)
+        );
     }
 }

@@ -39,7 +39,10 @@ pub(super) async fn load(disk: &dyn Disk) -> Result<Acknowledgements, StorageErr
     };
     Ok(decode(&content).unwrap_or_else(|| {
         let path = disk.path(ACKNOWLEDGED_FILE);
-        tracing::warn!("{path}: ignoring damaged file; it will be rewritten");
+        tracing::warn!(
+            code = "file-ignored",
+            "{path}: ignoring damaged file; it will be rewritten"
+        );
         Acknowledgements::new()
     }))
 }

@@ -62,6 +62,7 @@ impl Space {
         if self.note(need) {
             probe!(DiskFull);
             tracing::error!(
+                code = "out-of-space",
                 "{error}; out of space: writes are refused until space is freed; reads, deletes \
                  and compaction continue"
             );

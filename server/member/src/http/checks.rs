@@ -99,7 +99,11 @@ async fn respond(
         lines.push_str(&line);
     }
     if has_failed {
-        tracing::warn!(checks = lines.trim_end(), "health check failed");
+        tracing::warn!(
+            code = "health-check-failed",
+            checks = lines.trim_end(),
+            "health check failed"
+        );
         return text_error(StatusCode::SERVICE_UNAVAILABLE, &lines);
     }
     if !is_verbose(&query) {

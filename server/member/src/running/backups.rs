@@ -55,7 +55,12 @@ async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
                 .await;
             if let Err(error) = ended.unwrap_or_else(|_| Err("it has panicked".into())) {
                 metrics.failures.increment();
-                tracing::error!(%error, location = config.location, "backup failed");
+                tracing::error!(
+                    code = "backup-failed",
+                    %error,
+                    location = config.location,
+                    "backup failed"
+                );
             }
             clock::sleep_until(next).await;
         }
@@ -79,7 +84,7 @@ async fn back_up(node: &Node, writer: &mut Writer) -> Result<(), Box<dyn Error>>
         tracing::info!(file, revision, bytes, "full backup written and verified");
         if let Err(error) = writer.prune(now).await {
             node.metrics().backups.failures.increment();
-            tracing::warn!(%error, "cannot remove old backups");
+            tracing::warn!(code = "backups-not-removed", %error, "cannot remove old backups");
         }
     } else {
         tracing::debug!(

@@ -106,13 +106,23 @@ impl RunningMember {
         self.peers.closed().await;
         let stopped = self.node.consensus().shutdown();
         if clock::timeout(RAFT_STOP_TIMEOUT, stopped).await.is_err() {
-            tracing::warn!("raft does not stop: the disk may be blocked");
+            tracing::warn!(
+                code = "raft-not-stopped",
+                "raft does not stop: the disk may be blocked"
+            );
         }
         self.admission.save_acknowledged(&self.node).await;
         match clock::timeout(CLOSE_TIMEOUT, self.log.close()).await {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => tracing::error!(%error, "cannot close the log"),
-            Err(_) => tracing::warn!("the log is not closed: the disk may be full or blocked"),
+            Ok(Err(error)) => tracing::error!(
+                code = "log-close-failed",
+                %error,
+                "cannot close the log"
+            ),
+            Err(_) => tracing::warn!(
+                code = "log-not-closed",
+                "the log is not closed: the disk may be full or blocked"
+            ),
         }
     }
 

@@ -77,7 +77,10 @@ pub(super) async fn find_cluster(
             Step::Wait(waiting) => (waiting.to_string(), ASK_INTERVAL),
         };
         if activity.set(&reason) {
-            tracing::warn!("this member has no data, and waits: {reason}");
+            tracing::warn!(
+                code = "auto-join-waits",
+                "this member has no data, and waits: {reason}"
+            );
         }
         clock::sleep(with_jitter(pause)).await;
     };

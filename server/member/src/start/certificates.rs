@@ -133,6 +133,7 @@ impl WatchedPort {
     fn new((port, tls): (&'static str, Arc<Tls>)) -> Self {
         if tls.options().automatic.is_some() {
             warn!(
+                code = "automatic-certificate",
                 port,
                 "connections are encrypted with an automatic certificate, but the other side is not authenticated"
             );
@@ -172,6 +173,7 @@ impl WatchedPort {
     fn report_failure(&mut self, reason: String) {
         if self.failure.as_ref() != Some(&reason) {
             error!(
+                code = "certificate-not-reloaded",
                 port = self.port,
                 error = reason,
                 "cannot use changed certificate files; the previous ones stay in use"
@@ -194,10 +196,24 @@ impl WatchedPort {
         match reached {
             0 => info!(port = self.port, %file, valid_until, fingerprint, "certificate"),
             _ if certificate.days_left() < 0 => {
-                error!(port = self.port, %file, valid_until, fingerprint, "certificate has expired")
+                error!(
+                    code = "certificate-expired",
+                    port = self.port,
+                    %file,
+                    valid_until,
+                    fingerprint,
+                    "certificate has expired"
+                )
             }
             _ => {
-                warn!(port = self.port, %file, valid_until, fingerprint, "certificate expires soon")
+                warn!(
+                    code = "certificate-expires",
+                    port = self.port,
+                    %file,
+                    valid_until,
+                    fingerprint,
+                    "certificate expires soon"
+                )
             }
         }
     }
@@ -206,8 +222,10 @@ impl WatchedPort {
 fn report_hosts(port: &str, tls: &Tls) {
     for host in tls.hosts_without_certificate() {
         warn!(
+            code = "certificate-lacks-host",
             port,
-            host, "the certificate is not valid for an advertised host; others will refuse it"
+            host,
+            "the certificate is not valid for an advertised host; others will refuse it"
         );
     }
 }

@@ -43,7 +43,11 @@ pub(super) async fn keep_in_order(
         match layout.move_files().await {
             Ok(()) => tracing::info!("the files were moved to member/ in the data directory"),
             Err(error) if layout.is_flat() => {
-                tracing::warn!(%error, "cannot move the files to member/ yet; they stay in use");
+                tracing::warn!(
+                    code = "files-not-moved",
+                    %error,
+                    "cannot move the files to member/ yet; they stay in use"
+                );
                 clock::sleep(RETRY_INTERVAL).await;
             }
             Err(error) => return on_fatal(error.to_string()),

@@ -166,6 +166,7 @@ async fn enter(
         Ok(changed) => {
             if let (MemberChange::Replace { removed, .. }, None) = (add, replaced) {
                 tracing::warn!(
+                    code = "member-replaced",
                     replaced_id = format!("{removed:x}"),
                     "this member had no data, and has replaced the one with its name or URL, whose \
                      directory cannot be used any more; if that was not lost, check --data-dir"
@@ -208,6 +209,7 @@ async fn remove_learner(
 fn voter_in_place_of(failed: &Member, id: u64, peer_urls: Vec<String>) -> MemberChange {
     if !failed.is_voter() {
         tracing::warn!(
+            code = "learner-replaced",
             "this member replaces a learner, but will vote; for a learner, add --serve-as-learner (if it \
              has joined already, remove it first, empty its directory, and use only --join)"
         );
@@ -333,7 +335,11 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
             Ok(Err(status)) => format!("{url}: {}", status.message()),
             Err(_) => format!("{url}: no answer in time"),
         };
-        tracing::warn!(reason, "a member does not tell the members of its cluster");
+        tracing::warn!(
+            code = "members-unknown",
+            reason,
+            "a member does not tell the members of its cluster"
+        );
     }
     Err(JoinError::NoAnswer { reason, remedy })
 }

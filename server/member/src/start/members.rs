@@ -90,6 +90,7 @@ impl KnownCluster {
         left.map_err(StartError::System)?;
         if has_others {
             tracing::warn!(
+                code = "force-removes-members",
                 members = self.members.len(),
                 "--force-new-cluster: removing all other members; their data directories must be \
                  emptied before they are added again"
@@ -128,6 +129,7 @@ pub(super) async fn claim(
         if *name != config.name {
             let member_id = format!("{member_id:x}");
             tracing::warn!(
+                code = "name-differs",
                 member_id,
                 name,
                 "--name differs from the name in the data directory; the member keeps its identity"

@@ -83,7 +83,11 @@ impl RootPassword {
                 Err(reason) => {
                     failures += 1;
                     if failures == USUAL_FAILURES_MAX {
-                        tracing::warn!(reason, "clients wait until the password of root is set");
+                        tracing::warn!(
+                            code = "root-password-pending",
+                            reason,
+                            "clients wait until the password of root is set"
+                        );
                     }
                     clock::sleep(RETRY_INTERVAL).await;
                 }

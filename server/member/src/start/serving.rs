@@ -174,6 +174,7 @@ impl PeerServices {
 pub(super) fn warn_of_open_peer_port(node: &Node) {
     if node.with_state(|state| state.auth_enabled()) {
         tracing::warn!(
+            code = "peer-port-open",
             "authentication is enabled, but other hosts can reach the peer port without a client \
              certificate, and can use it to join the cluster and read all data; use https peer URLs with \
              --peer-trusted-ca-file and --peer-client-cert-auth, or a firewall"

@@ -98,7 +98,7 @@ impl Task {
         };
         let was_failing = mem::replace(&mut self.is_failing, error.is_some());
         if let Some(error) = error.filter(|_| !was_failing) {
-            tracing::warn!(error, "cannot export traces");
+            tracing::warn!(code = "traces-not-exported", error, "cannot export traces");
         }
     }
 }

@@ -91,7 +91,7 @@ async fn check_password(
 
 async fn grant(context: &Context, name: &str, auth_revision: u64) -> Result<String, NodeError> {
     let secret = SimpleTokens::secret().map_err(|error| {
-        tracing::error!(%error, "cannot generate a token");
+        tracing::error!(code = "token-failed", %error, "cannot generate a token");
         NodeError::Stopped
     })?;
     let command = Command::Authenticate {
@@ -111,6 +111,11 @@ fn note_refusal(user: &str, error: &ApiError) {
         reason @ (AuthError::AuthFailed | AuthError::NoPasswordUser),
     ))) = error
     {
-        tracing::warn!(user, %reason, "invalid authentication was requested");
+        tracing::warn!(
+            code = "login-failed",
+            user,
+            %reason,
+            "invalid authentication was requested"
+        );
     }
 }

@@ -52,6 +52,7 @@ pub(super) async fn find(command: &GatewayCommand) -> Result<Vec<SrvRecord>, Pro
         match checked {
             Ok(()) => valid.push(record),
             Err(error) => tracing::warn!(
+                code = "gateway-discovery",
                 host = record.host, port = record.port, %error,
                 "ignoring an insecure endpoint; --insecure-discovery accepts it"
             ),

@@ -48,7 +48,11 @@ impl Datagrams {
         let socket = match UdpSocket::from_std(self.socket) {
             Ok(socket) => socket,
             Err(error) => {
-                return tracing::error!(%error, "cannot serve DNS over UDP; restart the member");
+                return tracing::error!(
+                    code = "dns-port-failed",
+                    %error,
+                    "cannot serve DNS over UDP; restart the member"
+                );
             }
         };
         let mut memory = vec![0; BATCH_MAX * JOINED_BYTES_MAX];

@@ -80,7 +80,11 @@ async fn accept(listener: Listener, responder: &Arc<dyn Responder>, limit: Conne
                 });
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a DNS connection; retrying");
+                tracing::warn!(
+                    code = "accept-failed",
+                    %error,
+                    "cannot accept a DNS connection; retrying"
+                );
                 clock::sleep(ACCEPT_RETRY_PAUSE).await;
             }
         }

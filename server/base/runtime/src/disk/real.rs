@@ -137,6 +137,7 @@ fn warn_if_others_can_read(path: &str, mode: u32) {
     let mode = mode & 0o777;
     if mode & !DIRECTORY_MODE != 0 {
         tracing::warn!(
+            code = "data-dir-permissions",
             "data directory {path} has mode {mode:o}: other users can access it; mode 700 is recommended"
         );
     }
@@ -175,7 +176,11 @@ fn when_possible<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
             opened => return opened,
         };
         if !has_warned {
-            tracing::warn!(%error, "the data directory cannot be used at the moment; retrying");
+            tracing::warn!(
+                code = "data-dir-unusable",
+                %error,
+                "the data directory cannot be used at the moment; retrying"
+            );
             has_warned = true;
         }
         thread::sleep(OPEN_RETRY_INTERVAL);

@@ -93,7 +93,10 @@ impl AuditLog {
         self.0.closing.raise();
         let closed = clock::timeout(CLOSE_TIMEOUT, self.0.closed.raised()).await;
         if closed.is_err() {
-            tracing::error!("the last lines of the audit log are lost, because its file hangs");
+            tracing::error!(
+                code = "audit-log-failed",
+                "the last lines of the audit log are lost, because its file hangs"
+            );
         }
     }
 
@@ -147,7 +150,11 @@ impl<W: Write> Writer<W> {
     fn write(&mut self, mut lines: &[u8]) -> u64 {
         let written = self.write_all(&mut lines);
         if let (Err(error), false) = (&written, self.is_failing) {
-            tracing::error!(%error, "cannot write the audit log; lines are dropped until this is repaired");
+            tracing::error!(
+                code = "audit-log-failed",
+                %error,
+                "cannot write the audit log; lines are dropped until this is repaired"
+            );
         }
         self.is_failing = written.is_err();
         lines.iter().filter(|it| **it == b'\n').count() as u64

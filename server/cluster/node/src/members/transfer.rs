@@ -22,6 +22,7 @@ impl Node {
             clock::sleep(FITNESS_TICK).await;
             if let Some(to) = self.consensus.reachable_transferee() {
                 tracing::warn!(
+                    code = "leader-hands-over",
                     "the other members cannot reach the peer port of this one, so it hands its \
                      leadership over; check its peer URL, and any proxy or firewall in front of it"
                 );

@@ -181,6 +181,7 @@ impl SpaceGuard {
         let lacked_memory = std::mem::replace(&mut own.lacks_memory, self.outgrows_memory());
         if own.lacks_memory && !lacked_memory {
             tracing::warn!(
+                code = "learner-out-of-memory",
                 memory_bytes = self.replica.memory_bytes(),
                 "the keys and small values outgrow the memory of this learner, and the cluster goes \
                  on; restart it with more memory and a higher --memory-limit"
@@ -202,6 +203,7 @@ impl SpaceGuard {
         if before != verdict && self.is_full_alone() {
             probe!(DiskFullAlone);
             tracing::warn!(
+                code = "disk-full",
                 "the disk is full, and the other members go on without this one; free space, extend the \
                  disk, or replace the member"
             );
@@ -306,9 +308,13 @@ impl SpaceGuard {
         ) {
             (Ok(_), AlarmAction::Activate) => {
                 self.alarm_is_raised();
-                tracing::warn!("NOSPACE alarm raised: writes are refused until space is freed");
+                tracing::warn!(
+                    code = "nospace-alarm",
+                    "NOSPACE alarm raised: writes are refused until space is freed"
+                );
                 if own.lacks_memory {
                     tracing::warn!(
+                        code = "out-of-memory",
                         memory_bytes = self.replica.memory_bytes(),
                         "the keys and small values would outgrow the memory; compact or delete keys, \
                          or restart the member with more memory and a higher --memory-limit"

@@ -99,6 +99,7 @@ impl PrefixQuotas {
         let prefix = &*escape(&quota.prefix);
         match quota.is_full {
             true => tracing::warn!(
+                code = "prefix-full",
                 prefix,
                 limit_bytes = quota.limit_bytes,
                 "a prefix has reached its quota, so puts there are refused; delete keys and compact, \

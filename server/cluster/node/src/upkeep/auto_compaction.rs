@@ -66,7 +66,11 @@ impl AutoCompaction {
             if is_applied {
                 schedule.compacted(started.elapsed());
             } else if has_failed {
-                tracing::warn!(revision, "automatic compaction failed; retrying");
+                tracing::warn!(
+                    code = "auto-compaction-failed",
+                    revision,
+                    "automatic compaction failed; retrying"
+                );
             }
             has_failed = !is_applied;
         }

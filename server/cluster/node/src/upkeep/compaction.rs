@@ -79,7 +79,11 @@ impl Compaction {
         };
         match task::spawn_thread("compaction-hash", hash) {
             Ok(hashing) => drop(hashing.join().await),
-            Err(error) => tracing::warn!(%error, "compactions are hashed only on request"),
+            Err(error) => tracing::warn!(
+                code = "thread-not-started",
+                %error,
+                "compactions are hashed only on request"
+            ),
         }
     }
 

@@ -127,12 +127,23 @@ impl CorruptionCheck {
             return;
         }
         let member = format!("{member_id:x}");
-        tracing::error!(member, "found hash mismatch: {problem}");
+        tracing::error!(
+            code = "hash-mismatch",
+            member,
+            "found hash mismatch: {problem}"
+        );
         let action = AlarmAction::Activate;
         let command = Command::Alarm { action, alarm };
         match self.proposer.propose(&Author::Member, &command).await {
-            Ok(_) => tracing::error!("CORRUPT alarm raised: writes are refused"),
-            Err(error) => tracing::error!(%error, "cannot raise the CORRUPT alarm"),
+            Ok(_) => tracing::error!(
+                code = "corrupt-alarm",
+                "CORRUPT alarm raised: writes are refused"
+            ),
+            Err(error) => tracing::error!(
+                code = "corrupt-alarm",
+                %error,
+                "cannot raise the CORRUPT alarm"
+            ),
         }
     }
 }

@@ -83,7 +83,7 @@ impl Upkeep {
                 return;
             }
             None if known.leader.is_some() => {
-                tracing::warn!(term = term.get(), "there is no leader")
+                tracing::warn!(code = "no-leader", term = term.get(), "there is no leader")
             }
             None => {}
         }

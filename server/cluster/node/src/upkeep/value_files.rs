@@ -57,7 +57,11 @@ impl ValueFiles {
         let (values, stopping) = (setup.replica.values.clone(), setup.stopping.clone());
         let scrub = || async move { stopping.unless_raised(scrub(values)).await };
         if let Err(error) = task::spawn_thread("scrub", scrub) {
-            tracing::warn!(%error, "values are verified only when they are read");
+            tracing::warn!(
+                code = "thread-not-started",
+                %error,
+                "values are verified only when they are read"
+            );
         }
     }
 
@@ -71,7 +75,11 @@ impl ValueFiles {
                 Err(error) => {
                     // A lack of space was logged already.
                     if !error.is_out_of_space() {
-                        tracing::error!(%error, "cannot write a value file; trying again");
+                        tracing::error!(
+                            code = "value-write-failed",
+                            %error,
+                            "cannot write a value file; trying again"
+                        );
                     }
                     clock::sleep(RETRY_INTERVAL).await;
                 }

@@ -436,7 +436,12 @@ impl Consensus {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Err(error) = self.raft.shutdown().await {
-                tracing::error!(member = self.member_id.get(), %error, "Raft did not stop cleanly");
+                tracing::error!(
+                    code = "raft-failed",
+                    member = self.member_id.get(),
+                    %error,
+                    "Raft did not stop cleanly"
+                );
             }
         })
     }

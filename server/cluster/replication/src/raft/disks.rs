@@ -197,6 +197,7 @@ impl Consensus {
         probe!(DiskSlow if self.disks.is_slow());
         match self.disk_trouble().filter(|_| self.disks.is_slow()) {
             Some(trouble) => tracing::warn!(
+                code = "disk-slow",
                 %trouble,
                 "the disk is much slower than those of the other members, so this member avoids \
                  leadership; check the disk, and what else uses it"

@@ -219,6 +219,7 @@ pub(super) async fn decode(
 pub(super) fn report_missing(values: &Values, missing: &[Reference]) {
     if let (Some(first), Some(last)) = (missing.first(), missing.last()) {
         tracing::error!(
+            code = "values-missing",
             count = missing.len(),
             first_revision = first.id.main,
             last_revision = last.id.main,

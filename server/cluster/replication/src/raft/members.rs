@@ -100,7 +100,11 @@ impl Consensus {
                         | ChangeMembershipError::UncommittedLeaderLog(_),
                     ) => NotChanged::Busy,
                     ClientWriteError::ChangeMembershipError(error) => {
-                        tracing::error!(%error, "Raft refuses a change of the members");
+                        tracing::error!(
+                            code = "raft-failed",
+                            %error,
+                            "Raft refuses a change of the members"
+                        );
                         NotChanged::Busy
                     }
                 }),

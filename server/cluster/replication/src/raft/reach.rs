@@ -130,6 +130,7 @@ impl Consensus {
             let is_cut_off = failing.is_some_and(|(_, at)| began - at > timeout + REDIAL_TIME);
             if !self.reach.0.is_cut_off.swap(is_cut_off, Relaxed) && is_cut_off {
                 tracing::warn!(
+                    code = "leader-unreachable",
                     leader = leader.map(|id| format!("{id:x}")),
                     "the peer port of the leader cannot be reached, although its messages arrive, so \
                      writes and linearizable reads fail here; check its peer URL, and any proxy or \

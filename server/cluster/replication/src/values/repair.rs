@@ -65,6 +65,7 @@ fn report_lost(values: &Values, reported: &mut Vec<String>) {
     let named: Vec<String> = lasting.map(|it| it.name()).collect();
     if named.iter().any(|it| !reported.contains(it)) {
         tracing::error!(
+            code = "values-not-repaired",
             count = values.usage().damaged,
             first = named.join(", "),
             "no member has sent these damaged values; start the members that are down; if none has the \

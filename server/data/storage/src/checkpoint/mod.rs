@@ -244,6 +244,7 @@ async fn find(disk: &dyn Disk) -> Result<Vec<Checkpoint>, StorageError> {
             Err(error @ StorageError::Corrupt { .. }) => {
                 probe!(CheckpointDamaged);
                 tracing::error!(
+                    code = "checkpoint-damaged",
                     "{}; check the disk; the previous checkpoint is used if the log has all entries after it",
                     error.finding()
                 );

@@ -270,7 +270,11 @@ impl Preparer {
         for surplus in spares.drain(..surplus) {
             let name = segment_name(surplus);
             if let Err(error) = self.disk.remove(&name).await {
-                tracing::warn!("cannot remove {}: {error}", self.disk.path(&name));
+                tracing::warn!(
+                    code = "file-not-removed",
+                    "cannot remove {}: {error}",
+                    self.disk.path(&name)
+                );
             }
         }
     }

@@ -435,6 +435,7 @@ impl Replay {
         {
             probe!(LogEndTorn);
             tracing::warn!(
+                code = "log-truncated",
                 "{file}: truncated at offset {offset}: {cause}; nothing shows that this batch \
                  was complete when the process or the machine stopped"
             );

@@ -222,6 +222,7 @@ impl ValueFile {
 
 fn report_damage(file: &str, offset: u64, cause: &dyn std::fmt::Display) {
     tracing::error!(
+        code = "value-file-damaged",
         file,
         offset,
         %cause,

@@ -81,6 +81,7 @@ fn put(catalog: &mut Catalog, kv: &KeyValue, warnings: &mut Warnings) {
     {
         let short = |text: String| format!("{text:.LOGGED_CHARS_MAX$}");
         tracing::warn!(
+            code = "dns-key-malformed",
             key = short(kv.key.escape_ascii().to_string()),
             reason = short(reason.to_string()),
             "DNS skips a malformed key; correct or delete it"

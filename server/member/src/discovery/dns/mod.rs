@@ -180,7 +180,10 @@ impl NameServer {
             Ok(_) => Access::Keys(&may_read),
             Err(reason) => {
                 if state.refusals.allow() {
-                    tracing::warn!("DNS queries are refused: {reason}");
+                    tracing::warn!(
+                        code = "dns-without-access",
+                        "DNS queries are refused: {reason}"
+                    );
                 }
                 Access::Denied
             }
@@ -200,7 +203,10 @@ impl NameServer {
             if let Err(reason) = prefixes.try_for_each(|it| rights.check_any(USER_FLAG, it))
                 && state.refusals.allow()
             {
-                tracing::warn!("DNS denies names that may exist: {reason}");
+                tracing::warn!(
+                    code = "dns-without-access",
+                    "DNS denies names that may exist: {reason}"
+                );
             }
         }
         state.counts.responses[response.code as usize] += 1;

@@ -191,7 +191,11 @@ async fn wait_for_change(client: &Client, keys: &Keys, revision: i64) {
     };
     let changed = async { client.watch(request).await?.next().await };
     if let Err(error) = changed.await {
-        tracing::warn!(%error, "the watch of --discovery-endpoints has failed; retrying");
+        tracing::warn!(
+            code = "discovery-failed",
+            %error,
+            "the watch of --discovery-endpoints has failed; retrying"
+        );
         clock::sleep(PAUSE_MIN).await;
     }
 }
@@ -206,6 +210,7 @@ async fn insist<R: Rpc>(client: &Client, request: R) -> R::Response {
             Err(status) => {
                 let reason = status.message();
                 tracing::warn!(
+                    code = "discovery-failed",
                     reason,
                     ?pause,
                     "--discovery-endpoints do not answer; retrying"

@@ -205,7 +205,7 @@ impl Choice {
             );
         }
         if self.warning_at.take_if(|at| *at <= clock::now()).is_some() {
-            tracing::warn!("takeover: {reason}");
+            tracing::warn!(code = "takeover-waits", "takeover: {reason}");
         }
         clock::sleep(CHECK_INTERVAL).await;
         Ok(())
@@ -229,6 +229,7 @@ async fn end(
     match last {
         Some(last) => admission.record_chosen(last).await?,
         None => tracing::warn!(
+            code = "takeover-not-compared",
             "takeover: no member that answers knows where the chosen log has ended, so this one's was not \
              compared with it; keep the files of etcd until you know that the others had current directories"
         ),

@@ -98,6 +98,7 @@ fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source
     }
     if read.has_v2_keys {
         tracing::warn!(
+            code = "takeover-skips-v2",
             "etcd has keys of the v2 API; they are not taken over, and stay in its files"
         );
     }

@@ -116,6 +116,7 @@ impl Survey {
         match takeover::may_force(log.last, &self.statuses(), &with_etcd) {
             Ok(()) => {
                 tracing::warn!(
+                    code = "takeover-forced",
                     revision = log.last.revision,
                     "--force-new-cluster: going on alone with this member's log of etcd; the cluster will lack the \
                      writes that only other members have"

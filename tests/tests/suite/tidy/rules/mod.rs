@@ -3,6 +3,7 @@
 mod bans;
 mod citations;
 mod crates;
+mod log_codes;
 mod modules;
 mod oracles;
 pub(super) mod size;
@@ -27,6 +28,7 @@ pub(super) const RULES: &[(&str, Check)] = &[
     ("functions are short", size::too_long_functions),
     ("no unfinished work", texts::unfinished_work),
     ("oracles are listed and tested", oracles::untested),
+    ("warnings have a code", log_codes::unexplained),
     ("crates have a README", texts::missing_readmes),
     ("links resolve", texts::broken_links),
     ("cited sections exist", citations::missing_sections),

@@ -35,6 +35,7 @@ impl Applier {
         probe!(ApplyWaitsForRepair);
         let index = proposal.entry.index;
         tracing::error!(
+            code = "apply-waits-for-value",
             index,
             value = missing.name(),
             "an entry needs a damaged value, and waits for another member; start those that are down; if \

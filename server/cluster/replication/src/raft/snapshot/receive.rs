@@ -318,7 +318,7 @@ impl Partial {
             if !copied.map_err(|error| Ended::Disk(error.into()))? {
                 let at = self.writer.extent().chunks;
                 let text = format!("chunk {at} of the snapshot was damaged in transit");
-                tracing::error!("{text}");
+                tracing::error!(code = "snapshot-damaged", "{text}");
                 return Err(Ended::Stream(Status::data_loss(text)));
             }
         }
@@ -327,7 +327,7 @@ impl Partial {
 
     async fn discard(self) {
         if let Err(error) = self.writer.abort().await {
-            tracing::warn!("{error}");
+            tracing::warn!(code = "snapshot-not-removed", "{error}");
         }
     }
 }
@@ -387,7 +387,10 @@ async fn cannot_keep(partial: Partial, error: &io::Error) -> Status {
 }
 
 pub(super) fn report(error: &dyn std::fmt::Display) -> Status {
-    tracing::error!("cannot store the snapshot: {error}");
+    tracing::error!(
+        code = "snapshot-not-stored",
+        "cannot store the snapshot: {error}"
+    );
     Status::internal(format!("cannot store the snapshot: {error}"))
 }
 

@@ -262,7 +262,11 @@ impl Feed {
                 Ok(Some(content)) => content,
                 Ok(None) => return Ok(()),
                 Err(error) => {
-                    tracing::error!(%error, "cannot read the checkpoint that a peer needs");
+                    tracing::error!(
+                        code = "checkpoint-unreadable",
+                        %error,
+                        "cannot read the checkpoint that a peer needs"
+                    );
                     self.transfers.0.damaged.store(true, Ordering::Relaxed);
                     return Err(Broken::Unreadable(error));
                 }
