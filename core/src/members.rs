@@ -193,6 +193,11 @@ impl Members {
         self.list.is_empty()
     }
 
+    /// The IDs of the removed members, in ascending order.
+    pub fn removed_ids(&self) -> impl Iterator<Item = u64> {
+        self.removed.iter().copied()
+    }
+
     /// Whether a member with this ID was removed.
     pub fn is_removed(&self, id: u64) -> bool {
         self.removed.contains(&id)

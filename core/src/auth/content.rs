@@ -33,6 +33,11 @@ impl View {
         })
     }
 
+    /// The oldest auth revision whose tokens are valid for this user, if the user exists.
+    pub fn credential_revision(&self, name: &str) -> Option<u64> {
+        Some(self.auth.users.get(name)?.credential_revision)
+    }
+
     /// All roles with the permissions that were granted to them, by name in ascending order. For
     /// exports.
     pub fn role_contents(&self) -> impl Iterator<Item = (&str, RoleContent)> {

@@ -2,12 +2,18 @@
 
 use std::sync::Arc;
 
+use quorate_core::View;
+
 use super::{
     BackupStore,
     reference::{Outcomes, Reference},
     values::KnownValues,
 };
-use crate::{plan::Plan, recorder::Recorder};
+use crate::{
+    history::{Beginning, Procedure},
+    plan::Plan,
+    recorder::Recorder,
+};
 
 /// The members that the operator means to be one cluster. This does not depend on what the server
 /// knows about origins, so that the oracles can check that.
@@ -16,8 +22,7 @@ pub struct Lineage {
     pub recorder: Recorder,
     /// The store to which its members write their backups.
     pub backups: Arc<BackupStore>,
-    /// `None` if the lineage begins with data, which the reference model cannot.
-    pub(super) reference: Option<Reference>,
+    pub(super) reference: Reference,
     pub(super) outcomes: Outcomes,
     pub(super) values: KnownValues,
     /// The entries up to this log index are part of its first state.
@@ -31,11 +36,26 @@ impl Lineage {
         Arc::new(Self {
             backups: Arc::new(BackupStore::new(plan, &recorder)),
             recorder,
-            reference: (first_index == 0).then(Reference::new),
+            reference: Reference::new(first_index == 0),
             outcomes: Outcomes::default(),
             values: KnownValues::default(),
             first_index,
         })
+    }
+
+    /// Records its first state, which has no values in files. See [`Beginning`] for the other arguments.
+    pub fn begins(&self, how: Procedure, parent: u64, promised: i64, state: &View) {
+        let beginning = Beginning {
+            how,
+            parent,
+            promised,
+            revision: state.revision(),
+            kvs: self.values.keys(state),
+        };
+        self.values.import(&beginning.kvs);
+        self.reference.get_ready();
+        self.recorder
+            .begins(beginning, state.leases().map(|(id, ..)| id.get()));
     }
 
     /// Notes that this lineage continues the log of another one.

@@ -12,6 +12,7 @@ use quorate_core::{
     stamp::Actor,
     values::NewValues,
 };
+use quorate_model::Model;
 use quorate_replication::replica::{Observer, Replica};
 
 use super::{Lineage, gauges::Gauges, options};
@@ -61,8 +62,8 @@ impl Observer for ApplyObserver {
                 .recorder
                 .members_changed(entry.index, voters, others);
         }
-        let reference = self.lineage.reference.as_ref();
-        if let Some(text) = reference.and_then(|reference| reference.judge(entry, applied)) {
+        let resume = || Model::resume(state, &self.lineage.values.keys(state));
+        if is_first && let Some(text) = self.lineage.reference.judge(entry, applied, resume) {
             self.lineage.recorder.push(What::Disputed {
                 index: entry.index,
                 text,

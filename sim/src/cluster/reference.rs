@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use quorate_core::{Applied, Entry};
@@ -11,39 +11,62 @@ use quorate_model::Model;
 /// Maximum length of each value in a reported difference, characters.
 const TOLD_MAX: usize = 400;
 
-/// Applies each entry once, when the first member applies it. Clones share their state.
-#[derive(Clone)]
-pub(super) struct Reference(Arc<Mutex<State>>);
+/// Applies each entry once, when the first member applies it.
+pub(super) struct Reference(Mutex<State>);
 
-struct State {
-    model: Model,
-    /// Set after the first difference, from which on the states of model and members diverge.
-    has_differed: bool,
+enum State {
+    /// The lineage begins with data, whose values are not known yet.
+    Waiting,
+    /// The model will copy the state after the next new entry.
+    Ready,
+    Judging(Box<Model>),
+    /// After the first difference, the states of model and members diverge.
+    Differed,
 }
 
 impl Reference {
-    pub(super) fn new() -> Self {
-        let state = State {
-            model: Model::new(),
-            has_differed: false,
-        };
-        Self(Arc::new(Mutex::new(state)))
+    pub(super) fn new(begins_empty: bool) -> Self {
+        Self(Mutex::new(match begins_empty {
+            true => State::Judging(Box::default()),
+            false => State::Waiting,
+        }))
     }
 
-    /// Applies `entry` to the model. Returns a one-line description of the first difference from
-    /// `applied`. Entries that the model has already applied are skipped.
-    pub(super) fn judge(&self, entry: &Entry, applied: &Applied) -> Option<String> {
-        let mut state = self.0.lock().expect("the model does not panic");
-        if state.has_differed || entry.index <= state.model.applied_index() {
-            return None;
+    /// Call this when the values with which the lineage begins are known.
+    pub(super) fn get_ready(&self) {
+        let mut state = self.state();
+        if let State::Waiting = *state {
+            *state = State::Ready;
         }
-        let expected = state.model.apply(entry);
+    }
+
+    /// Applies a new `entry` to the model. Returns a one-line description of the first difference from
+    /// `applied`. `resume` returns a model with the state after the entry.
+    pub(super) fn judge(
+        &self,
+        entry: &Entry,
+        applied: &Applied,
+        resume: impl FnOnce() -> Model,
+    ) -> Option<String> {
+        let mut state = self.state();
+        let expected = match &mut *state {
+            State::Judging(model) if entry.index > model.applied_index() => model.apply(entry),
+            State::Ready => {
+                *state = State::Judging(Box::new(resume()));
+                return None;
+            }
+            _ => return None,
+        };
         if expected == *applied {
             return None;
         }
         let difference = difference(&expected, applied)?;
-        state.has_differed = true;
+        *state = State::Differed;
         Some(difference)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().expect("the model does not panic")
     }
 }
 

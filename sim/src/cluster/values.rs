@@ -7,8 +7,9 @@ use std::{
 
 use bytes::Bytes;
 use quorate_core::{
-    Applied, Response, StateMachine, View,
-    kv::KeyValue,
+    Applied, Response, StateMachine, Valid, View,
+    kv::{KeyRange, KeyValue},
+    request::RangeRequest,
     selection::DeferredRange,
     values::{NewValues, Pairs as _, Reference},
 };
@@ -25,18 +26,42 @@ const HEADER_BYTES: u64 = 16;
 /// Space for the few short values that are not those of the workload, in bytes.
 const OTHER_VALUES_BYTES: u64 = 2 << 10;
 
+/// The revision, length and checksum of a value.
+type Fingerprint = (i64, usize, u32);
+
+fn fingerprint(reference: Reference) -> Fingerprint {
+    (
+        reference.id.main,
+        reference.value_bytes(),
+        reference.checksum,
+    )
+}
+
 /// The values that the members of a lineage have stored. They are not read from files, which may be
 /// damaged.
 #[derive(Default)]
-pub(super) struct KnownValues(Mutex<BTreeMap<Reference, Bytes>>);
+pub(super) struct KnownValues(Mutex<BTreeMap<Fingerprint, Bytes>>);
 
 impl KnownValues {
     pub(super) fn add(&self, values: &NewValues) {
         let mut known = self.lock();
         for (version, value) in values {
             known
-                .entry(version.reference())
+                .entry(fingerprint(version.reference()))
                 .or_insert_with(|| value.clone());
+        }
+    }
+
+    /// Adds the values with which the lineage begins.
+    pub(super) fn import(&self, kvs: &[KeyValue]) {
+        for KeyValue {
+            mod_revision,
+            value,
+            ..
+        } in kvs
+        {
+            let fingerprint = (*mod_revision, value.len(), crc32c::crc32c(value));
+            self.lock().insert(fingerprint, value.clone());
         }
     }
 
@@ -50,26 +75,14 @@ impl KnownValues {
     /// Returns the effects of an entry with their values. The result shares no stored version with the
     /// state, because it would keep the member from freeing that value.
     pub(super) fn resolve(&self, applied: &Applied) -> Applied {
-        let known = self.lock();
-        // Values that the lineage has imported are zeros, on all members.
-        let value = |it: Reference| {
-            known
-                .get(&it)
-                .cloned()
-                .unwrap_or_else(|| vec![0; it.value_bytes()].into())
-        };
-        let load = &mut |kv: &mut KeyValue| {
-            if let Some(reference) = kv.reference() {
-                (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), value(reference));
-            }
-        };
+        let load = &mut |kv: &mut KeyValue| self.load(kv);
         let (mut result, mut events) = (applied.result.clone(), applied.events.to_vec());
         events.for_each_pair(load);
         match &mut result {
             Ok(Response::Put(put)) => put.for_each_pair(load),
             Ok(Response::DeleteRange(deleted)) => deleted.for_each_pair(load),
             Ok(Response::Txn(done)) => {
-                done.sort_with(&mut |it| Ok(value(it)))
+                done.sort_with(&mut |it| Ok(self.get(it)))
                     .expect("all values are there");
                 let mut read = done.clone().map_ranges(&mut DeferredRange::read);
                 read.for_each_pair(load);
@@ -84,7 +97,28 @@ impl KnownValues {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Reference, Bytes>> {
+    /// Returns the present keys of a state with their values.
+    pub(super) fn keys(&self, state: &View) -> Vec<KeyValue> {
+        let all = RangeRequest::new(KeyRange::From("\0".into()));
+        let all = Valid::<RangeRequest>::check(all).expect("a valid range");
+        let mut kvs = state.range(&all).expect("the newest revision").kvs;
+        kvs.iter_mut().for_each(|kv| self.load(kv));
+        kvs
+    }
+
+    fn load(&self, kv: &mut KeyValue) {
+        if let Some(reference) = kv.reference() {
+            (kv.key, kv.value) = (Bytes::copy_from_slice(&kv.key), self.get(reference));
+        }
+    }
+
+    /// Values that were overwritten before the lineage began are zeros, on all members.
+    fn get(&self, reference: Reference) -> Bytes {
+        let known = self.lock().get(&fingerprint(reference)).cloned();
+        known.unwrap_or_else(|| vec![0; reference.value_bytes()].into())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Fingerprint, Bytes>> {
         self.0.lock().expect("lock is not poisoned")
     }
 }

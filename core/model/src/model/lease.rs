@@ -15,8 +15,8 @@ const TTL_MAX_S: i64 = 9_000_000_000;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lease {
-    ttl_s: i64,
-    renewed_at_ms: u64,
+    pub(super) ttl_s: i64,
+    pub(super) renewed_at_ms: u64,
 }
 
 impl Model {

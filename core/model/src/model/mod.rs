@@ -10,6 +10,7 @@ mod members;
 mod permissions;
 mod quotas;
 mod replay;
+mod resume;
 mod txn;
 
 use std::{

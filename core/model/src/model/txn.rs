@@ -117,7 +117,7 @@ impl Model {
     /// The keys that do not exist, but were deleted at or after the compact revision.
     fn remembered_deletions(&self) -> BTreeSet<Bytes> {
         let mut deleted = BTreeSet::new();
-        for revision in self.compact_revision.max(1)..=self.revision() {
+        for revision in self.compact_revision.max(self.first_revision)..=self.revision() {
             for event in self.moment(revision).events.iter() {
                 match event {
                     Event::Delete { key, .. } => drop(deleted.insert(key.clone())),

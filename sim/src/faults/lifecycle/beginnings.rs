@@ -8,10 +8,8 @@ use std::{
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{
-    Import, StateMachine, Valid, View,
-    kv::KeyRange,
+    Import, StateMachine, View,
     members::{Members, Role},
-    request::RangeRequest,
 };
 use quorate_member::{RestoredMember, stopped};
 use quorate_snapshot::{Export, Snapshot};
@@ -24,7 +22,7 @@ use crate::{
         disks::Disks,
         roster::{POLL, Roster, numbers},
     },
-    history::{Beginning, DiskFault, Procedure, ProcessEvent, What},
+    history::{DiskFault, Procedure, ProcessEvent, What},
     plan::{Founder, Plan, Target},
     recorder::Recorder,
     workload::{Clients, Users},
@@ -280,9 +278,9 @@ impl Beginnings {
 
     /// Records the beginning of a lineage with this state.
     fn begin(&self, how: Procedure, promised: i64, state: &View, first_index: u64) -> Arc<Lineage> {
-        let recorder = self.new_recorder();
-        self.record_beginning(&recorder, how, promised, state);
-        Lineage::new(&self.plan, recorder, first_index)
+        let lineage = Lineage::new(&self.plan, self.new_recorder(), first_index);
+        lineage.begins(how, self.cluster.lineage().number(), promised, state);
+        lineage
     }
 
     /// Returns the recorder of a further lineage.
@@ -292,25 +290,6 @@ impl Beginnings {
             members: (1..=self.cluster.len()).collect(),
         });
         recorder
-    }
-
-    pub(super) fn record_beginning(
-        &self,
-        recorder: &Recorder,
-        how: Procedure,
-        promised: i64,
-        state: &View,
-    ) {
-        let all = RangeRequest::new(KeyRange::From("\0".into()));
-        let all = Valid::<RangeRequest>::check(all).expect("a valid range");
-        let beginning = Beginning {
-            how,
-            parent: self.cluster.lineage().number(),
-            promised,
-            revision: state.revision(),
-            kvs: state.range(&all).expect("the newest revision").kvs,
-        };
-        recorder.begins(beginning, state.leases().map(|(id, ..)| id.get()));
     }
 
     /// Makes a lineage that begins with this state the newest cluster, and starts its clients.

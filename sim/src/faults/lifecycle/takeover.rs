@@ -249,12 +249,9 @@ impl<'a> Run<'a> {
         // Without the first entries of the log.
         let state = Import::of(found).finish(members).expect("a state is valid");
         let (takeovers, recorder) = (self.takeovers, &self.lineage.recorder);
-        takeovers.beginnings.record_beginning(
-            recorder,
-            Procedure::TakenOver,
-            self.promised,
-            &state,
-        );
+        let parent = takeovers.cluster.lineage().number();
+        self.lineage
+            .begins(Procedure::TakenOver, parent, self.promised, &state);
         recorder.members_changed(FOUNDING_INDEX, voters, learners);
         takeovers.beginnings.take_over(&self.lineage, &state);
         self.has_begun = true;
