@@ -29,7 +29,7 @@ fn member(directory: &Path, client_port: Port, peer_port: Port) -> Member {
 }
 
 /// Starts `member` with additional flags. It must exit with 1 and print one line, which is
-/// returned.
+/// returned without its code.
 async fn refusal_of(member: &Member, flags: &[String], directory: &Path) -> String {
     refusal_by(member.command().args(flags), directory).await
 }
@@ -56,7 +56,8 @@ async fn refusal_by(command: &mut Command, directory: &Path) -> String {
     let text = fs::read_to_string(&log).expect("a log");
     assert_eq!(status.code(), Some(1), "{command:?}: {text}");
     assert_eq!(text.lines().count(), 1, "{command:?}: {text}");
-    text.trim_end().to_owned()
+    let line = text.trim_end();
+    line.trim_end_matches(r#" code="fatal""#).to_owned()
 }
 
 async fn refusal(directory: &Path, flags: &[String]) -> String {

@@ -13,12 +13,12 @@ use super::{
     cause::cause,
     children::Finished,
     coverage::{self, Reached},
-    keep, read, write,
+    keep, read, shares, write,
 };
 use crate::{
     history::{History, Stats},
     mutants::Mutant,
-    oracles,
+    oracles::Verdict,
     plan::{Focus, Plan},
     run::{Recording, message, run_recording},
 };
@@ -245,21 +245,25 @@ impl Case {
             Ok(history) => history,
             Err(panic) => return self.failed(plan, &format!("panic: {panic}"), None, out),
         };
-        let reasons: Vec<String> = match history.validate() {
-            Err(malformed) => vec![format!("malformed history: {malformed}")],
-            Ok(()) => {
-                let violations = oracles::judge(&history).into_iter();
-                violations.map(|found| found.report(&history)).collect()
-            }
-        };
+        if let Err(malformed) = history.validate() {
+            let reason = format!("malformed history: {malformed}");
+            return self.failed(plan, &reason, Some(&history), out);
+        }
+        let Verdict {
+            violations,
+            tallies,
+        } = Verdict::of(&history);
+        let reasons: Vec<String> = violations.iter().map(|it| it.report(&history)).collect();
         if !reasons.is_empty() {
             return self.failed(plan, &reasons.join("\n  "), Some(&history), out);
         }
+        let mut reached = coverage::reached(plan, &history);
+        reached.extend(tallies.into_iter().flat_map(shares::counts));
         let (title, stats, hash) = (self.title(), Stats::of(&history), history.trace_hash());
         Ok(Report {
             is_ok: true,
             text: format!("{title}  ok  {stats}  trace {hash:016x}"),
-            reached: Some(coverage::reached(plan, &history)),
+            reached: Some(reached),
         })
     }
 

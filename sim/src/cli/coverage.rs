@@ -87,6 +87,13 @@ impl Coverage {
         }
     }
 
+    /// Returns the rest of each name with this prefix, and how often it was reached.
+    pub(super) fn below(&self, prefix: &str) -> Vec<(&str, u64)> {
+        let all = self.reached.iter();
+        all.filter_map(|(name, (_, times))| Some((name.strip_prefix(prefix)?, *times)))
+            .collect()
+    }
+
     /// Returns the points that no run has reached.
     pub(super) fn missing(&self) -> Vec<&'static str> {
         let names = point_names();

@@ -15,6 +15,7 @@ mod nightly;
 mod replay;
 mod report;
 mod run;
+mod shares;
 mod shrink;
 mod user;
 

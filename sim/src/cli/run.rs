@@ -8,7 +8,7 @@ use super::{
     Result, Settings,
     case::{Case, carry_out, reports},
     coverage::{self, Coverage},
-    say, seed, seeds,
+    say, seed, seeds, shares,
     user::Test,
     write,
 };
@@ -108,6 +108,7 @@ fn run_all(cases: &[Case], settings: &Settings) -> Result<(bool, Coverage)> {
         }
         failed += usize::from(!report.is_ok);
     }
+    say(format!("\n{}", shares::table(&coverage)));
     let ok = cases.len() - failed;
     let elapsed = begin.elapsed().as_secs_f64();
     let rate = cases.len() as f64 * 60.0 / elapsed.max(1e-3);

@@ -24,7 +24,7 @@ use quorate_runtime::BoxFuture;
 use super::{Flags, Start, options};
 use crate::{
     disk::SimDisk,
-    history::{FIRST_LINEAGE, What},
+    history::{FIRST_LINEAGE, Incident, What},
     plan::{Plan, Stream},
     recorder::Recorder,
 };
@@ -80,7 +80,7 @@ impl BackupStore {
         if self.recorder.is_quiet() || self.draw(99) >= backups.failures_percent {
             return Ok(());
         }
-        self.recorder.note("the store of backups fails once");
+        self.recorder.fault(Incident::BackupStoreFails);
         Err(io::ErrorKind::TimedOut.into())
     }
 

@@ -1,6 +1,6 @@
 //! Records what the limits, the retention and the releases of a plan are judged by.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use quorate_core::{Command, Entry, StateMachine, Version, auth::Author, quota::QuotaChange};
 
@@ -15,6 +15,9 @@ const FORMATS: [(&str, Version); 2] = [
 /// The size of a state is recorded again when it has grown by this fraction of the limit (1/16).
 const GROWTH_DIVISOR: u64 = 16;
 
+/// A member clears its alarm when this fraction of the limit is free (1/16).
+const ROOM_DIVISOR: u64 = 16;
+
 /// Watches one process of a member.
 pub(super) struct Gauges {
     member: u64,
@@ -22,6 +25,8 @@ pub(super) struct Gauges {
     recorder: Recorder,
     /// The size of the state that was recorded last.
     recorded_bytes: AtomicU64,
+    /// Whether the last of the reports on the size was [`Told::HasRoom`].
+    has_room: AtomicBool,
 }
 
 impl Gauges {
@@ -31,6 +36,7 @@ impl Gauges {
             plan: plan.clone(),
             recorder: recorder.clone(),
             recorded_bytes: AtomicU64::new(0),
+            has_room: AtomicBool::new(false),
         }
     }
 
@@ -71,9 +77,7 @@ impl Gauges {
             }
             _ => {}
         }
-        let knobs = &self.plan.knobs;
-        self.measure(knobs.quota_bytes, state.size_bytes(), is_first);
-        self.measure(knobs.state_memory_bytes, state.memory_bytes(), is_first);
+        self.measure(state, is_first);
     }
 
     /// Call this when the state comes from a checkpoint.
@@ -86,11 +90,27 @@ impl Gauges {
         }
     }
 
-    fn measure(&self, limit: Option<u64>, bytes: u64, is_first: bool) {
-        let Some(limit) = limit.filter(|limit| bytes + self.plan.write_bytes_max() >= *limit)
-        else {
-            return;
-        };
+    fn measure(&self, state: &StateMachine, is_first: bool) {
+        let (knobs, write_bytes) = (&self.plan.knobs, self.plan.write_bytes_max());
+        let quota = knobs.quota_bytes.map(|it| (it, state.size_bytes()));
+        let memory = knobs
+            .state_memory_bytes
+            .map(|it| (it, state.memory_bytes()));
+        let mut has_room = quota.or(memory).is_some();
+        for (limit, bytes) in quota.into_iter().chain(memory) {
+            has_room &= bytes + write_bytes + limit / ROOM_DIVISOR < limit;
+            if bytes + write_bytes >= limit {
+                self.tell_size(limit, bytes, is_first);
+            }
+        }
+        if has_room && !self.has_room.swap(true, Relaxed) {
+            self.recorded_bytes.store(0, Relaxed);
+            self.recorder.told(self.member, Told::HasRoom);
+        }
+    }
+
+    fn tell_size(&self, limit: u64, bytes: u64, is_first: bool) {
+        self.has_room.store(false, Relaxed);
         let recorded = self.recorded_bytes.load(Relaxed);
         if recorded == 0 || bytes > recorded + limit / GROWTH_DIVISOR {
             self.recorded_bytes.store(bytes, Relaxed);

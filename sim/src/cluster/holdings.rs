@@ -10,7 +10,7 @@ use quorate_replication::raft::RaftState;
 
 use super::{options, values};
 use crate::{
-    history::{Fill, RaftView, Told, What},
+    history::{Fill, Progress, RaftView, Told, What},
     plan::Plan,
     recorder::Recorder,
 };
@@ -53,6 +53,16 @@ pub(super) async fn tell(
         }
         sleep(POLL).await;
     }
+}
+
+pub(super) fn progress(node: &Node) -> Told {
+    let progress = node.consensus().progress();
+    Told::Progress(Progress {
+        term: progress.term.get(),
+        last: progress
+            .last
+            .map_or((0, 0), |it| (it.term, it.entry_index().get())),
+    })
 }
 
 /// Has rules of its own, so that it does not share the bugs of the server.

@@ -97,7 +97,9 @@ impl<S: Subscriber> Layer<S> for Lines {
             member,
             told: Told::Logs {
                 severity,
-                target: event.metadata().target().to_owned(),
+                code: text
+                    .code
+                    .unwrap_or_else(|| event.metadata().target().into()),
                 text: text.message + &text.fields,
             },
         });
@@ -107,11 +109,19 @@ impl<S: Subscriber> Layer<S> for Lines {
 /// The message and its other fields.
 #[derive(Default)]
 struct Text {
+    code: Option<String>,
     message: String,
     fields: String,
 }
 
 impl Visit for Text {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        match field.name() {
+            "code" => self.code = Some(value.to_owned()),
+            _ => self.record_debug(field, &value),
+        }
+    }
+
     fn record_debug(&mut self, field: &Field, value: &dyn Debug) {
         // Writing to a String cannot fail.
         let _ = match field.name() {

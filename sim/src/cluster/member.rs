@@ -170,6 +170,15 @@ impl Member {
         self.server()?.consensus().leading_term().map(Term::get)
     }
 
+    /// Records [`Told::Progress`], if the member runs.
+    pub fn tell_progress(&self) {
+        if let Some(node) = self.server() {
+            self.lineage()
+                .recorder
+                .told(self.number, holdings::progress(&node));
+        }
+    }
+
     /// Simulates a power failure: kills the process, and the disk keeps only synced data. Returns
     /// false if the member was already down.
     pub fn crash(&self) -> bool {
@@ -411,6 +420,9 @@ impl Life {
             state.server = Some(node.clone());
             state.stop = stop.clone();
             (state.has_stopped, state.remedy) = (false, None);
+        }
+        if self.plan.needs_remedies() {
+            recorder.told(self.number, holdings::progress(&node));
         }
         let is_successor = self.state().has_lost_volume;
         let told = holdings::tell(

@@ -80,6 +80,7 @@ impl Damages {
     /// starts it again.
     async fn while_down(&self, number: u64, power: bool, down: Duration, change: impl FnOnce()) {
         let member = self.cluster.member(number);
+        member.tell_progress();
         let (was_up, event) = match power {
             true => (member.crash(), ProcessEvent::LosesPower),
             false => (member.kill(), ProcessEvent::IsKilled),

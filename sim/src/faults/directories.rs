@@ -60,6 +60,7 @@ impl Directories {
         let files = member.disk().take_files();
         self.disks.disk_breaks(number, DiskFault::IsWiped);
         self.refuses(number, excuses, REPLACED, time).await;
+        self.disks.disk_is_well(number);
         self.restore_files(number, files);
     }
 
@@ -81,7 +82,7 @@ impl Directories {
         let (copy, copied) = (member.disk().copy(), server.consensus().progress());
         drop(server);
         self.recorder
-            .note(format!("the directory of n{number} is copied"));
+            .harmless(format!("the directory of n{number} is copied"));
         sleep(age).await;
         if member.may_halt() || !self.is_remembered(number, copied) || !member.crash() {
             return;
@@ -95,6 +96,7 @@ impl Directories {
             member.disk().restore_files(copy);
             self.disks.disk_breaks(number, DiskFault::HasOldCopy);
             self.refuses(number, excuses, OUT_OF_DATE, time).await;
+            self.disks.disk_is_well(number);
         }
         self.restore_files(number, files);
     }
@@ -129,7 +131,6 @@ impl Directories {
         let member: &Member = self.cluster.member(number);
         member.end();
         member.disk().restore_files(files);
-        self.disks.disk_is_well(number);
         self.disks.start_again(member, number, false);
     }
 

@@ -140,7 +140,8 @@ impl Disks {
                 "n{number} does not start from its older checkpoint: {reason}"
             );
             member.disk().restore(&rot);
-            self.disk_is_well(number);
+            self.recorder
+                .harmless(format!("the damaged file of n{number} is restored"));
         }
         self.start_again(member, number, false);
     }

@@ -188,13 +188,12 @@ impl Network {
 
     pub(super) fn cut(&self, target: Target, clients: bool) {
         let victim = self.cluster.resolve(target);
-        let whose = if clients {
-            "members and clients"
-        } else {
-            "members"
-        };
-        let text = format!("connections of n{victim} with {whose} break");
-        self.recorder.note(text);
+        self.recorder
+            .fault(Incident::ConnectionsBreak { member: victim });
+        if clients {
+            self.recorder
+                .harmless(format!("connections of n{victim} with clients break"));
+        }
         for other in self.neighbours(victim, clients) {
             reset_connections(member_ip(victim), other);
         }

@@ -5,7 +5,12 @@ use std::{sync::Arc, time::Duration};
 use madsim::time::sleep;
 
 use super::Setup;
-use crate::{cluster::Cluster, history::ProcessEvent, plan::Target, recorder::Recorder};
+use crate::{
+    cluster::Cluster,
+    history::{Incident, ProcessEvent},
+    plan::Target,
+    recorder::Recorder,
+};
 
 #[derive(Clone)]
 pub(super) struct Processes {
@@ -97,8 +102,10 @@ impl Processes {
 
     pub(super) fn skip_clock(&self, target: Target, by_ms: u64) {
         let number = self.cluster.resolve(target);
-        self.recorder
-            .note(format!("clock of n{number} skips {by_ms} ms"));
+        self.recorder.fault(Incident::ClockSkips {
+            member: number,
+            by_ms,
+        });
         self.cluster.member(number).skip_clock(by_ms);
     }
 }

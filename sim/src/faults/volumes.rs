@@ -87,6 +87,7 @@ impl Volumes {
                 }
             }
             for (number, files) in hidden {
+                self.disks.disk_is_well(number);
                 self.directories.restore_files(number, files);
             }
         };

@@ -93,6 +93,20 @@ pub enum Incident {
     ConnectionFails(ConnectionFault),
     /// This fault is over.
     ConnectionMended(ConnectionFault),
+    /// The open connections of a member break. New ones work.
+    ConnectionsBreak {
+        /// The member.
+        member: u64,
+    },
+    /// The monotonic clock of a member jumps ahead.
+    ClockSkips {
+        /// The member.
+        member: u64,
+        /// By how much, in milliseconds.
+        by_ms: u64,
+    },
+    /// A request to the store of backups fails.
+    BackupStoreFails,
     /// A bit flips in the running hash of a member.
     HashFlips {
         /// The member.
@@ -128,8 +142,8 @@ pub enum Incident {
     },
     /// An event that must not disturb the members, so that it excuses nothing.
     Harmless(String),
-    /// An event without a duration that no oracle needs to tell from others, such as a request to
-    /// defragment. Texts in a trace that no other variant has are read as this one.
+    /// A step of the operator that may disturb all members for a moment, such as a transfer of the
+    /// leadership. Texts in a trace that no other variant has are read as this one.
     Note(String),
 }
 

@@ -131,8 +131,13 @@ impl History {
 
     /// Whether the operator has given up the lineage with these records.
     pub fn is_abandoned(&self) -> bool {
+        self.abandoned_ns().is_some()
+    }
+
+    /// When that has happened.
+    pub fn abandoned_ns(&self) -> Option<u64> {
         let mut records = self.records().iter();
-        records.any(|record| record.what == What::Abandoned)
+        Some(records.find(|it| it.what == What::Abandoned)?.at_ns)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The records of a history.
 
+use bytes::Bytes;
 use quorate_core::{
     auth::AuthRequest,
     kv::{Event, KeyRange, KeyValue},
@@ -227,6 +228,8 @@ pub enum What {
     },
     /// The first state of a lineage other than the first.
     Begins(Beginning),
+    /// The keys that the salvage, with which this lineage begins, has listed as missing.
+    Lacks(Vec<Bytes>),
     /// A part of the users and roles with which a lineage begins, as the change that creates it.
     Inherits(AuthRequest),
     /// The operator has given up this lineage, so it need not recover. Its members may still run.

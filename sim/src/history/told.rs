@@ -58,6 +58,11 @@ pub enum Told {
         /// compacted versions.
         excess_max: Option<u64>,
     },
+    /// Its state is well below all limits of the plan, for the first time in this process or since it was near one.
+    HasRoom,
+    /// Its exact progress when it begins to take part, and just before a fault damages its directory. Recorded only
+    /// in plans with such faults.
+    Progress(Progress),
     /// Its process begins, with simple tokens that expire after this many seconds.
     Expires(u64),
     /// Its process begins, with a release that supports this cluster version. This and the next two are
@@ -124,11 +129,20 @@ pub enum Told {
     Logs {
         /// Severity of the message.
         severity: Severity,
-        /// The module that logged it.
-        target: String,
+        /// Its field `code`, or the module of a library.
+        code: String,
         /// The message with its fields.
         text: String,
     },
+}
+
+/// How far a member has got. It has acknowledged no later vote or entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// The term of its vote.
+    pub term: u64,
+    /// The term and the index of its last entry.
+    pub last: (u64, u64),
 }
 
 /// The length of a queue or another bounded resource.

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, troubles::Troubles};
+use super::{Finding, Tally, troubles::Troubles};
 use crate::history::{History, Request, Told, What};
 
 /// While a put travels, waits for a turn and is committed, each member may fill its window this often.
@@ -14,12 +14,8 @@ const WINDOWS_MAX: u64 = 4;
 /// The entries of leaders, and those of a flow that finishes its turn.
 const OTHER_ENTRIES_MAX: u64 = 30;
 
-pub(super) fn check(history: &History) -> Result<(), Finding> {
-    let window = history.reports().find_map(|(.., told)| match told {
-        Told::Flooded { window, .. } => Some(*window),
-        _ => None,
-    });
-    let Some(window) = window else {
+pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+    let Some(window) = window(history) else {
         return Ok(());
     };
     let most = WINDOWS_MAX * window * history.members().len() as u64 + OTHER_ENTRIES_MAX;
@@ -48,8 +44,12 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         };
         let (term, index) = entries[record];
         let between = index.saturating_sub(before.1 + 1);
-        // A put is proposed again after a change of the leader, which other oracles judge.
-        if between > most && term == before.0 && !troubles.overlap(put.invoke_ns, end_ns) {
+        if let Some(cause) = troubles.slowing(put.member, put.invoke_ns..=end_ns) {
+            tally.excuse(cause.name(), 1);
+        } else if term != before.0 {
+            // A put is proposed again after a change of the leader, which other oracles judge.
+            tally.excuse("election", 1);
+        } else if between > most {
             let text = format!(
                 "op{} waited for {between} other entries, although at most {most} may come first",
                 put.id
@@ -58,4 +58,21 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         }
     }
     Ok(())
+}
+
+fn window(history: &History) -> Option<u64> {
+    history.reports().find_map(|(.., told)| match told {
+        Told::Flooded { window, .. } => Some(*window),
+        _ => None,
+    })
+}
+
+/// The number of acknowledged puts, if there are floods.
+pub(super) fn puts(history: &History) -> u64 {
+    let operations = window(history)
+        .into_iter()
+        .flat_map(|_| history.operations());
+    operations
+        .filter(|it| matches!(it.request, Request::Put(_)) && it.wrote())
+        .count() as u64
 }

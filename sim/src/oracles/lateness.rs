@@ -22,7 +22,7 @@
 use std::{collections::BTreeMap, ops::Range};
 
 use super::{
-    Finding,
+    Finding, Tally,
     clocks::Clocks,
     ledger::{Ledger, LogEntry},
     seconds,
@@ -108,7 +108,10 @@ impl<'a> Lateness<'a> {
         }
     }
 
-    pub(super) fn ends_in_time(&self, life: &Life) -> Result<(), Finding> {
+    pub(super) fn ends_in_time(&self, life: &Life, tally: &mut Tally) -> Result<(), Finding> {
+        if let Some(cause) = self.troubles.slowing_all(life.renewed_ns..=life.ended_ns) {
+            tally.excuse(cause.name(), 1);
+        }
         // The founders wrote the first entry without a leader, so the first leader has no predecessor.
         let log = match self.ledger.log.split_first() {
             Some((first, rest)) if !self.leaders.contains_key(&first.term) => rest,
@@ -179,7 +182,7 @@ impl<'a> Lateness<'a> {
         let counted_ns = |from_ns, to_ns| self.clocks.counted_ns(*leader, from_ns, to_ns);
         if self.is_replaced(entry.term, to_ns) || self.has_restarted(*leader, *since_ns..to_ns) {
             0
-        } else if !self.troubles.overlap(from_ns, to_ns) {
+        } else if self.troubles.slowing_all(from_ns..=to_ns).is_none() {
             counted_ns(life.renewed_ns.clamp(from_ns, to_ns), to_ns)
         } else if from_ns < life.renewed_ns.max(in_charge_ns.start)
             || self.is_hindered(from_ns, to_ns)

@@ -24,7 +24,7 @@ use quorate_core::{
 };
 
 use super::{
-    Finding,
+    Finding, Tally,
     clocks::Clocks,
     lateness::{Lateness, Life},
     ledger::Ledger,
@@ -33,14 +33,14 @@ use super::{
     seconds,
     troubles::Troubles,
 };
-use crate::history::{Body, History, LeaseChange, Operation, Outcome, Request, Text, reason};
+use crate::history::{Body, History, LeaseChange, Operation, Outcome, Request, Text, What, reason};
 
 /// How long after its answer a keep-alive may renew the lease again. Members forward keep-alives to
 /// the leader, and repeat them if the connection breaks; the leader may still receive the first one.
 /// A broken connection is closed after 6 seconds.
 const REPEATED_NS: u64 = 6_000_000_000;
 
-pub(super) fn check(history: &History) -> Result<(), Finding> {
+pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     let operations = history.operations();
     let ledger = Ledger::of(history)?;
     let clocks = Clocks::of(history);
@@ -50,8 +50,11 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     let lateness = Lateness::of(history, &ledger, &clocks, &troubles);
     let knows_renewals = !history.has_programs();
     for lease in leases.values() {
-        if let Some(life) = lease.life().filter(|_| knows_renewals) {
-            lateness.ends_in_time(&life)?;
+        match lease.life() {
+            None => {}
+            Some(_) if !knows_renewals => tally.excuse("programs", 1),
+            Some(_) if lease.unknown_renewal => tally.excuse("unanswered-keep-alive", 1),
+            Some(life) => lateness.ends_in_time(&life, tally)?,
         }
         lease.check_not_early(&clocks)?;
         lease.check_not_revived()?;
@@ -59,6 +62,16 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     }
     check_remaining(history, &operations)?;
     check_reads(&operations, &leases)
+}
+
+pub(super) fn grants(history: &History) -> u64 {
+    let changes = history.records().iter().flat_map(|it| match &it.what {
+        What::Committed { leases, .. } => &leases[..],
+        _ => &[],
+    });
+    changes
+        .filter(|it| matches!(it, LeaseChange::Granted { .. }))
+        .count() as u64
 }
 
 /// Everything known about one lease. Each ID is granted at most once.
@@ -167,7 +180,9 @@ impl<'a> Lease<'a> {
         let end_ns = operation.end.map_or(u64::MAX, |(at_ns, _, _)| at_ns);
         self.unknown_renewal |= matches!(operation.request, Request::LeaseKeepAlive(_))
             && !matches!(operation.end, Some((_, _, Outcome::Ok(_))))
-            && troubles.overlap(from_ns, end_ns);
+            && troubles
+                .slowing(operation.member, from_ns..=end_ns)
+                .is_some();
         if let (Some(granted_ns), Some((by_ns, _, outcome))) = (self.granted_ns, operation.end)
             && from_ns > granted_ns
             && says_gone(outcome)
@@ -200,14 +215,14 @@ impl<'a> Lease<'a> {
         }
     }
 
-    /// The period from its last renewal to its end, if both are known.
+    /// The period from its last known renewal to its expiry, if it has expired.
     fn life(&self) -> Option<Life> {
         let (granted_ns, ttl_s, grant) = self.logged_grant?;
         let (ended_ns, end) = self.logged_end?;
         let renewed_ns = granted_ns
             .max(self.last_renewal_ns)
             .max(self.repeated_renewal_ns);
-        let known = !self.unknown_renewal && self.revokes.is_empty() && renewed_ns < ended_ns;
+        let known = self.revokes.is_empty() && renewed_ns < ended_ns;
         known.then_some(Life {
             lease: self.id,
             ttl_ns: ttl_ns(ttl_s),

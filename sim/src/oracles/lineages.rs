@@ -3,8 +3,8 @@
 //!
 //! * No Raft message of one lineage reaches Raft in another one.
 //! * A lineage begins with the keys that its parent had at the promised revision.
-//!   After a salvage, it may lack keys, but only if values were damaged. If the salvage says that nothing is
-//!   missing, it has every committed revision.
+//!   After a salvage, it lacks only the keys that are listed as missing, at most one for each damaged value.
+//!   If the salvage says that nothing is missing, it has every committed revision.
 //! * After a takeover, it also has every write that etcd has acknowledged, and its leaders have later
 //!   terms than those writes.
 //! * A founder that has lost its directory and begun a second cluster stops, if the real one recovers
@@ -15,9 +15,10 @@
 
 use std::{collections::BTreeSet, iter};
 
+use bytes::Bytes;
 use quorate_core::kv::KeyValue;
 
-use super::{Finding, ledger::Ledger, recovery, seconds};
+use super::{Finding, Tally, ledger::Ledger, seconds, set_back};
 use crate::history::{
     Beginning, DiskFault, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _,
     What, etcd_write, reason,
@@ -27,7 +28,7 @@ use crate::history::{
 /// shorter than a member's request timeout by the fastest clock.
 const REFUSAL_NS: u64 = 4_000_000_000;
 
-pub(super) fn check(lineages: &[Lineage<'_>]) -> Result<(), Finding> {
+pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), Finding> {
     for lineage in lineages {
         let history = &*lineage.history;
         let parent = history.beginning().and_then(|(beginning, record)| {
@@ -38,9 +39,15 @@ pub(super) fn check(lineages: &[Lineage<'_>]) -> Result<(), Finding> {
             .and_then(|()| match parent {
                 Some((beginning, record, parent)) => match beginning.how {
                     Procedure::Founded(member) => check_founder(member, history, record, parent),
-                    _ => check_keys(beginning, record, &sources(beginning, parent, lineages))
-                        .and(check_etcd(lineage, beginning, record))
-                        .and(check_tokens(history)),
+                    _ => check_keys(
+                        beginning,
+                        record,
+                        missing(history),
+                        &sources(beginning, parent, lineages),
+                        tally,
+                    )
+                    .and(check_etcd(lineage, beginning, record))
+                    .and(check_tokens(history)),
                 },
                 None => Ok(()),
             })
@@ -91,7 +98,13 @@ fn sources<'a>(
     all.take(lineages.len()).collect()
 }
 
-fn check_keys(beginning: &Beginning, record: usize, sources: &[&History]) -> Result<(), Finding> {
+fn check_keys(
+    beginning: &Beginning,
+    record: usize,
+    missing: &[Bytes],
+    sources: &[&History],
+    tally: &mut Tally,
+) -> Result<(), Finding> {
     // Other oracles report a parent whose revisions contradict each other.
     let Some(Ok(ledger)) = sources.last().map(|it| Ledger::of(it)) else {
         return Ok(());
@@ -102,11 +115,8 @@ fn check_keys(beginning: &Beginning, record: usize, sources: &[&History]) -> Res
         beginning.how,
         Procedure::Forced | Procedure::Salvaged | Procedure::SalvagedWhole
     );
-    if keeps_uncommitted
-        && sources
-            .iter()
-            .any(|it| recovery::before_set_back(it).is_some())
-    {
+    if keeps_uncommitted && sources.iter().any(|it| set_back::has_doubt(it)) {
+        tally.excuse("set-back", 1);
         return Ok(());
     }
     if beginning.how == Procedure::SalvagedWhole && promised < ledger.last() {
@@ -115,6 +125,7 @@ fn check_keys(beginning: &Beginning, record: usize, sources: &[&History]) -> Res
         return Finding::err(text, [record]);
     }
     if promised > ledger.last() {
+        tally.excuse("uncommitted-entries", 1);
         return match keeps_uncommitted {
             true => Ok(()),
             false => Finding::err(format!("revision {promised} was never committed"), [record]),
@@ -124,9 +135,15 @@ fn check_keys(beginning: &Beginning, record: usize, sources: &[&History]) -> Res
     if beginning.how == Procedure::TakenOver {
         kvs.retain(|kv| kv.create_revision <= promised);
     }
-    if beginning.how == Procedure::Salvaged && sources.iter().any(|it| has_damaged_values(it)) {
+    if !missing.is_empty() {
+        // All lineages have the records of all faults.
+        let (count, damaged) = (missing.len() as u64, damaged_values(sources[0]));
+        if count > damaged {
+            let text = format!("the salvage lacks {count} keys, but {damaged} values were damaged");
+            return Finding::err(text, [record]);
+        }
         let mut states = ledger.states();
-        let is_left_out = |kv: &&KeyValue| !beginning.kvs.iter().any(|it| it.key == kv.key);
+        let is_left_out = |kv: &&KeyValue| missing.contains(&kv.key);
         kvs.extend(states.at(promised).iter().filter(is_left_out).cloned());
         kvs.sort_by(|one, other| one.key.cmp(&other.key));
     }
@@ -140,11 +157,24 @@ fn check_keys(beginning: &Beginning, record: usize, sources: &[&History]) -> Res
     }
 }
 
-fn has_damaged_values(history: &History) -> bool {
-    history.incidents().any(|(_, incident)| match incident {
-        Incident::DiskBreaks { fault, .. } => matches!(fault, DiskFault::ValuesRot(_)),
-        _ => false,
-    })
+/// The keys that a salvage has listed as missing.
+fn missing(history: &History) -> &[Bytes] {
+    let listed = history.records().iter().find_map(|it| match &it.what {
+        What::Lacks(keys) => Some(&keys[..]),
+        _ => None,
+    });
+    listed.unwrap_or_default()
+}
+
+fn damaged_values(history: &History) -> u64 {
+    let counts = history.incidents().map(|(_, incident)| match incident {
+        Incident::DiskBreaks {
+            fault: DiskFault::ValuesRot(count),
+            ..
+        } => *count,
+        _ => 0,
+    });
+    counts.fold(0, u64::saturating_add)
 }
 
 /// Checks the writes that etcd has acknowledged, also those after the takeover.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Finding, seconds, troubles::Troubles};
+use super::{Finding, Tally, seconds, tally, troubles::Troubles};
 use crate::history::{History, Told};
 
 /// How long a mark may be wrong without a fault.
@@ -13,8 +13,13 @@ const WRONG_NS_MAX: u64 = 2_000_000_000;
 /// Reports with a longer gap are about different times at which it was wrong.
 const GAP_NS_MAX: u64 = 150_000_000;
 
-pub(super) fn check(history: &History) -> Result<(), Finding> {
+pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     let troubles = Troubles::of(history);
+    if time(history) > 0 {
+        tally.excuse_members_time(history, |member, at_ns| {
+            Some(troubles.slowing(member, at_ns..=at_ns)?.name())
+        });
+    }
     // For each wrong mark, its first record and the times of the first and the last report.
     let mut wrong = BTreeMap::new();
     for (record, at_ns, member, told) in history.reports() {
@@ -23,7 +28,7 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         };
         let begun = (record, at_ns, at_ns);
         let known = wrong.entry((member, prefix, is_full)).or_insert(begun);
-        if at_ns - known.2 > GAP_NS_MAX || troubles.overlap(at_ns, at_ns) {
+        if at_ns - known.2 > GAP_NS_MAX || troubles.slowing(member, at_ns..=at_ns).is_some() {
             *known = begun;
         }
         let (first, since_ns, last_ns) = known;
@@ -38,4 +43,12 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         }
     }
     Ok(())
+}
+
+/// The members' time in a lineage with quotas, in milliseconds.
+pub(super) fn time(history: &History) -> u64 {
+    match tally::reports(history, |it| matches!(it, Told::Quotas(_))) {
+        0 => 0,
+        _ => tally::members_time(history),
+    }
 }

@@ -1,97 +1,20 @@
 //! Checks what remains true after a data directory was set back, so that acknowledged writes may be lost.
-//! The other oracles judge such a run only [up to that moment](before_set_back).
+//! The other oracles judge such a run only [up to that moment](set_back).
 //!
-//! * No answer or event has a value that no client has put under this key.
+//! * No answer or event has a key or a value that no client has put before.
 //! * The cluster serves again, and all its members end with the same state, unless the operator has
 //!   abandoned it. So a member that has kept a lost write must have stopped.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_core::{
-    kv::{Event, KeyValue},
-    request::Op,
-    response::OpResponse,
-};
+use quorate_core::{kv::KeyValue, request::Op, response::OpResponse, values::Pairs};
 
-use super::{Finding, convergence};
-use crate::history::{
-    Body, DiskFault, History, Incident, Outcome, ProcessEvent, Text as _, Told, What,
-};
-
-/// Returns the history before the first directory is set back, as one that need not recover. That includes
-/// a segment of the log with a sector of zeros, or with two flipped bits, after a power failure. Both can look
-/// like a write that was interrupted.
-pub(super) fn before_set_back(history: &History) -> Option<History> {
-    // What has happened to each member since it last ran.
-    let (mut powerless, mut garbled) = (BTreeSet::new(), BTreeSet::new());
-    let mut flipped: BTreeSet<(u64, &str)> = BTreeSet::new();
-    let mut before = History::new();
-    let mut incidents = history.incidents();
-    incidents.find(|(_, it)| may_set_back(it) || flip_in_log(it).is_some())?;
-    for record in history.records() {
-        match &record.what {
-            What::Told {
-                member,
-                told: Told::Raft(_),
-            } => {
-                _ = (powerless.remove(member), garbled.remove(member));
-                flipped.retain(|(own, _)| own != member);
-            }
-            What::Fault(Incident::Process {
-                member,
-                event:
-                    ProcessEvent::LosesPower | ProcessEvent::LosesPowerAt(_) | ProcessEvent::Fails,
-            })
-            | What::Fault(Incident::DiskBreaks {
-                member,
-                fault: DiskFault::SyncFails | DiskFault::WriteFails,
-            }) => _ = powerless.insert(*member),
-            What::Fault(incident @ Incident::DiskBreaks { member, fault })
-                if may_set_back(incident) =>
-            {
-                garbled.insert(*member);
-                powerless.extend((*fault == DiskFault::IsSetBack).then_some(*member));
-            }
-            What::Fault(incident) => {
-                let again = flip_in_log(incident).filter(|place| !flipped.insert(*place));
-                garbled.extend(again.map(|(member, _)| member));
-            }
-            _ => {}
-        }
-        if !powerless.is_disjoint(&garbled) {
-            before.push(record.at_ns, What::Abandoned);
-            return Some(before);
-        }
-        before.push(record.at_ns, record.what.clone());
-    }
-    None
-}
-
-/// Returns the member and the segment if a bit of a log flips.
-fn flip_in_log(incident: &Incident) -> Option<(u64, &str)> {
-    match incident {
-        Incident::DiskBreaks {
-            member,
-            fault: DiskFault::Rots { file, .. },
-        } if file.contains("log-") => Some((*member, file)),
-        _ => None,
-    }
-}
-
-pub(super) fn may_set_back(incident: &Incident) -> bool {
-    match incident {
-        Incident::DiskBreaks {
-            fault: DiskFault::IsZeroed { file, .. },
-            ..
-        } => file.contains("log-"),
-        Incident::DiskBreaks { fault, .. } => *fault == DiskFault::IsSetBack,
-        _ => false,
-    }
-}
+use super::{Finding, convergence, set_back, tally};
+use crate::history::{Body, History, Observation, Outcome, QueueAnswer, Text as _, What};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
-    if history.beginning().is_some() || before_set_back(history).is_none() {
+    if !applies(history) {
         return Ok(());
     }
     check_values(history)?;
@@ -105,23 +28,37 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     check_states(history)
 }
 
+fn applies(history: &History) -> bool {
+    history.beginning().is_none() && set_back::first_loss(history).is_some()
+}
+
+/// The number of answers in a lineage that may have lost writes.
+pub(super) fn answers(history: &History) -> u64 {
+    match applies(history) {
+        true => tally::answers(history),
+        false => 0,
+    }
+}
+
 fn check_values(history: &History) -> Result<(), Finding> {
-    let mut written: BTreeMap<&Bytes, BTreeSet<&Bytes>> = BTreeMap::new();
-    let operations = history.operations();
-    let ops: Vec<_> = operations.iter().map(|it| it.request.ops()).collect();
-    for op in ops.iter().flatten() {
-        if let Op::Put(put) = op {
-            written.entry(&put.key).or_default().insert(&put.value);
+    // By key and value: the record of the first request that may have put it.
+    let mut written: BTreeMap<Bytes, BTreeMap<Bytes, usize>> = BTreeMap::new();
+    for operation in history.operations_with_writes() {
+        for op in operation.request.ops() {
+            if let Op::Put(put) = op {
+                let values = written.entry(put.key).or_default();
+                values.entry(put.value).or_insert(operation.invoke_record);
+            }
         }
     }
-    let is_invented = |kv: &&KeyValue| {
-        // An empty value may be one that was not asked for.
-        !kv.value.is_empty()
-            && written
-                .get(&kv.key)
-                .is_some_and(|it| !it.contains(&kv.value))
-    };
+    let has_programs = history.has_programs();
     for (record, entry) in history.records().iter().enumerate() {
+        let is_invented = |kv: &KeyValue| match written.get(&kv.key) {
+            None => !has_programs,
+            // An empty value may be one that was not asked for.
+            Some(_) if kv.value.is_empty() => false,
+            Some(values) => values.get(&kv.value).is_none_or(|put| *put > record),
+        };
         if let Some(kv) = shown(&entry.what).into_iter().find(is_invented) {
             let text = format!("a client got {}, which nobody has written", kv.text());
             return Finding::err(text, [record]);
@@ -130,25 +67,30 @@ fn check_values(history: &History) -> Result<(), Finding> {
     Ok(())
 }
 
-/// The keys and values in a read or in events.
-fn shown(what: &What) -> Vec<&KeyValue> {
-    match what {
+/// The keys and values that a client gets with this record, including previous ones.
+fn shown(what: &What) -> Vec<KeyValue> {
+    let mut kvs = Vec::new();
+    let mut add = |pairs: &mut dyn Pairs| pairs.for_each_pair(&mut |kv| kvs.push(kv.clone()));
+    match &mut what.clone() {
         What::Return {
             outcome: Outcome::Ok(response),
             ..
-        } => match &response.body {
-            Body::Kv(OpResponse::Range(found)) => found.kvs.iter().collect(),
-            _ => Vec::new(),
+        } => match &mut response.body {
+            Body::Kv(OpResponse::Range(found)) => add(found),
+            Body::Kv(OpResponse::Put(put)) => add(put),
+            Body::Kv(OpResponse::DeleteRange(deleted)) => add(deleted),
+            Body::Kv(OpResponse::Txn(done)) => add(done),
+            Body::Queue(QueueAnswer::Leads(kv)) => add(kv),
+            _ => {}
         },
-        What::WatchEvents { events, .. } => {
-            let puts = events.iter().filter_map(|event| match event {
-                Event::Put { kv, .. } => Some(kv),
-                Event::Delete { .. } => None,
-            });
-            puts.collect()
-        }
-        _ => Vec::new(),
+        What::WatchEvents { events, .. } => add(events),
+        What::Observes {
+            seen: Observation::Hears { kv, .. },
+            ..
+        } => add(kv),
+        _ => {}
     }
+    kvs
 }
 
 fn check_states(history: &History) -> Result<(), Finding> {

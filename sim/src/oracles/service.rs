@@ -8,15 +8,16 @@
 //!
 //! Applies only to histories without any other faults.
 
-use super::{Finding, seconds};
+use super::{Finding, Tally, seconds};
 use crate::history::{History, Incident, Outcome, ProcessEvent, Request, What, reason};
 
 /// Clients that gave up before this time are ignored. It is longer than a member takes to report a
 /// timeout.
 const PATIENCE_NS: u64 = 12_000_000_000;
 
-pub(super) fn check(history: &History) -> Result<(), Finding> {
+pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     let (Some(quiet), Some(losses)) = (history.quiet(), power_losses(history)) else {
+        tally.excuse("other-faults", requests(history));
         return Ok(());
     };
     let operations = history.operations();
@@ -32,7 +33,11 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         let lost_power = losses.iter().any(|(member, at_ns)| {
             *member == operation.member && (operation.invoke_ns..=end_ns).contains(at_ns)
         });
-        if !gave_up && !lost_power {
+        if gave_up {
+            tally.excuse("client-gave-up", 1);
+        } else if lost_power {
+            tally.excuse("power-loss", 1);
+        } else {
             let text = format!(
                 "n{} did not report the outcome of op{} within {}: {why}",
                 operation.member,
@@ -43,6 +48,15 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         }
     }
     Ok(())
+}
+
+/// The number of requests before the end of the faults that must be answered.
+pub(super) fn requests(history: &History) -> u64 {
+    let records = history.records().iter().map(|it| &it.what);
+    let before = records.take_while(|it| !matches!(it, What::Quiet { .. }));
+    before
+        .filter(|it| matches!(it, What::Invoke { request, .. } if is_owed(request)))
+        .count() as u64
 }
 
 fn is_owed(request: &Request) -> bool {

@@ -155,6 +155,7 @@ impl Rows {
             | What::NotRestored { .. }
             | What::Lineage { .. }
             | What::Begins(_)
+            | What::Lacks(_)
             | What::Inherits(_)
             | What::Abandoned
             | What::Members { .. } => ("run", 0, 0),

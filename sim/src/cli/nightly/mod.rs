@@ -51,7 +51,8 @@ pub(super) struct NightlyArgs {
     /// Stop after this many seeds, if there is time left.
     #[arg(long, value_name = "N", default_value_t = u64::MAX, hide_default_value = true)]
     runs: u64,
-    /// Run the kept plans and all focuses in turn, and fail if no run reaches some point of the code.
+    /// Run the kept plans and all focuses in turn, and fail if no run reaches some point of the code, or if an
+    /// oracle judges less than its recorded share.
     #[arg(long, conflicts_with_all = ["focus", "mutant"])]
     all: bool,
     /// Directory of the report. Default: target/sim-nightly/FIRST_SEED.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
-use crate::cli::coverage::Coverage;
+use crate::cli::{coverage::Coverage, shares};
 
 /// Maximum number of seeds listed for one cause.
 const SEEDS_LISTED: usize = 12;
@@ -22,7 +22,7 @@ pub(super) struct Night {
     pub(super) ok: u64,
     /// Number of seeds that have run twice.
     pub(super) repeated: u64,
-    /// Set if the kept plans and all focuses have run, which together must reach all points.
+    /// Set if the kept plans and all focuses have run, which together must reach all points and shares.
     pub(super) kept_plans_pass: Option<bool>,
     /// Sums of the statistics that successful runs print.
     pub(super) statistics: Vec<(String, f64)>,
@@ -52,7 +52,10 @@ impl Night {
     }
 
     pub(super) fn is_ok(&self) -> bool {
-        let is_complete = |pass| pass && self.coverage.missing().is_empty();
+        let is_complete = |pass| {
+            pass && self.coverage.missing().is_empty()
+                && shares::shortfalls(&self.coverage).is_empty()
+        };
         self.failures.is_empty() && self.kept_plans_pass.is_none_or(is_complete)
     }
 
@@ -92,7 +95,8 @@ impl Night {
             }
         }
         let (points, tables) = (self.coverage.points(), self.coverage.tables());
-        text + &format!("\n## Coverage\n\n{points}\n{tables}")
+        let shares = shares::table(&self.coverage);
+        text + &format!("\n## Coverage\n\n{points}\n\n{shares}{tables}")
     }
 
     fn head(&self) -> String {
@@ -114,7 +118,8 @@ impl Night {
             return head;
         };
         let kept = if pass { "ok" } else { "FAILED" };
-        format!("{head}* kept plans: {kept}\n* {}\n", self.coverage.points())
+        let (points, shortfalls) = (self.coverage.points(), shares::shortfalls(&self.coverage));
+        format!("{head}* kept plans: {kept}\n* {points}\n{shortfalls}")
     }
 
     /// Returns a table row for each cause, the most frequent one first.
@@ -199,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_night_of_all_focuses_fails_if_a_point_is_not_reached() {
+    fn a_night_of_all_focuses_fails_if_a_point_or_a_share_is_not_reached() {
         let mut night = Night::default();
         assert!(night.is_ok());
         night.kept_plans_pass = Some(true);
@@ -210,6 +215,9 @@ mod tests {
                 .map(|it| (format!("point/{}", it.name()), 1))
                 .collect(),
         );
+        assert!(!night.is_ok());
+        let judged = crate::oracles::ORACLES.map(|it| (format!("oracle/{}/judged", it.name), 1));
+        night.coverage.add(judged.into());
         assert!(night.is_ok());
         night.kept_plans_pass = Some(false);
         assert!(!night.is_ok());

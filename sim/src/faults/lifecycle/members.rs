@@ -17,7 +17,7 @@ use crate::{
         Setup,
         roster::{POLL, Roster, numbers},
     },
-    history::{Incident, ProcessEvent},
+    history::{ConnectionFault, Incident, ProcessEvent},
     plan::Target,
     recorder::Recorder,
 };
@@ -101,14 +101,22 @@ impl Joins {
     async fn supervise(self, number: u64, replaced: Option<u64>, opens_at: Duration) {
         let member = self.cluster.member(number);
         let lineage = member.lineage().number();
+        let has_closed_port = || member.flags().is_some_and(|flags| flags.is_closed);
+        let mut fault = has_closed_port().then_some(ConnectionFault::Refuses(number));
+        if let Some(fault) = fault {
+            self.recorder.fault(Incident::ConnectionFails(fault));
+        }
         loop {
             sleep(SUPERVISOR_PAUSE).await;
-            let is_moved = member.lineage().number() != lineage;
-            if is_moved || self.roster.is_dead(number) {
+            let is_gone = member.lineage().number() != lineage || self.roster.is_dead(number);
+            let was_closed = has_closed_port();
+            if let Some(fault) = fault.take_if(|_| is_gone || !was_closed) {
+                self.recorder.fault(Incident::ConnectionMended(fault));
+            }
+            if is_gone {
                 return;
             }
             let is_closed = TimeHandle::current().elapsed() < opens_at;
-            let was_closed = member.flags().is_some_and(|flags| flags.is_closed);
             if member.may_join() {
                 self.start_joining(number, replaced, is_closed);
             } else if was_closed && !is_closed && !member.is_down() {

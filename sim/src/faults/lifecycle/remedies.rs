@@ -20,7 +20,7 @@ use crate::{
         NewestClients, Setup,
         roster::{POLL, Roster, numbers},
     },
-    history::{Procedure, ProcessEvent},
+    history::{Procedure, ProcessEvent, What},
     plan::{AlarmName, Founder, Plan},
     recorder::Recorder,
 };
@@ -287,6 +287,8 @@ impl Remedies {
                 salvaged => break Some(salvaged.expect("the disks work again")),
             }
         };
+        let missing = salvaged.iter().flat_map(|it| &it.losses.keys);
+        let missing = What::Lacks(missing.map(|(key, _)| key.clone()).collect());
         let (how, data) = match salvaged {
             None => (Procedure::Restored, self.beginnings.backup().clone()),
             Some(Salvaged {
@@ -308,5 +310,6 @@ impl Remedies {
         self.beginnings
             .found_restored((data.clone(), data), promised, false, &[Founder::Restored])
             .await;
+        self.cluster.lineage().recorder.push(missing);
     }
 }

@@ -38,6 +38,9 @@ text_form!(Incident(write, read) {
     Released { from, to } = "what n{} sends to n{} hangs no more",
     ConnectionFails(fault) = "connections fail: {}",
     ConnectionMended(fault) = "connections work again: {}",
+    ConnectionsBreak { member } = "connections of n{} with members break",
+    ClockSkips { member, by_ms } = "clock of n{} skips {} ms",
+    BackupStoreFails = "the store of backups fails once",
     HashFlips { member } = "a bit flips in the running hash of n{}",
     Harmless(text) = "harmless: {}",
     DelayEnds(links) = "no delay {}",
@@ -193,6 +196,9 @@ what n1 sends to n2 hangs no more
 connections fail: those of n1 to n2 hang at n1
 connections fail: those of n1 to n2 end at n2
 connections work again: n1 refuses peers
+connections of n1 with members break
+clock of n1 skips 40 ms
+the store of backups fails once
 a bit flips in the running hash of n1
 harmless: n1 is asked to defragment
 40 ms delay from n1 to n2

@@ -4,7 +4,7 @@ use quorate_core::Version;
 use quorate_text::parse::{Parsed, number};
 
 use super::{Text, pattern::text_form};
-use crate::history::{Fill, RaftView, Severity, Told};
+use crate::history::{Fill, Progress, RaftView, Severity, Told};
 
 text_form!(Told {
     Raft(view) = "raft {}",
@@ -16,6 +16,8 @@ text_form!(Told {
     Relies { is_later } = "relies on the leader asked_later={}",
     Compacts { revision, retention_ms } = "compacts {} retention_ms={}",
     Occupies { bytes, limit, excess_max } = "occupies {} limit={} excess_max={}",
+    HasRoom = "has room",
+    Progress(progress) = "has progress {}",
     Expires(ttl_s) = "expires tokens ttl_s={}",
     Supports(version) = "supports {}",
     Adopts(version) = "adopts {}",
@@ -28,13 +30,15 @@ text_form!(Told {
     Quotas(count) = "has quotas count={}",
     Mismarks { is_full, prefix } = "mismarks full={} {}",
     Flooded { writes, window } = "is flooded writes={} window={}",
-    Logs { severity, target, text } = "{} {} {}",
+    Logs { severity, code, text } = "{} {} {}",
 });
 
 text_form!(Severity {
     Warning = "warns",
     Error = "errs",
 });
+
+text_form!(struct Progress { term, last } = "term={} last={}");
 
 text_form!(struct Fill { name, now, most, limit } = "{} now={} most={} limit={}");
 

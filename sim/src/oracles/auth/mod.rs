@@ -23,7 +23,7 @@ mod timeline;
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use bytes::Bytes;
-use quorate_core::{kv::KeyRange, request::Op};
+use quorate_core::{auth::AuthRequest, kv::KeyRange, request::Op};
 
 use self::{
     log::Log,
@@ -31,10 +31,15 @@ use self::{
     rights::{Needed, all_keys},
     timeline::Timeline,
 };
-use super::{Finding, clocks::Clocks, troubles::Troubles};
+use super::{
+    Finding, Tally,
+    clocks::Clocks,
+    tally,
+    troubles::{Cause, Troubles},
+};
 use crate::history::{Body, History, Operation, Outcome, Request, Told, What, reason};
 
-pub(super) fn check(history: &History) -> Result<(), Finding> {
+pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     let tells = |what: &What| matches!(what, What::Committed { .. } | What::AuthChanged { .. });
     if !history.records().iter().any(|entry| tells(&entry.what)) {
         return Ok(());
@@ -54,13 +59,28 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
         match operation.end {
             Some((end_ns, _, Outcome::Ok(_))) => judge.check_answer(operation, end_ns)?,
             Some((end_ns, _, Outcome::Failed(text))) => {
-                judge.check_refusal(operation, end_ns, text)?;
+                judge.check_refusal(operation, end_ns, text, tally)?;
             }
             _ => {}
         }
     }
     judge.check_streams(history)?;
     passwords::check(history, &operations)
+}
+
+/// The number of answers in a lineage with authentication.
+pub(super) fn answers(history: &History) -> u64 {
+    match is_ever_enabled(history) {
+        true => tally::answers(history),
+        false => 0,
+    }
+}
+
+pub(super) fn is_ever_enabled(history: &History) -> bool {
+    history.records().iter().any(|record| match &record.what {
+        What::AuthChanged { change, .. } | What::Inherits(change) => *change == AuthRequest::Enable,
+        _ => false,
+    })
 }
 
 fn token_ttl_s(history: &History) -> u64 {
@@ -146,16 +166,31 @@ impl Judge<'_> {
         login.and_then(|login| self.tokens.get(&login))
     }
 
-    /// Whether a member may have lost a token by this time. A simple one ends with a change of its user,
+    /// Whether `member` may have lost a token by this time. A simple one ends with a change of its user,
     /// with its time, or with a restart or a snapshot of the member, which need a fault. The others depend
     /// on the wall clock.
-    fn may_have_ended(&self, token: &Token<'_>, at_ns: u64) -> bool {
-        let Kind::Simple { before, .. } = token.kind else {
-            return true;
+    fn may_have_ended(
+        &self,
+        token: &Token<'_>,
+        member: u64,
+        at_ns: u64,
+        tally: &mut Tally,
+    ) -> bool {
+        let excuse = match token.kind {
+            Kind::Foreign => return true,
+            Kind::Simple { before, .. }
+                if before <= self.timeline.get(self.timeline.newest(at_ns)).index
+                    || self.clocks.fastest_ns(token.asked_ns, at_ns) >= self.token_ttl_ns =>
+            {
+                return true;
+            }
+            Kind::Simple { .. } => self
+                .troubles
+                .slowing(member, token.asked_ns..=at_ns)
+                .map(Cause::name),
+            Kind::Signed { .. } => Some("signed-token"),
         };
-        before <= self.timeline.get(self.timeline.newest(at_ns)).index
-            || self.clocks.fastest_ns(token.asked_ns, at_ns) >= self.token_ttl_ns
-            || self.troubles.overlap(token.asked_ns, at_ns)
+        excuse.inspect(|reason| tally.excuse(reason, 1)).is_some()
     }
 
     /// Whether a request with `token` is allowed at this stage.
@@ -283,6 +318,7 @@ impl Judge<'_> {
         operation: &Operation<'_>,
         end_ns: u64,
         text: &str,
+        tally: &mut Tally,
     ) -> Result<(), Finding> {
         let token = self.token(operation.login);
         let is_local = match operation.request {
@@ -309,7 +345,9 @@ impl Judge<'_> {
             // A member that has not yet applied the activation of authentication ignores tokens.
             reason::NO_TOKEN => is_on(&met) && (token.is_none() || is_off(&ever)),
             reason::BAD_TOKEN => {
-                is_on(&ever) && token.is_some_and(|it| self.may_have_ended(it, end_ns))
+                is_on(&ever)
+                    && token
+                        .is_some_and(|it| self.may_have_ended(it, operation.member, end_ns, tally))
             }
             reason::OLD_TOKEN => match token.map(|token| &token.kind) {
                 None => false,

@@ -7,7 +7,7 @@ mod key_hashes;
 
 use std::collections::BTreeMap;
 
-use super::{Finding, ledger::Ledger, recovery::may_set_back};
+use super::{Finding, ledger::Ledger, set_back::may_set_back};
 use crate::history::{History, Incident, ProcessEvent, Told, What, reason};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {

@@ -1,0 +1,169 @@
+//! Adds the troubles of the whole cluster: a fault hits the leader or leaves it no healthy majority, or an election
+//! follows from that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Cause, Period, Scope, Trouble, Troubles};
+use crate::{
+    history::{History, Told, What},
+    oracles::priorities,
+};
+
+/// A running member reports a change within this time.
+const REPORT_NS: u64 = 200_000_000;
+
+/// The leader of a term.
+#[derive(Clone, Copy)]
+pub(in crate::oracles) struct Leader {
+    pub(in crate::oracles) member: u64,
+    pub(in crate::oracles) term: u64,
+    /// The time and the record of its election.
+    pub(in crate::oracles) since_ns: u64,
+    pub(in crate::oracles) record: usize,
+}
+
+/// The voters from each time on.
+type Voters<'a> = BTreeMap<u64, &'a [u64]>;
+
+impl Troubles {
+    pub(super) fn add_terms(&mut self, history: &History) {
+        let (leaders, voters) = leaders_and_voters(history);
+        let priorities = priorities::of(history);
+        if !history.members().is_empty() {
+            let settled_ns = leaders
+                .first()
+                .map(|it| it.since_ns + Cause::Start.echo_ns());
+            self.add_for_all(Cause::Start, 0..=settled_ns.unwrap_or(u64::MAX));
+        }
+        for (at, leader) in leaders.iter().enumerate() {
+            let next = leaders.get(at + 1);
+            let until_ns = next.map_or(u64::MAX, |it| it.since_ns);
+            self.add_outages(leader, until_ns, &voters);
+            let end = self.end_of_term(history, leader, until_ns);
+            // The hand-over to a member in trouble may end with any leader.
+            let may_take_over = |it: u64| {
+                next.is_some_and(|next| next.member == it)
+                    || self.slowing(it, end.clone()).is_some()
+            };
+            let own = priorities.get(&leader.member);
+            let is_preferred = priorities
+                .iter()
+                .any(|(it, priority)| Some(priority) > own && may_take_over(*it));
+            let deposes = |it: &Trouble| {
+                it.scope == Scope::All && it.cause.can_depose() && it.cause != Cause::Election
+            };
+            if is_preferred || self.find(end.clone(), deposes).is_some() {
+                let settled_ns = until_ns.saturating_add(Cause::Election.echo_ns());
+                self.add_for_all(
+                    Cause::Election,
+                    end.end().saturating_sub(REPORT_NS)..=settled_ns,
+                );
+            } else if self.deposing(end.clone()).is_some() {
+                // A second candidate has won. Without an echo, elections cannot excuse each other for ever.
+                self.add_for_all(Cause::Election, *end.start()..=until_ns);
+            } else if let Some(next) = next {
+                self.unexplained_election.get_or_insert([*leader, *next]);
+            }
+        }
+    }
+
+    fn add_for_all(&mut self, cause: Cause, period: Period) {
+        let (scope, (from_ns, to_ns)) = (Scope::All, period.into_inner());
+        self.effects.push(Trouble {
+            cause,
+            scope,
+            from_ns,
+            to_ns,
+        });
+    }
+
+    fn add_outages(&mut self, leader: &Leader, until_ns: u64, voters: &Voters<'_>) {
+        let term = leader.since_ns..=until_ns;
+        let faults = self
+            .faults(term.clone())
+            .filter(|it| it.scope != Scope::All);
+        let faults: Vec<Trouble> = faults.copied().collect();
+        let changes = faults.iter().flat_map(|it| [it.from_ns, it.to_ns]);
+        let changes = changes
+            .chain(voters.keys().copied())
+            .chain([leader.since_ns, until_ns]);
+        let changes: BTreeSet<u64> = changes.filter(|it| term.contains(it)).collect();
+        for (&from_ns, &to_ns) in changes.iter().zip(changes.iter().skip(1)) {
+            let (_, voters) = voters
+                .range(..=from_ns)
+                .next_back()
+                .expect("there are voters from the start");
+            let now = faults
+                .iter()
+                .filter(|it| it.from_ns <= from_ns && to_ns <= it.to_ns);
+            let deposing = now.clone().filter(|it| it.cause.can_depose());
+            let cause = outage(leader.member, voters, deposing);
+            if let Some(cause) =
+                cause.or_else(|| outage(leader.member, voters, now).and(Some(Cause::Reset)))
+            {
+                self.add_for_all(cause, from_ns..=to_ns);
+            }
+        }
+    }
+
+    /// The period in which the leader has stopped leading, or the first member has begun a later term.
+    fn end_of_term(&self, history: &History, leader: &Leader, until_ns: u64) -> Period {
+        let mut reported_ns = BTreeMap::new();
+        for (record, at_ns, member, told) in history.reports().take_while(|it| it.1 <= until_ns) {
+            let Told::Raft(view) = told else { continue };
+            let before_ns = reported_ns.insert(member, at_ns).unwrap_or(at_ns);
+            let has_resigned = member == leader.member && record > leader.record && !view.leads;
+            if view.term > leader.term || has_resigned {
+                // A member in trouble may report, or ask for votes, long after it had a reason.
+                let is_late = |it: &&Trouble| {
+                    it.slows(member) || view.voted_for.is_some_and(|other| it.slows(other))
+                };
+                let late = self
+                    .faults(at_ns..=at_ns)
+                    .filter(|it| it.scope != Scope::All)
+                    .filter(is_late);
+                let from_ns = late
+                    .map(|it| it.from_ns.min(before_ns))
+                    .min()
+                    .unwrap_or(at_ns);
+                return from_ns.saturating_sub(REPORT_NS)..=at_ns;
+            }
+        }
+        until_ns.saturating_sub(REPORT_NS)..=until_ns
+    }
+}
+
+/// Returns one of the causes if these faults hit the leader, or at least half of the voters.
+fn outage<'a>(
+    leader: u64,
+    voters: &[u64],
+    faults: impl Iterator<Item = &'a Trouble> + Clone,
+) -> Option<Cause> {
+    if let Some(own) = faults.clone().find(|it| it.scope == Scope::Member(leader)) {
+        return Some(own.cause);
+    }
+    let followers = voters.iter().filter(|it| **it != leader);
+    let mut lost =
+        followers.filter_map(|voter| faults.clone().find(|it| it.scope.separates(leader, *voter)));
+    Some(lost.nth(voters.len().saturating_sub(1) / 2)?.cause)
+}
+
+fn leaders_and_voters(history: &History) -> (Vec<Leader>, Voters<'_>) {
+    let (mut leaders, mut all) = (Vec::<Leader>::new(), Voters::from([(0, history.members())]));
+    for (record, entry) in history.records().iter().enumerate() {
+        match entry.what {
+            What::Leader { member, term } if leaders.last().is_none_or(|it| it.term < term) => {
+                let since_ns = entry.at_ns;
+                leaders.push(Leader {
+                    member,
+                    term,
+                    since_ns,
+                    record,
+                });
+            }
+            What::Members { ref voters, .. } => _ = all.insert(entry.at_ns, voters),
+            _ => {}
+        }
+    }
+    (leaders, all)
+}
