@@ -200,7 +200,7 @@ mod tests {
     fn parts_add_up_to_the_json_of_the_whole_message() {
         let nested = Response::ResponseTxn(txn(vec![range(0, 0), range(2, LARGE_BYTES)]));
         let encoded = txn(vec![range(500, 500), nested, range(1, 1)]).encode_to_vec();
-        let kind = crate::routes::methods()["kv/txn"].output();
+        let kind = crate::routes::METHODS["kv/txn"].output();
         let mut expected = Vec::new();
         message::write_json(encoded.clone().into(), kind.clone(), &mut expected).unwrap();
         for part_bytes in [1, 1_000] {

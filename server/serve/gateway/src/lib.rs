@@ -9,7 +9,7 @@ mod response;
 mod routes;
 mod websocket;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use axum::{body::Body, response::Response};
 use http::{Method, Request};
@@ -30,7 +30,6 @@ const JSON_PER_MESSAGE_MAX: usize = 2;
 /// Translates between JSON and the gRPC services.
 pub struct Gateway {
     services: Arc<GrpcServices>,
-    methods: BTreeMap<&'static str, MethodDescriptor>,
     json_bytes_max: usize,
 }
 
@@ -40,7 +39,6 @@ impl Gateway {
     pub fn new(services: Arc<GrpcServices>, message_bytes_max: usize) -> Self {
         Self {
             services,
-            methods: routes::methods(),
             json_bytes_max: message_bytes_max.saturating_mul(JSON_PER_MESSAGE_MAX),
         }
     }
@@ -53,15 +51,15 @@ impl Gateway {
         }
     }
 
-    fn method(&self, path: &str) -> Option<&MethodDescriptor> {
+    fn method(path: &str) -> Option<&'static MethodDescriptor> {
         let path = path
             .strip_prefix(PREFIX)
             .or_else(|| path.strip_prefix(OLD_PREFIX))?;
-        self.methods.get(path)
+        routes::METHODS.get(path)
     }
 
     async fn call(&self, request: Request<Body>) -> Response {
-        let Some(method) = self.method(request.uri().path()) else {
+        let Some(method) = Self::method(request.uri().path()) else {
             return error::not_found();
         };
         if request.method() != Method::POST {

@@ -1,6 +1,6 @@
 //! The paths of the gateway (docs/etcd/server.md §7.1).
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 use quorate_proto::CLIENT_SERVICES;
@@ -77,8 +77,8 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("watch", "etcdserverpb.Watch", "Watch"),
 ];
 
-/// Returns the method of each path.
-pub(crate) fn methods() -> BTreeMap<&'static str, MethodDescriptor> {
+/// The method of each path.
+pub(crate) static METHODS: LazyLock<BTreeMap<&str, MethodDescriptor>> = LazyLock::new(|| {
     let pool = DescriptorPool::decode(CLIENT_SERVICES).expect("the build writes valid descriptors");
     let method = |(path, service, name): &(&'static str, &str, &str)| {
         let service = pool.get_service_by_name(service);
@@ -86,4 +86,4 @@ pub(crate) fn methods() -> BTreeMap<&'static str, MethodDescriptor> {
         (*path, method.expect("the table contains existing methods"))
     };
     ROUTES.iter().map(method).collect()
-}
+});

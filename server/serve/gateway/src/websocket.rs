@@ -101,7 +101,7 @@ async fn serve(gateway: &Gateway, stream: UpgradedStream, head: Parts) {
     let (sender, received) = mpsc::channel(1);
     let mut receive = pin!(receive(messages, sender));
     let answer = async {
-        let method = gateway.method(head.uri.path());
+        let method = Gateway::method(head.uri.path());
         let has_many = method.is_some_and(MethodDescriptor::is_client_streaming);
         let request = Request::from_parts(head, body(received, has_many));
         send(gateway.call(request).await.into_body(), &mut lines).await
