@@ -70,8 +70,11 @@ impl PeerMetrics {
         self.sent_failures.increment();
     }
 
-    pub(crate) fn sent(&self, message: &impl Message) {
-        self.sent_bytes.add(message.encoded_len() as u64);
+    /// Returns the size of the message.
+    pub(crate) fn sent(&self, message: &impl Message) -> usize {
+        let bytes = message.encoded_len();
+        self.sent_bytes.add(bytes as u64);
+        bytes
     }
 
     pub(crate) fn received(&self, message: &impl Message) {

@@ -37,6 +37,10 @@ type Append = AppendEntriesRequest<TypeConfig>;
 /// this member was removed.
 const HEARTBEAT_STREAM_LIFETIME: Duration = Duration::from_secs(1);
 
+/// A request gets the usual time once more for each part of this size. Flow control lets only one part
+/// pass in a round trip, and a request that fails is sent again whole.
+const PATIENCE_BYTES: usize = 1 << 20;
+
 /// Keeps a stream open between heartbeats. openraft asks for a new one each time, which would cost
 /// more than the heartbeat itself, and linearizable reads cause thousands per second.
 #[derive(Default)]
@@ -98,6 +102,14 @@ struct Request {
     sent_at: Instant,
     term: Term,
     is_heartbeat: bool,
+    bytes: usize,
+}
+
+impl Request {
+    fn is_overdue(&self, patience: Duration) -> bool {
+        let parts = u32::try_from(1 + self.bytes / PATIENCE_BYTES).unwrap_or(u32::MAX);
+        self.sent_at.elapsed() >= patience.saturating_mul(parts)
+    }
 }
 
 /// The unanswered requests of a stream, oldest first. openraft does not limit the time to wait for an
@@ -110,12 +122,8 @@ impl Unanswered {
         self.0.lock().expect("no holder of this lock panics")
     }
 
-    fn sent(&self, request: &Append) {
-        self.lock().push_back(Request {
-            sent_at: clock::now(),
-            term: convert::term_of_vote(&request.vote),
-            is_heartbeat: request.entries.is_empty(),
-        });
+    fn sent(&self, request: Request) {
+        self.lock().push_back(request);
     }
 
     /// Removes the oldest request and returns it.
@@ -128,9 +136,8 @@ impl Unanswered {
         Arc::strong_count(&self.0) == 1
     }
 
-    /// Age of the oldest request.
-    fn oldest(&self) -> Option<Duration> {
-        self.lock().front().map(|request| request.sent_at.elapsed())
+    fn oldest(&self) -> Option<Request> {
+        self.lock().front().copied()
     }
 }
 
@@ -173,15 +180,18 @@ impl Link {
         let (log_store, metrics) = (self.log_store.clone(), self.metrics.clone());
         let (disks, replica) = (self.disks.clone(), self.replica.clone());
         let requests = input.map(move |request| {
-            let term = request.vote.leader_id.term;
-            sent.sent(&request);
+            let term = convert::term_of_vote(&request.vote);
+            let is_heartbeat = request.entries.is_empty();
             let mut request = convert::append_to_wire(request);
-            request.leader_durable = log_store
-                .durable_in(Term(term))
-                .map(convert::log_id_to_wire);
+            request.leader_durable = log_store.durable_in(term).map(convert::log_id_to_wire);
             request.majority_sync_us = disks.majority_us();
             request.applied = replica.running_hash.latest().map(Into::into);
-            metrics.sent(&request);
+            sent.sent(Request {
+                sent_at: clock::now(),
+                term,
+                is_heartbeat,
+                bytes: metrics.sent(&request),
+            });
             request
         });
         Box::pin(async move {
@@ -263,7 +273,7 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                     return Some((Err(unreachable(&status)), None));
                 }
                 Err(_) => match self.unanswered.oldest() {
-                    Some(age) if age >= self.patience => {
+                    Some(request) if request.is_overdue(self.patience) => {
                         probe!(AppendUnanswered);
                         self.metrics.failed();
                         return Some((Err(timed_out("append")), None));
