@@ -19,11 +19,11 @@ const WITH_SWITCH: &[&str] = &[
 ];
 
 /// The crates of the copy have another profile than those of the tree. Otherwise Cargo would confuse
-/// them, because both share a target directory. They run thousands of seeds, so they are optimized.
+/// them, because both share a target directory. The added setting has no effect.
 const MANIFEST: &str = "Cargo.toml";
 const PROFILE: [&str; 2] = [
-    "opt-level = 1, debug-assertions",
-    "opt-level = 2, debug-assertions",
+    ", debug-assertions",
+    ", split-debuginfo = 'off', debug-assertions",
 ];
 
 /// Selects the active bug by an environment variable.
