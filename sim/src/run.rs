@@ -148,7 +148,9 @@ mod simulated {
         let work = clients.spawn(work);
         let core = work.await.expect("the clients' node is never killed");
         let last_ms = elapsed_ms() + PATIENCE_MS + PATIENCE_ELECTIONS * plan.cluster.election_ms;
-        while !cluster.is_idle(&core) && elapsed_ms() < last_ms {
+        // The members may append an entry of their own meanwhile.
+        let is_over = || cluster.is_idle(&core) && cluster.lineage().recorder.is_settled(&core);
+        while !is_over() && elapsed_ms() < last_ms {
             sleep(SETTLED_POLL).await;
         }
         cluster.record_queue_lengths(&core, &cluster.lineage().recorder);

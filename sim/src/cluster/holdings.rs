@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use madsim::time::sleep;
 use quorate_core::escape;
 use quorate_node::{Load, Node};
-use quorate_replication::raft::RaftState;
+use quorate_replication::raft::{Leadership, RaftState};
 
 use super::{options, values};
 use crate::{
@@ -52,6 +52,20 @@ pub(super) async fn tell(
             tell_due_marks(number, &node, &recorder);
         }
         sleep(POLL).await;
+    }
+}
+
+/// Records each time that member `number` begins to lead, as long as this process runs.
+pub(super) async fn tell_terms(number: u64, node: Arc<Node>, recorder: Recorder) {
+    let mut known = Leadership::default();
+    loop {
+        known = node.consensus().next_leadership(known).await;
+        if known.leader == Some(node.member_id()) {
+            recorder.push(What::Leader {
+                member: number,
+                term: known.term.get(),
+            });
+        }
     }
 }
 
@@ -124,7 +138,7 @@ fn final_load(node: &Node, plan: &Plan) -> impl Iterator<Item = Load> {
     // A response always fits if it is the only one, even with a value that is larger than the limit.
     let largest = plan.workload.large.map_or(0, |it| it.value_bytes.max());
     for load in all.iter_mut().filter(|it| it.name == "response-bytes") {
-        load.max = load.max.map(|limit| limit + largest as usize);
+        load.max = load.max.map(|limit| limit.saturating_add(largest as usize));
     }
     all.into_iter().chain([Load {
         name: "wasted-value-bytes",

@@ -8,11 +8,7 @@ use std::{
     time::Duration,
 };
 
-use madsim::{
-    runtime::Handle,
-    task::NodeId,
-    time::{sleep, timeout},
-};
+use madsim::{runtime::Handle, task::NodeId, time::sleep};
 use quorate_auth::audit::AuditLog;
 use quorate_ids::Term;
 use quorate_member::{Hooks, RunningMember, StartError, Tuning};
@@ -33,7 +29,7 @@ use super::{
 };
 use crate::{
     disk::SimDisk,
-    history::{ProcessEvent, Told, What},
+    history::{ProcessEvent, Told},
     plan::{Plan, Release},
     recorder::Recorder,
 };
@@ -42,9 +38,6 @@ mod clocks;
 mod setup;
 
 use self::{clocks::Rates, setup::Setup};
-
-/// How often to check whether a member has become leader.
-const LEADER_POLL: Duration = Duration::from_millis(5);
 
 /// How often to check whether a stopping process has ended.
 const STOP_POLL: Duration = Duration::from_millis(1);
@@ -435,21 +428,16 @@ impl Life {
         madsim::task::spawn(told);
         let scraping = scrapes::read(self.number, server.metrics(), recorder.clone());
         madsim::task::spawn(scraping);
-        let mut last = None;
-        let mut removed = Box::pin(server.removed());
-        let mut reason = None;
-        while !stop.is_raised() && reason.is_none() {
-            let term = (node.leader() == Some(node.member_id())).then(|| node.term());
-            if let Some(term) = term.filter(|_| term != last) {
-                recorder.push(What::Leader {
-                    member: self.number,
-                    term: term.get(),
-                });
-            }
-            last = term;
-            reason = timeout(LEADER_POLL, &mut removed).await.ok();
-        }
-        drop(removed);
+        madsim::task::spawn(holdings::tell_terms(
+            self.number,
+            node.clone(),
+            recorder.clone(),
+        ));
+        let reason = tokio::select! {
+            biased;
+            reason = server.removed() => Some(reason),
+            () = stop.raised() => None,
+        };
         server.stop().await;
         if let Some(log) = &node.replica().audit_log {
             log.close().await;

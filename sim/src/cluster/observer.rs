@@ -20,7 +20,7 @@ use crate::history::{self, Incident, Told, What, without_password, without_prev}
 
 /// Computing the state hash reads all revisions of all keys. With up to this many revisions, it is
 /// computed after each entry, and less often the more revisions there are.
-const REVISIONS_HASHED_EACH: u64 = 64;
+const REVISIONS_HASHED_EACH: u64 = 16;
 
 /// Records the entries that one member applies.
 pub(super) struct ApplyObserver {

@@ -1,7 +1,9 @@
 //! The configuration of members: addresses, command-line flags, and limits from the plan.
 
 use std::{
+    collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, SocketAddr},
+    sync::Mutex,
     time::Duration,
 };
 
@@ -146,9 +148,19 @@ impl Flags {
                 flags.extend(replaced.map(|id| format!("--replace={id:x}")));
             }
         }
-        let flags = flags.iter().map(String::as_str);
-        Config::from_flags(flags).expect("valid plans produce valid flags")
+        parse(flags)
     }
+}
+
+/// Parsing takes longer than the rest of a start, and members restart with the same flags.
+fn parse(flags: Vec<String>) -> Config {
+    static PARSED: Mutex<BTreeMap<Vec<String>, Config>> = Mutex::new(BTreeMap::new());
+    let mut parsed = PARSED.lock().expect("lock is not poisoned");
+    let config = parsed.entry(flags).or_insert_with_key(|flags| {
+        Config::from_flags(flags.iter().map(String::as_str))
+            .expect("valid plans produce valid flags")
+    });
+    config.clone()
 }
 
 fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {

@@ -68,8 +68,11 @@ impl SimDisk {
         let mut names = self.content.names();
         names.retain(|name| !self.health().rotten.contains(name));
         let in_use = |name: &&String| {
-            let content = self.content.content(name);
-            name.starts_with(SEGMENTS) && content.is_some_and(|content| has_batches(&content))
+            name.starts_with(SEGMENTS)
+                && self
+                    .content
+                    .content(name)
+                    .is_some_and(|content| has_batches(&content))
         };
         let segments = names.iter().filter(in_use).cloned().collect();
         names.retain(|name| checkpoint_index(name).is_some());
@@ -78,8 +81,9 @@ impl SimDisk {
 
     /// Returns the last log index in the newest intact checkpoint.
     pub fn newest_checkpoint(&self) -> Option<u64> {
-        let (checkpoints, _) = self.sound_files();
-        checkpoints.last().and_then(|name| checkpoint_index(name))
+        let names = self.content.names().into_iter();
+        let intact = names.filter(|name| !self.health().rotten.contains(name));
+        intact.filter_map(|name| checkpoint_index(&name)).max()
     }
 
     /// Repairs the damage of [`Self::rot`], unless the member has set the file aside.

@@ -204,6 +204,11 @@ impl Consensus {
         self.leaders.until(|now| now.leader.is_some()).await;
     }
 
+    /// Waits until the leadership differs from `known`, and returns it.
+    pub async fn next_leadership(&self, known: Leadership) -> Leadership {
+        self.leaders.until(|now| now != known).await
+    }
+
     /// Waits until this member has this leader.
     pub async fn wait_until_led_by(&self, leader: MemberId) {
         self.leaders.until(|now| now.leader == Some(leader)).await;
