@@ -162,6 +162,7 @@ impl Case {
             lease_revoke_percent: 0,
             contenders: 0,
             large: None,
+            bursts: None,
             greedy_gap_ms: None,
             weights: Weights {
                 put: 2,

@@ -74,6 +74,8 @@ impl Plan {
             Some("cluster.election_ms is below five times cluster.heartbeat_ms")
         } else if workload.keys == 0 {
             Some("workload.keys is 0")
+        } else if workload.bursts.is_some_and(|it| it.operations == 0) {
+            Some("workload.bursts.operations is 0")
         } else if workload.timeout_ms == 0 {
             Some("workload.timeout_ms is 0")
         } else if operations.iter().all(|weight| *weight == 0) {

@@ -124,6 +124,9 @@ impl Plan {
             plan.add_priorities_and_quotas(sharing);
             plan.schedule.faults.sort_by_key(|timed| timed.at_ms);
         }
+        if plan.is_light(focus) {
+            plan.lighten(focus);
+        }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
     }

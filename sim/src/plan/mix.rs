@@ -120,7 +120,12 @@ impl Plan {
         let (stream, members) = (&mut self.stream("faults"), self.cluster.nodes());
         // Without a leader, little is tested.
         let least_ms = 5 * self.cluster.election_ms;
-        self.schedule.run_ms = stream.between(8_000, 30_000).max(least_ms);
+        let run_ms = if self.is_light(focus) {
+            Span(6_000, 16_000)
+        } else {
+            Span(8_000, 30_000)
+        };
+        self.schedule.run_ms = stream.within(run_ms).max(least_ms);
         let mut longest_ms = stream.pick(&[300, 1_000, 3_000, 8_000]);
         let together: &[Kind] = if members > 1 { &TOGETHER } else { &[] };
         let (mut kinds, mut weights) = (Vec::new(), Vec::new());

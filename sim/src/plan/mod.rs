@@ -7,6 +7,7 @@
 mod anything;
 mod auth;
 mod backups;
+mod bursts;
 mod check;
 mod connections;
 mod crash_at;
@@ -38,6 +39,7 @@ use serde::{Deserialize, Serialize};
 pub use anything::{Harm, Part};
 pub use auth::{Access, Auth, AuthStep, ROOT};
 pub use backups::Backups;
+pub use bursts::{Burst, Bursts};
 pub use check::Invalid;
 pub use crash_at::CrashAt;
 pub(crate) use fault::last_over_ms;
@@ -140,6 +142,12 @@ impl Cluster {
     /// Number of members, including those that can be added at runtime.
     pub fn nodes(&self) -> u64 {
         self.members + self.spares
+    }
+
+    /// How long a write through a follower may take without faults, in microseconds: six messages and two syncs.
+    /// Simulated timers take at least a millisecond.
+    pub fn write_us(&self) -> u64 {
+        6 * self.link_us.max().max(1_000) + 2 * self.fsync_us.max().max(1_000)
     }
 }
 

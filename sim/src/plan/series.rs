@@ -64,7 +64,7 @@ impl Outages {
             knobs.snapshot_keep_entries = stream.between(0, 2);
             workload.clients = workload.clients.max(6);
             workload.think_us = Span(100_000, 250_000);
-            workload.timeout_ms = stream.pick(&[20, 50]);
+            workload.timeout_ms = stream.pick(&[20, 50]) + plan.cluster.write_us() / 1_000;
             workload.stay_percent = 98;
             workload.switch_percent = 0;
             workload.weights.put = 10;

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Span, Stream};
+use super::{Bursts, Span, Stream};
 
 /// Default for plans without this field: more than a run needs.
 fn window_bytes() -> u32 {
@@ -65,6 +65,9 @@ pub struct Workload {
     /// members with few requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub greedy_gap_ms: Option<Span>,
+    /// When the clients work. Without it, they never rest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bursts: Option<Bursts>,
     /// Relative frequency of each operation.
     pub weights: Weights,
 }
@@ -172,6 +175,7 @@ impl Workload {
             backoff_ms: None,
             contenders: 0,
             large: None,
+            bursts: None,
             greedy_gap_ms: None,
         };
         if stream.chance(40) {

@@ -76,6 +76,7 @@ impl KvClient {
                 self.session.try_former_token(&mut self.stream).await;
             }
             pause(&mut self.stream, think).await;
+            self.session.rest().await;
         }
         self.session.try_former_tokens().await;
     }

@@ -62,9 +62,14 @@ impl Contender {
     pub(super) async fn run(mut self) {
         while !self.recorder.is_quiet() {
             match self.grant().await {
-                Some(lease) => while self.compete(lease).await {},
+                Some(lease) => {
+                    while self.compete(lease).await {
+                        self.session.rest().await;
+                    }
+                }
                 None => self.pause_and_switch().await,
             }
+            self.session.rest().await;
         }
     }
 

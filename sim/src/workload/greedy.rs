@@ -57,6 +57,7 @@ impl Greedy {
         let Span(least_ms, most_ms) = self.gap_ms;
         loop {
             pause(&mut self.stream, Span(least_ms * 1_000, most_ms * 1_000)).await;
+            self.session.rest().await;
             if self.recorder.is_quiet() {
                 return;
             }

@@ -51,7 +51,10 @@ impl Holder {
         while !self.recorder.is_quiet() {
             match self.grant().await {
                 Some((lease, ttl_s)) => self.hold(lease, ttl_s).await,
-                None => self.pause_and_switch().await,
+                None => {
+                    self.pause_and_switch().await;
+                    self.session.rest().await;
+                }
             }
         }
     }

@@ -12,6 +12,7 @@ mod inheritance;
 mod keys;
 mod large;
 mod observer;
+mod pace;
 mod probe;
 mod queueing;
 mod session;

@@ -63,6 +63,7 @@ impl Observer {
             self.note(Observation::Stops { why });
             self.session.go_on();
             sleep(Duration::from_millis(self.stream.within(AGAIN_MS))).await;
+            self.session.rest().await;
         }
     }
 

@@ -12,6 +12,7 @@ use quorate_proto::{
 use super::{
     attempts::{Attempts, outcome},
     calls,
+    pace::Pace,
     users::{self, Login, Token, Users},
 };
 use crate::{
@@ -53,6 +54,7 @@ pub struct Session {
     backoff: Option<Duration>,
     /// Number of requests in a row that members have refused.
     refusals: u32,
+    pace: Option<Pace>,
 }
 
 impl Session {
@@ -99,6 +101,7 @@ impl Session {
             login,
             backoff: plan.workload.backoff_ms.map(Duration::from_millis),
             refusals: 0,
+            pace: Pace::of(plan, client),
         }
     }
 
@@ -188,6 +191,13 @@ impl Session {
             self.hear_refusal(text);
         }
         outcome
+    }
+
+    /// Pauses, unless the client is in a burst or the faults are over.
+    pub(super) async fn rest(&mut self) {
+        if let Some(pace) = self.pace.as_mut().filter(|_| !self.recorder.is_quiet()) {
+            pace.wait().await;
+        }
     }
 
     /// Waits if the last requests were refused. Many more of them would test nothing new.

@@ -138,6 +138,9 @@ impl Watcher {
                 return;
             }
             sleep(Duration::from_millis(self.stream.within(REOPEN_MS))).await;
+            if refused_for_good {
+                self.session.rest().await;
+            }
         }
     }
 
