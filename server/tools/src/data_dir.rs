@@ -17,7 +17,7 @@ use quorate_member::{
 use quorate_runtime::disk::{Disk as _, RealDisk};
 use quorate_storage::{
     Directory, ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY,
-    REPLACES_FILE,
+    REPLACES_FILE, SEGMENT_BYTES,
 };
 
 use super::{Result, at, cli::NewMemberFlags, progress::Step, say};
@@ -84,7 +84,8 @@ pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result 
     clean()?;
     let created = async {
         let step = Step::begin("writing the data directory");
-        member.write(Arc::new(RealDisk::open(&partial)?)).await?;
+        let target = Arc::new(RealDisk::open(&partial)?);
+        member.write(target, SEGMENT_BYTES).await?;
         drop(step);
         let files = partial.join(MEMBER_DIRECTORY);
         if ![FENCE_FILE, ETCD_WAL]

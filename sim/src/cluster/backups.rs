@@ -171,7 +171,7 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
     let disk = SimDisk::new(plan.seed, number, plan.cluster.fsync_us);
     disk.power_on();
     RestoredMember::new(&config, data)?
-        .write(Arc::new(disk.clone()))
+        .write(Arc::new(disk.clone()), options::SEGMENT_BYTES)
         .await?;
     disk.crash();
     disk.power_on();

@@ -29,8 +29,8 @@ pub use self::{
 };
 pub use member::Member;
 pub use options::{
-    Flags, Start, client_addr, consul_addr, dns_addr, ip as member_ip, number as member_number,
-    peer_addr, peer_url,
+    Flags, SEGMENT_BYTES, Start, client_addr, consul_addr, dns_addr, ip as member_ip,
+    number as member_number, peer_addr, peer_url,
 };
 
 use crate::{

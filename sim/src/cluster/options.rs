@@ -37,6 +37,9 @@ const SIGNING_KEY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/cluster/sign
 /// Maximum size of a large request without its value, bytes.
 const COMMAND_BYTES: u64 = 4 << 10;
 
+/// Size of the segments that restores and exports create. Filling large ones would take most of a run.
+pub const SEGMENT_BYTES: u64 = 64 << 10;
+
 /// What a small write costs in the window of a member.
 const WRITE_COST: u64 = 4 << 10;
 

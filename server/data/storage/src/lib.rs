@@ -56,7 +56,7 @@ pub use layout::{
 };
 pub use log::{
     Log, LogEntry, LogOptions, LogPosition, LostEnd, OnDurable, OnFatal, Pace, Recovered, Remains,
-    Tolerance, TruncatedTail,
+    SEGMENT_BYTES, Tolerance, TruncatedTail,
 };
 pub use metrics::SyncMetrics;
 pub use progress::{Acknowledgements, Progress};

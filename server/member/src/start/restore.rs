@@ -89,7 +89,11 @@ impl RestoredMember {
     ///
     /// # Errors
     /// [`RestoreError::Storage`] and [`RestoreError::Write`]. The content of `disk` is then incomplete.
-    pub fn write(&self, disk: Arc<dyn Disk>) -> BoxFuture<'_, Result<(), RestoreError>> {
+    pub fn write(
+        &self,
+        disk: Arc<dyn Disk>,
+        segment_bytes: u64,
+    ) -> BoxFuture<'_, Result<(), RestoreError>> {
         Box::pin(async move {
             let layout = Layout::open(disk).await?;
             let mut directory =
@@ -103,9 +107,11 @@ impl RestoredMember {
             drop(files);
             // A failed write is reported by the calls below.
             let on_fatal = Arc::new(|_: &StorageError| {});
-            let storage = directory
-                .open(LogOptions::new(random_id()?), self.options, on_fatal)
-                .await?;
+            let log = LogOptions {
+                segment_bytes,
+                ..LogOptions::new(random_id()?)
+            };
+            let storage = directory.open(log, self.options, on_fatal).await?;
             Ok(storage.log.close().await?)
         })
     }

@@ -53,15 +53,18 @@ pub async fn stored_state(
     directory: PathBuf,
     disk: Arc<dyn Disk>,
     others: &[Values],
+    segment_bytes: u64,
 ) -> Result<(Survivor, StateMachine, Values), StartError> {
     let Some(mut data) = Directory::open_joined(Layout::open(disk).await?).await? else {
         return Err(StartError::NoData(directory));
     };
     // A failed write is reported by the calls below.
     let on_fatal = Arc::new(|_: &StorageError| {});
-    let storage = data
-        .open(LogOptions::new(1), ValueOptions::default(), on_fatal)
-        .await?;
+    let log = LogOptions {
+        segment_bytes,
+        ..LogOptions::new(1)
+    };
+    let storage = data.open(log, ValueOptions::default(), on_fatal).await?;
     let state = restore_checkpoint(&storage).await?;
     let state = Consensus::replay(&storage, state, others).await;
     let state = state.map_err(StartError::Restore)?;

@@ -21,7 +21,9 @@ use quorate_member::{
 };
 use quorate_runtime::disk::{DirectoryError, Overlay, RealDisk};
 use quorate_snapshot::ReadValue;
-use quorate_storage::{IDENTITY_FILE, MEMBER_DIRECTORY, Space, ValueOptions, Values};
+use quorate_storage::{
+    IDENTITY_FILE, MEMBER_DIRECTORY, SEGMENT_BYTES, Space, ValueOptions, Values,
+};
 
 use super::{IN_USE, allow_open_files, etcd};
 use crate::{Result, at};
@@ -120,7 +122,7 @@ pub(super) async fn read(
             "has the files of Quorate, and others of etcd in member/; move the outdated ones away";
         return Err(at(directory)(both).into());
     }
-    match stored_state(directory.to_owned(), disk.clone(), &values.0).await {
+    match stored_state(directory.to_owned(), disk.clone(), &values.0, SEGMENT_BYTES).await {
         Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
             let log = log_of(&found, &state);
             let member = Stopped {

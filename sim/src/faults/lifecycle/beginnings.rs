@@ -16,7 +16,7 @@ use quorate_snapshot::{Export, Snapshot};
 
 use super::machines::Machines;
 use crate::{
-    cluster::{BUMP_REVISION, Cluster, Flags, Lineage, Start, with_all_values},
+    cluster::{BUMP_REVISION, Cluster, Flags, Lineage, SEGMENT_BYTES, Start, with_all_values},
     faults::{
         NewestClients, Setup,
         disks::Disks,
@@ -135,7 +135,8 @@ impl Beginnings {
             });
             if let Some(restored) = restored {
                 member.disk().power_on();
-                let written = restored.write(Arc::new(member.disk().clone())).await;
+                let disk = Arc::new(member.disk().clone());
+                let written = restored.write(disk, SEGMENT_BYTES).await;
                 written.expect("no fault of these plans makes a write fail");
             }
             self.machines.start_machine(number, flags.clone());
@@ -192,7 +193,8 @@ impl Beginnings {
     pub(super) async fn force_member(&self, number: u64) -> bool {
         let member = self.cluster.member(number);
         member.disk().power_on();
-        let state = stopped::stored_state("".into(), Arc::new(member.disk().clone()), &[]).await;
+        let disk = Arc::new(member.disk().clone());
+        let state = stopped::stored_state("".into(), disk, &[], SEGMENT_BYTES).await;
         let (found, state, values) = state.expect("the directory has been read before");
         let state = with_all_values(&state, &values);
         let (Some(flags), Some(_)) = (member.flags(), state.members().get(found.member_id.get()))

@@ -15,7 +15,7 @@ use super::{
     members::Joins,
 };
 use crate::{
-    cluster::{Cluster, Flags, Remedy, Start},
+    cluster::{Cluster, Flags, Remedy, SEGMENT_BYTES, Start},
     faults::{
         NewestClients, Setup,
         roster::{POLL, Roster, numbers},
@@ -243,7 +243,8 @@ impl Remedies {
             let member = self.cluster.member(number);
             member.disk().power_on();
             let disk = Arc::new(member.disk().clone());
-            if let Ok((found, state, _)) = stopped::stored_state("".into(), disk, &[]).await
+            if let Ok((found, state, _)) =
+                stopped::stored_state("".into(), disk, &[], SEGMENT_BYTES).await
                 && state.members().get(found.member_id.get()).is_some()
             {
                 survivors.push((found.last, number));

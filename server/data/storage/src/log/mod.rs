@@ -50,7 +50,7 @@ mod walk;
 mod writer;
 mod zeros;
 
-pub use options::LogOptions;
+pub use options::{LogOptions, SEGMENT_BYTES};
 pub use pace::Pace;
 pub use remains::Remains;
 

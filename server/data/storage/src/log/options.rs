@@ -1,8 +1,8 @@
 //! Limits of the log. The simulator uses smaller ones.
 
 /// Size of a segment. A batch that is longer gets a segment of its own, which is extended to fit
-/// it. Simulated restores use this default, and would spend most of a run on filling segments.
-const SEGMENT_BYTES: u64 = if cfg!(madsim) { 64 << 10 } else { 16 << 20 };
+/// it.
+pub const SEGMENT_BYTES: u64 = 16 << 20;
 
 /// Memory for entries that replication and apply read. Older ones are read from the files.
 const CACHE_BYTES_MAX: usize = 16 << 20;
