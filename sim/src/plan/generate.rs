@@ -353,7 +353,7 @@ mod tests {
 
     #[test]
     fn wall_clocks_jump_in_both_directions() {
-        let faults = plans(150).flat_map(|plan| plan.schedule.faults);
+        let faults = plans(300).flat_map(|plan| plan.schedule.faults);
         let jumps = faults.filter_map(|timed| match timed.fault {
             Fault::ClockJump { wall_ms, .. } => Some(wall_ms),
             _ => None,

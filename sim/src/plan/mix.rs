@@ -160,7 +160,7 @@ impl Plan {
         // The last two kinds destroy data that a majority must still have.
         let mut kinds: Vec<u64> = (0..if minority > 0 { 6 } else { 4 }).collect();
         kinds.retain(|_| stream.chance(60));
-        if kinds.is_empty() || !stream.chance(70) {
+        if kinds.is_empty() || !stream.chance(80) {
             return;
         }
         let weights: Vec<u64> = kinds.iter().map(|_| 1 << stream.between(0, 4)).collect();

@@ -187,6 +187,7 @@ impl Plan {
         };
         let compaction = Fault::Compact { keep: 0 };
         let faults = [(at_ms, isolation), (at_ms + for_ms / 2, compaction)];
+        self.schedule.run_ms = self.schedule.run_ms.max(at_ms + for_ms);
         let schedule = &mut self.schedule.faults;
         schedule.extend(faults.map(|(at_ms, fault)| TimedFault { at_ms, fault }));
         schedule.sort_by_key(|timed| timed.at_ms);
