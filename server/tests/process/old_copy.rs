@@ -129,3 +129,35 @@ async fn write_and_stop(cluster: &mut Cluster, members: usize, prefix: &str, key
         assert!(member.stop().await.success());
     }
 }
+
+#[test]
+fn an_older_copy_that_has_started_alone_stops_when_a_peer_returns() {
+    run(async |directory| {
+        // Two of four elect no leader, which would complete the copy.
+        let mut cluster = Cluster::start(&directory, 4, &[]).await;
+        let leader = cluster.leader().await;
+        let old = (leader + 1) % 4;
+        assert!(cluster.members[old].stop().await.success());
+        let (data_dir, copy) = (cluster.members[old].data_dir(), directory.join("copy"));
+        copy_directory(&data_dir, &copy);
+        cluster.members[old].start();
+        let writers = Writers::start(&cluster.clients(), 2, "w/");
+        cluster.members[old].serves().await;
+        writers.write(20).await;
+        writers.stop().await;
+        cluster.wait_until_caught_up().await;
+        for member in &mut cluster.members {
+            assert!(member.stop().await.success());
+        }
+        fs::remove_dir_all(&data_dir).expect("replace the directory");
+        fs::rename(&copy, &data_dir).expect("replace the directory");
+
+        cluster.members[old].start();
+        let client = cluster.members[old].client();
+        eventually("it runs", LIMIT, async || client.local("w/").await.ok()).await;
+        cluster.members[leader].start();
+        let member = &mut cluster.members[old];
+        assert_eq!(member.ends(LIMIT).await.code(), Some(1));
+        member.wait_for_log("is outdated or incomplete").await;
+    });
+}

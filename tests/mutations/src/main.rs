@@ -43,8 +43,17 @@ const SUITES: &[(&str, &str)] = &[
     ("layout", "--workspace --lib layout::"),
     ("checkpoints", "--workspace --lib checkpoint::"),
     ("value files", "--workspace --lib values::"),
+    (
+        "log",
+        "--workspace --lib -- log::tests::gaps log::tests::reads ballast::",
+    ),
+    ("turns", "--workspace --lib turns::tests"),
     ("ports", "--workspace --lib a_port_that_stops"),
     ("frozen members", "--workspace --test process frozen::"),
+    (
+        "late members",
+        "--workspace --test process -- has_started_alone before_its_first_start still_sends_its_snapshot",
+    ),
     ("model", "-p quorate-model"),
     ("damage", "--workspace --test process damage::"),
     ("syncs", "--workspace --test process syncs::"),

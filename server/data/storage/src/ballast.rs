@@ -142,3 +142,17 @@ fn incompressible_bytes(mut seed: u64, bytes: u64) -> Bytes {
     out.truncate(bytes);
     out.into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::incompressible_bytes;
+
+    #[test]
+    fn all_bytes_of_the_ballast_are_about_equally_frequent() {
+        let mut counts = [0; 256];
+        for byte in incompressible_bytes(1, 256 * 100) {
+            counts[usize::from(byte)] += 1;
+        }
+        assert!(counts.iter().all(|it| (50..150).contains(it)), "{counts:?}");
+    }
+}

@@ -4,7 +4,7 @@ use quorate_proto::etcdserverpb::PutRequest;
 use tonic::Code;
 
 use super::{lost::inspect, pinned::Pinned, *};
-use crate::{full_disk::images::mounted, harness::put};
+use crate::{full_disk::images::mounted, harness::put, membership::machines::with_spare};
 
 #[test]
 fn a_member_that_lacks_its_values_is_not_ready() {
@@ -122,5 +122,28 @@ fn values_that_short_entries_copy_count_as_growth_of_the_log() {
         // Reading values also causes a checkpoint, but only after a minute. So this one is for the size.
         let is_written = async || (checkpoints() > before).then_some(());
         eventually("a checkpoint", LIMIT / 3, is_written).await;
+    });
+}
+
+#[test]
+fn a_leader_that_has_lost_a_value_still_sends_its_snapshot() {
+    run(async |directory| {
+        let mut cluster = with_spare(&directory, 1).await;
+        let leader = &mut cluster.members[0];
+        leader.add_flags(&["--snapshot-catchup-entries=1"]);
+        leader.kill_and_start_at_once();
+        leader.serves().await;
+        put_all(leader.client(), 0).await;
+        store_values(leader).await;
+        // The log is purged up to the older of two checkpoints.
+        leader.client().put("a", "b").await.expect("a leader");
+        store_values(leader).await;
+        damage(leader);
+
+        let (url, new) = (leader.peer_url(), &mut cluster.members[1]);
+        new.join(&url).await;
+        metric_becomes(new, "quorate_values_damaged", 1).await;
+        let read = async || new.client().local("k/0007").await.ok()?.pop();
+        assert!(eventually("another value", LIMIT, read).await.value == value(7, 0));
     });
 }

@@ -3,7 +3,9 @@
 use std::{fs, sync::Arc, time::Duration};
 
 use quorate_founding::OriginState;
-use quorate_proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, MemberUpdateRequest};
+use quorate_proto::etcdserverpb::{
+    MemberAddRequest, MemberListRequest, MemberRemoveRequest, MemberUpdateRequest,
+};
 use quorate_runtime::{clock, disk::RealDisk};
 use quorate_storage::Directory;
 
@@ -96,6 +98,26 @@ fn a_removed_leader_stops_and_does_not_start_again() {
         member.start();
         assert_eq!(member.ends(LIMIT).await.code(), Some(0), "{}", member.log());
         assert!(member.log().contains("empty the directory before"));
+    });
+}
+
+#[test]
+fn a_founder_that_was_removed_before_its_first_start_stops() {
+    run(async |directory| {
+        let mut cluster = Cluster::stopped(&directory, 3, FAST);
+        cluster.members[..2].iter_mut().for_each(Member::start);
+        let client = cluster.members[cluster.leader().await].client().clone();
+        let late = &mut cluster.members[2];
+        let listed = client.call(MemberListRequest::default()).await;
+        let mut members = listed.expect("members").members.into_iter();
+        let found = members.find(|it| it.peer_ur_ls == [late.peer_url()]);
+        let id = found.expect("it is listed").id;
+        let remove = async || client.call(MemberRemoveRequest { id }).await.ok();
+        eventually("it is removed", STABLE_LIMIT, remove).await;
+
+        late.start();
+        late.ends(LIMIT).await;
+        assert!(late.log().contains("permanently removed"), "{}", late.log());
     });
 }
 

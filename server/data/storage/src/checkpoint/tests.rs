@@ -74,6 +74,19 @@ fn keeps_the_last_two_checkpoints() {
 }
 
 #[test]
+fn retires_the_older_checkpoint_but_never_the_only_one() {
+    run(async {
+        let disk = disk(1);
+        let checkpoints = open(&disk).await;
+        for index in [10, 20] {
+            write(&checkpoints, index, 1).await;
+            checkpoints.retire_older().await;
+            assert_eq!(disk.names(), [checkpoint_name(at(index))]);
+        }
+    });
+}
+
+#[test]
 fn ignores_uncommitted_checkpoints() {
     run(async {
         let disk = disk(1);

@@ -10,7 +10,7 @@ use super::{Values, file};
 
 /// The scrubber pauses after it has read this much, which limits it to about 20 MB/s.
 const BURST_BYTES: usize = 1 << 20;
-const REST: Duration = Duration::from_millis(50);
+pub(super) const REST: Duration = Duration::from_millis(50);
 
 impl Values {
     /// Reads the index and the needed values of each file. Blocks the thread, and takes long.

@@ -441,3 +441,31 @@ fn an_unreadable_sector_of_the_index_loses_only_its_values() {
         assert_eq!(member.unreadable(&member.state), missing);
     });
 }
+
+#[test]
+fn a_damaged_value_needs_no_repair_after_its_compaction() {
+    run(async {
+        let mut member = Member::with(1, 0..10).await;
+        assert!(member.disk.flip_bits(FIRST_FILE, 400, 1));
+        assert_eq!(member.unreadable(&member.state).len(), 1);
+        member.put(0..10);
+        member.compact();
+        member.clean(0).await.unwrap();
+        assert_eq!(member.values.damaged().count(), 0);
+    });
+}
+
+#[test]
+fn the_scrubber_pauses_after_each_megabyte() {
+    run(async {
+        let mut member = Member::with(1, []).await;
+        for key in ["a", "b"] {
+            let request = PutRequest::new(key, vec![0; 1 << 20]);
+            member.apply(Command::Put(Valid::<PutRequest>::check(request).unwrap()));
+        }
+        member.values.write_up_to(i64::MAX).await.unwrap();
+        let began = quorate_runtime::clock::now();
+        member.values.scrub().await;
+        assert!(began.elapsed() >= 2 * scrub::REST);
+    });
+}

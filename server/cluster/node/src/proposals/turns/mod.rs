@@ -353,4 +353,9 @@ mod tests {
         assert_eq!(ended, ["a", &long, &long]);
         assert_eq!(turns.busiest(), []);
     }
+
+    #[test]
+    fn a_short_command_that_touches_many_keys_costs_as_much_as_many_writes() {
+        assert!(cost(20, 1_000) > 20 * cost(20, 1));
+    }
 }

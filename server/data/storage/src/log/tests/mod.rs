@@ -15,9 +15,11 @@ use crate::testing::{disk, run};
 
 mod corruption;
 mod faults;
+mod gaps;
 mod model;
 mod pages;
 mod property;
+mod reads;
 mod space;
 
 use model::Model;
