@@ -12,6 +12,9 @@ use crate::{
 /// A running member reports a change within this time.
 const REPORT_NS: u64 = 200_000_000;
 
+/// The longest election timeout of generated plans, with its random part, on a slow clock.
+const ELECTION_NS: u64 = 5_000_000_000;
+
 /// The leader of a term.
 #[derive(Clone, Copy)]
 pub(in crate::oracles) struct Leader {
@@ -40,6 +43,9 @@ impl Troubles {
             let until_ns = next.map_or(u64::MAX, |it| it.since_ns);
             self.add_outages(leader, until_ns, &voters);
             let end = self.end_of_term(history, leader, until_ns);
+            if let Some(asked_ns) = self.failed_hand_over(leader, *end.end()) {
+                self.add_for_all(Cause::Operator, asked_ns..=*end.end());
+            }
             // The hand-over to a member in trouble may end with any leader.
             let may_take_over = |it: u64| {
                 next.is_some_and(|next| next.member == it)
@@ -65,6 +71,20 @@ impl Troubles {
                 self.unexplained_election.get_or_insert([*leader, *next]);
             }
         }
+    }
+
+    /// When the operator may have asked for a hand-over to a member in trouble. The leader then sends no
+    /// heartbeats, but its term ends only an election timeout later, at `end_ns`.
+    fn failed_hand_over(&self, leader: &Leader, end_ns: u64) -> Option<u64> {
+        let period = leader.since_ns.max(end_ns.saturating_sub(ELECTION_NS))..=end_ns;
+        let mut steps = self
+            .faults(period.clone())
+            .filter(|it| it.cause == Cause::Operator && period.contains(&it.from_ns));
+        let is_disturbed = |step: &&Trouble| {
+            self.faults(step.from_ns..=step.to_ns)
+                .any(|it| it.scope != Scope::All)
+        };
+        Some(steps.find(is_disturbed)?.from_ns)
     }
 
     fn add_for_all(&mut self, cause: Cause, period: Period) {
