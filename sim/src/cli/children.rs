@@ -31,6 +31,7 @@ pub(super) struct Processes {
     #[arg(long)]
     jobs: Option<usize>,
     /// Stop a run after this many seconds of real time. Use a low value to shrink a plan that hangs.
+    /// `run --seed` and `run --plan` have no limit.
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     pub(super) give_up_s: u64,
     /// Set if the program is a test, which gets its arguments in another way.

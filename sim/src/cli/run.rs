@@ -108,7 +108,10 @@ fn run_all(cases: &[Case], settings: &Settings) -> Result<(bool, Coverage)> {
         }
         failed += usize::from(!report.is_ok);
     }
-    say(format!("\n{}", shares::table(&coverage)));
+    say(format!(
+        "\n{}See \"Excuses\" in sim/REFERENCE.md.\n",
+        shares::table(&coverage)
+    ));
     let ok = cases.len() - failed;
     let elapsed = begin.elapsed().as_secs_f64();
     let rate = cases.len() as f64 * 60.0 / elapsed.max(1e-3);

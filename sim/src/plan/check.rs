@@ -75,7 +75,9 @@ impl Plan {
         } else if workload.keys == 0 {
             Some("workload.keys is 0")
         } else if workload.bursts.is_some_and(|it| it.operations == 0) {
-            Some("workload.bursts.operations is 0")
+            Some("workload.bursts.operations is below 1")
+        } else if workload.bursts.is_some_and(|it| it.fault_percent > 100) {
+            Some("workload.bursts.fault_percent is above 100")
         } else if workload.timeout_ms == 0 {
             Some("workload.timeout_ms is 0")
         } else if operations.iter().all(|weight| *weight == 0) {
