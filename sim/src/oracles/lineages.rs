@@ -13,7 +13,10 @@
 //!   are refused at all.
 //! * No change of the members waits for an upgrade: plans with such changes have only one release.
 
-use std::{collections::BTreeSet, iter};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter,
+};
 
 use bytes::Bytes;
 use quorate_core::kv::KeyValue;
@@ -21,7 +24,7 @@ use quorate_core::kv::KeyValue;
 use super::{Finding, Tally, ledger::Ledger, seconds, set_back};
 use crate::history::{
     Beginning, DiskFault, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _,
-    What, etcd_write, reason,
+    Told, What, etcd_write, reason,
 };
 
 /// Time limit for the refusal of a token after the last fault. It is enough for an election, and
@@ -124,7 +127,9 @@ fn check_keys(
         let text = format!("the salvage lacks revision {last}, but says that nothing is missing");
         return Finding::err(text, [record]);
     }
-    if promised > ledger.last() {
+    let may_be_replaced = matches!(beginning.how, Procedure::Forced | Procedure::Salvaged)
+        && sources.iter().any(|it| has_replaced_entries(it, promised));
+    if promised > ledger.last() || may_be_replaced {
         tally.excuse("uncommitted-entries", 1);
         return match keeps_uncommitted {
             true => Ok(()),
@@ -155,6 +160,29 @@ fn check_keys(
             Finding::err(text, [record])
         }
     }
+}
+
+/// Whether the log of some member ends with entries that a later leader has replaced, at `revision` or before.
+fn has_replaced_entries(history: &History, revision: i64) -> bool {
+    let views = history
+        .reports()
+        .filter_map(|(_, _, member, told)| match told {
+            Told::Raft(view) => Some((member, view)),
+            _ => None,
+        });
+    let last_views: BTreeMap<_, _> = views.collect();
+    history.records().iter().any(|it| match it.what {
+        What::Committed {
+            index,
+            term,
+            revision: own,
+            ..
+        } if own <= revision => {
+            let mut terms = last_views.values().filter_map(|view| view.term_at(index));
+            terms.any(|it| it != term)
+        }
+        _ => false,
+    })
 }
 
 /// The keys that a salvage has listed as missing.
