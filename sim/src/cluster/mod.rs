@@ -139,7 +139,13 @@ impl Cluster {
     pub fn has_preferred_leader(&self, members: &[u64]) -> bool {
         let sharing = &self.plan.sharing;
         let highest = members.iter().map(|it| sharing.priority(*it)).max();
-        sharing.priorities.is_empty() || self.leader().map(|it| sharing.priority(it)) >= highest
+        // With a slow disk, a member names itself long after it has won. Only that is recorded.
+        let names_itself = |number: &u64| {
+            let server = self.member(*number).server();
+            server.is_some_and(|it| it.leader() == Some(it.member_id()))
+        };
+        let leader = self.leader().filter(names_itself);
+        sharing.priorities.is_empty() || leader.map(|it| sharing.priority(it)) >= highest
     }
 
     /// Whether all queues of these members are empty.
