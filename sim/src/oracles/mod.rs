@@ -134,7 +134,7 @@ pub const ORACLES: [Oracle; 34] = [
         check: Check::Each(elections::check),
         subjects: "ms",
         count: time,
-        judged_percent_min: 35,
+        judged_percent_min: 44,
     },
     Oracle {
         name: "raft",
@@ -296,7 +296,7 @@ pub const ORACLES: [Oracle; 34] = [
         check: Check::Each(space::check),
         subjects: "ms of members",
         count: members_time,
-        judged_percent_min: 70,
+        judged_percent_min: 80,
     },
     Oracle {
         name: "quotas",
@@ -304,7 +304,7 @@ pub const ORACLES: [Oracle; 34] = [
         check: Check::Each(quotas::check),
         subjects: "ms of members",
         count: quotas::time,
-        judged_percent_min: 30,
+        judged_percent_min: 48,
     },
     Oracle {
         name: "fairness",
@@ -329,7 +329,7 @@ pub const ORACLES: [Oracle; 34] = [
         check: Check::Each(logs::check),
         subjects: "ms of members",
         count: members_time,
-        judged_percent_min: 28,
+        judged_percent_min: 36,
     },
     Oracle {
         name: "queues",
@@ -354,7 +354,7 @@ pub const ORACLES: [Oracle; 34] = [
         check: Check::Each(convergence::check),
         subjects: "clusters",
         count: |it| records(it, |it| matches!(it, What::Cluster { .. })),
-        judged_percent_min: 70,
+        judged_percent_min: 82,
     },
     Oracle {
         name: "priorities",
@@ -362,7 +362,7 @@ pub const ORACLES: [Oracle; 34] = [
         check: Check::Each(priorities::check),
         subjects: "clusters",
         count: |it| u64::from(!priorities::of(it).is_empty()),
-        judged_percent_min: 70,
+        judged_percent_min: 80,
     },
     Oracle {
         name: "recovery",
