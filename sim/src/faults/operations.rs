@@ -115,8 +115,7 @@ impl Operations {
             return;
         };
         let heir = heir.member_id();
-        let text = format!("n{from} is asked to hand over to n{to}");
-        self.ask(from, Incident::Note(text), async move |server| {
+        self.ask(from, Incident::HandOver { from, to }, async move |server| {
             let _ = server.move_leader(heir).await;
         });
         sleep(TRANSFER_TIME).await;

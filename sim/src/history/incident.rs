@@ -140,10 +140,17 @@ pub enum Incident {
         /// The term of its entry.
         term: u64,
     },
+    /// The operator asks for a leader transfer.
+    HandOver {
+        /// The leader.
+        from: u64,
+        /// Its successor.
+        to: u64,
+    },
     /// An event that must not disturb the members, so that it excuses nothing.
     Harmless(String),
-    /// A step of the operator that may disturb all members for a moment, such as a transfer of the
-    /// leadership. Texts in a trace that no other variant has are read as this one.
+    /// A step of the operator that may disturb all members for a moment, such as a change of the
+    /// members. Texts in a trace that no other variant has are read as this one.
     Note(String),
 }
 

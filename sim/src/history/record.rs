@@ -228,6 +228,8 @@ pub enum What {
     },
     /// The first state of a lineage other than the first.
     Begins(Beginning),
+    /// The members from whose directories this forced or salvaged lineage begins.
+    Directories(Vec<u64>),
     /// The keys that the salvage, with which this lineage begins, has listed as missing.
     Lacks(Vec<Bytes>),
     /// A part of the users and roles with which a lineage begins, as the change that creates it.

@@ -45,7 +45,7 @@ pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), F
                     _ => check_keys(
                         beginning,
                         record,
-                        missing(history),
+                        history,
                         &sources(beginning, parent, lineages),
                         tally,
                     )
@@ -104,7 +104,7 @@ fn sources<'a>(
 fn check_keys(
     beginning: &Beginning,
     record: usize,
-    missing: &[Bytes],
+    history: &History,
     sources: &[&History],
     tally: &mut Tally,
 ) -> Result<(), Finding> {
@@ -128,7 +128,9 @@ fn check_keys(
         return Finding::err(text, [record]);
     }
     let may_be_replaced = matches!(beginning.how, Procedure::Forced | Procedure::Salvaged)
-        && sources.iter().any(|it| has_replaced_entries(it, promised));
+        && sources
+            .iter()
+            .any(|it| has_replaced_entries(it, directories(history), promised));
     if promised > ledger.last() || may_be_replaced {
         tally.excuse("uncommitted-entries", 1);
         return match keeps_uncommitted {
@@ -140,6 +142,7 @@ fn check_keys(
     if beginning.how == Procedure::TakenOver {
         kvs.retain(|kv| kv.create_revision <= promised);
     }
+    let missing = missing(history);
     if !missing.is_empty() {
         // All lineages have the records of all faults.
         let (count, damaged) = (missing.len() as u64, damaged_values(sources[0]));
@@ -162,12 +165,12 @@ fn check_keys(
     }
 }
 
-/// Whether the log of some member ends with entries that a later leader has replaced, at `revision` or before.
-fn has_replaced_entries(history: &History, revision: i64) -> bool {
+/// Whether the log of one of `members` ends with entries that a later leader has replaced, at `revision` or before.
+fn has_replaced_entries(history: &History, members: &[u64], revision: i64) -> bool {
     let views = history
         .reports()
         .filter_map(|(_, _, member, told)| match told {
-            Told::Raft(view) => Some((member, view)),
+            Told::Raft(view) if members.contains(&member) => Some((member, view)),
             _ => None,
         });
     let last_views: BTreeMap<_, _> = views.collect();
@@ -183,6 +186,15 @@ fn has_replaced_entries(history: &History, revision: i64) -> bool {
         }
         _ => false,
     })
+}
+
+/// The members from whose directories a lineage begins.
+fn directories(history: &History) -> &[u64] {
+    let listed = history.records().iter().find_map(|it| match &it.what {
+        What::Directories(members) => Some(&members[..]),
+        _ => None,
+    });
+    listed.unwrap_or_default()
 }
 
 /// The keys that a salvage has listed as missing.

@@ -155,6 +155,7 @@ impl Rows {
             | What::NotRestored { .. }
             | What::Lineage { .. }
             | What::Begins(_)
+            | What::Directories(_)
             | What::Lacks(_)
             | What::Inherits(_)
             | What::Abandoned

@@ -204,6 +204,7 @@ impl Beginnings {
         let promised = state.revision();
         let lineage = self.begin(Procedure::Forced, promised, &state, state.applied_index());
         self.take_over(&lineage, &state);
+        lineage.recorder.push(What::Directories(vec![number]));
         lineage.continues(&member.lineage());
         member.move_to(lineage);
         let is_forced = true;

@@ -311,6 +311,11 @@ impl Remedies {
         self.beginnings
             .found_restored((data.clone(), data), promised, false, &[Founder::Restored])
             .await;
-        self.cluster.lineage().recorder.push(missing);
+        let used = directories
+            .iter()
+            .filter_map(|(path, _)| path.to_str()?.parse().ok());
+        let recorder = &self.cluster.lineage().recorder;
+        recorder.push(What::Directories(used.collect()));
+        recorder.push(missing);
     }
 }

@@ -49,6 +49,7 @@ text_form!(Incident(write, read) {
     AlarmDisarmed { alarm, member } = "alarm {} of n{} is disarmed",
     ChangeRefused { reason } = "a change of the members is refused: {}",
     EtcdAcknowledges { lineage, revision, term } = "etcd before history {} acknowledges revision {} of term {}",
+    HandOver { from, to } = "n{} is asked to hand over to n{}",
     Process { member, event } = "n{} {}",
 });
 
@@ -201,6 +202,7 @@ clock of n1 skips 40 ms
 the store of backups fails once
 a bit flips in the running hash of n1
 harmless: n1 is asked to defragment
+n1 is asked to hand over to n2
 40 ms delay from n1 to n2
 no delay around n1
 alarm CORRUPT of n1 is raised

@@ -133,7 +133,7 @@ pub(super) fn of(incident: &Incident, members: &[u64]) -> Option<(Cause, Vec<Sco
         Incident::HashFlips { member } => (Cause::WrongHash, Member(*member)),
         Incident::AlarmRaised { alarm, .. } => (Cause::Alarm(*alarm), All),
         Incident::BackupStoreFails => (Cause::BackupStore, All),
-        Incident::Note(_) => (Cause::Operator, All),
+        Incident::HandOver { .. } | Incident::Note(_) => (Cause::Operator, All),
         _ => return None,
     };
     Some((cause, vec![scope]))

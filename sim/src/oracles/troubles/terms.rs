@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Cause, Period, Scope, Trouble, Troubles};
 use crate::{
-    history::{History, Told, What},
+    history::{History, Incident, Told, What},
     oracles::priorities,
 };
 
@@ -43,7 +43,7 @@ impl Troubles {
             let until_ns = next.map_or(u64::MAX, |it| it.since_ns);
             self.add_outages(leader, until_ns, &voters);
             let end = self.end_of_term(history, leader, until_ns);
-            if let Some(asked_ns) = self.failed_hand_over(leader, *end.end()) {
+            if let Some(asked_ns) = self.failed_hand_over(history, leader, *end.end()) {
                 self.add_for_all(Cause::Operator, asked_ns..=*end.end());
             }
             // The hand-over to a member in trouble may end with any leader.
@@ -73,18 +73,22 @@ impl Troubles {
         }
     }
 
-    /// When the operator may have asked for a hand-over to a member in trouble. The leader then sends no
-    /// heartbeats, but its term ends only an election timeout later, at `end_ns`.
-    fn failed_hand_over(&self, leader: &Leader, end_ns: u64) -> Option<u64> {
+    /// When the operator has asked this leader to hand over, while a fault separated it from its successor. The
+    /// leader then sends no heartbeats, but its term ends only an election timeout later, at `end_ns`.
+    fn failed_hand_over(&self, history: &History, leader: &Leader, end_ns: u64) -> Option<u64> {
         let period = leader.since_ns.max(end_ns.saturating_sub(ELECTION_NS))..=end_ns;
-        let mut steps = self
-            .faults(period.clone())
-            .filter(|it| it.cause == Cause::Operator && period.contains(&it.from_ns));
-        let is_disturbed = |step: &&Trouble| {
-            self.faults(step.from_ns..=step.to_ns)
-                .any(|it| it.scope != Scope::All)
-        };
-        Some(steps.find(is_disturbed)?.from_ns)
+        let mut records = history
+            .records()
+            .iter()
+            .filter(|it| period.contains(&it.at_ns));
+        let failed = records.find(|record| match record.what {
+            What::Fault(Incident::HandOver { from, to }) if from == leader.member && from != to => {
+                self.faults(record.at_ns..=record.at_ns + Cause::Operator.echo_ns())
+                    .any(|it| it.scope != Scope::All && it.scope.separates(from, to))
+            }
+            _ => false,
+        });
+        Some(failed?.at_ns)
     }
 
     fn add_for_all(&mut self, cause: Cause, period: Period) {
