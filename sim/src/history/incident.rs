@@ -150,7 +150,7 @@ pub enum Incident {
     /// An event that must not disturb the members, so that it excuses nothing.
     Harmless(String),
     /// A step of the operator that may disturb all members for a moment, such as a change of the
-    /// members. Texts in a trace that no other variant has are read as this one.
+    /// members. An unknown fault in a trace is parsed as this variant.
     Note(String),
 }
 

@@ -228,7 +228,7 @@ pub enum What {
     },
     /// The first state of a lineage other than the first.
     Begins(Beginning),
-    /// The members from whose directories this forced or salvaged lineage begins.
+    /// The members whose data directories were used for `--force-new-cluster` or for a salvage.
     Directories(Vec<u64>),
     /// The keys that the salvage, with which this lineage begins, has listed as missing.
     Lacks(Vec<Bytes>),

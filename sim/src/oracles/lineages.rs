@@ -188,7 +188,7 @@ fn has_replaced_entries(history: &History, members: &[u64], revision: i64) -> bo
     })
 }
 
-/// The members from whose directories a lineage begins.
+/// The members whose data directories were used to start this cluster.
 fn directories(history: &History) -> &[u64] {
     let listed = history.records().iter().find_map(|it| match &it.what {
         What::Directories(members) => Some(&members[..]),

@@ -73,8 +73,8 @@ impl Troubles {
         }
     }
 
-    /// When the operator has asked this leader to hand over, while a fault separated it from its successor. The
-    /// leader then sends no heartbeats, but its term ends only an election timeout later, at `end_ns`.
+    /// Returns the time of a requested leader transfer during which a fault hit this leader, its successor or their
+    /// link. The leader then sends no heartbeats, but its term ends only an election timeout later, at `end_ns`.
     fn failed_hand_over(&self, history: &History, leader: &Leader, end_ns: u64) -> Option<u64> {
         let period = leader.since_ns.max(end_ns.saturating_sub(ELECTION_NS))..=end_ns;
         let mut records = history
