@@ -18,7 +18,7 @@ use quorate_runtime::disk::{
     memory::{Files, MemoryDisk, MemoryFile},
 };
 
-use crate::plan::{Span, Stream};
+use crate::plan::{FileKind, Span, Stream};
 
 mod damage;
 mod rot;
@@ -49,6 +49,8 @@ struct Timing {
     slow: Vec<(u64, Span)>,
     /// No sync completes before this time of the run.
     stalled_until: Duration,
+    /// The same for the files whose paths have these beginnings.
+    stalled_files: Vec<(&'static str, Duration)>,
 }
 
 struct Health {
@@ -88,6 +90,7 @@ impl SimDisk {
             fsync_us,
             slow: Vec::new(),
             stalled_until: Duration::ZERO,
+            stalled_files: Vec::new(),
         };
         let health = Health {
             rot: Stream::new(seed, &format!("disk/n{member}/rot")),
@@ -162,6 +165,21 @@ impl SimDisk {
         timing.stalled_until = timing.stalled_until.max(time);
     }
 
+    /// Like [`Self::stall_until`], for one kind of file.
+    pub fn stall_files_until(&self, files: FileKind, time: Duration) {
+        let prefix = match files {
+            FileKind::Log => SEGMENTS,
+            FileKind::Values => values::VALUES,
+            FileKind::Checkpoints => CHECKPOINTS,
+        };
+        self.timing().stalled_files.push((prefix, time));
+    }
+
+    /// The size of all files.
+    pub fn used_bytes(&self) -> u64 {
+        self.content.used_bytes()
+    }
+
     /// Makes the next sync fail. The data that it covers is never written.
     pub fn fail_next_sync(&self) {
         self.content.fail_next_sync();
@@ -205,12 +223,17 @@ impl SimDisk {
     }
 
     /// Returns a future that takes as long as a sync.
-    fn sync_time(&self) -> Pause {
+    fn sync_time(&self, path: &str) -> Pause {
         let mut timing = self.timing();
         let span = timing.slow.last().map_or(timing.fsync_us, |slow| slow.1);
         let time = Duration::from_micros(timing.stream.within(span));
-        let stalled = timing
-            .stalled_until
+        let own = timing
+            .stalled_files
+            .iter()
+            .filter(|(prefix, _)| path.starts_with(prefix));
+        let stalled = own
+            .map(|(_, until)| *until)
+            .fold(timing.stalled_until, Duration::max)
             .saturating_sub(TimeHandle::current().elapsed());
         Pause::new(time.max(stalled))
     }
@@ -270,7 +293,7 @@ impl Disk for SimDisk {
         Box::pin(async move {
             self.power().await;
             let mark = self.content.begin_sync_names();
-            self.sync_time().await;
+            self.sync_time(directory).await;
             self.content.finish_sync_names(directory, mark)
         })
     }
@@ -302,7 +325,7 @@ impl SimFile {
         }
         if sync {
             let mark = self.file.begin_sync();
-            self.disk.sync_time().await;
+            self.disk.sync_time(&self.name).await;
             self.file.finish_sync(mark)?;
         }
         Ok(())

@@ -30,6 +30,6 @@ mod simulation;
 #[cfg(madsim)]
 pub mod workload;
 
-pub use plan::{Fault, NodeFault, Release, Side, Span, Target};
+pub use plan::{Fault, FileKind, NodeFault, Release, Side, Span, Target};
 pub use programs::{Channel, Node, Result};
 pub use simulation::Simulation;

@@ -160,6 +160,7 @@ mod simulated {
     /// Runs the clients and the faults, on the clients' node. Returns the members that must recover.
     async fn work(plan: Plan, cluster: Arc<Cluster>, node: NodeId) -> Vec<u64> {
         let injector = Injector::start(&plan, cluster.clone(), node);
+        workload::monitor(&plan, &cluster, &injector.clients().users);
         injector.run().await;
         injector.finish_programs().await;
         injector.losses.give_up(&plan);

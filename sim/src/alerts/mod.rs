@@ -131,6 +131,7 @@ impl Case {
             workload: self.workload(),
             auth: None,
             sharing: Sharing::default(),
+            lasting: None,
             backups: self.backups,
             schedule: Schedule {
                 run_ms: RUN_MS,

@@ -12,7 +12,7 @@ use crate::{
     cluster::{Cluster, Member},
     disk::{Failure, Rot},
     history::{DiskFault, Incident, ProcessEvent},
-    plan::{Span, Target},
+    plan::{FileKind, Span, Target},
     recorder::Recorder,
 };
 
@@ -79,6 +79,15 @@ impl Disks {
         self.disk_breaks(number, DiskFault::Stalls(time.as_millis() as u64));
         let disk = self.cluster.member(number).disk();
         disk.stall_until(TimeHandle::current().elapsed() + time);
+        sleep(time).await;
+        self.disk_is_well(number);
+    }
+
+    pub(super) async fn stall_files(&self, target: Target, files: FileKind, time: Duration) {
+        let number = self.cluster.resolve(target);
+        self.disk_breaks(number, DiskFault::FilesStall(files));
+        let disk = self.cluster.member(number).disk();
+        disk.stall_files_until(files, TimeHandle::current().elapsed() + time);
         sleep(time).await;
         self.disk_is_well(number);
     }

@@ -97,6 +97,9 @@ impl Injector {
                 copies,
                 ..
             } => self.disks.fill_disk(target, room_bytes, copies, time).await,
+            Fault::StallFiles { target, files, .. } => {
+                self.disks.stall_files(target, files, time).await
+            }
             Fault::BitRot { target, .. } => self.disks.rot(target, time).await,
             Fault::BadReads {
                 target,
@@ -184,6 +187,13 @@ impl Injector {
             Fault::SlowLink {
                 target, delay_ms, ..
             } => self.network.slow_link(number, target, delay_ms, time).await,
+            Fault::Throttle {
+                target, kbit_per_s, ..
+            } => {
+                self.network
+                    .throttle(number, target, kbit_per_s, time)
+                    .await
+            }
             Fault::Cut { target, clients } => self.network.cut(target, clients),
             Fault::HoldConnection {
                 caller,

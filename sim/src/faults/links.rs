@@ -9,7 +9,7 @@ use std::{
 };
 
 use madsim::{net::NetSim, task::NodeId};
-use quorate_net::{set_link_delay, set_link_held, set_link_refused};
+use quorate_net::{set_link_bandwidth, set_link_delay, set_link_held, set_link_refused};
 
 /// Source and destination.
 type Link = (IpAddr, IpAddr);
@@ -28,6 +28,8 @@ struct Broken {
     refusals: BTreeMap<Link, u64>,
     /// Delays of each link, by fault number. The longest one applies.
     delays: BTreeMap<Link, BTreeMap<u64, Duration>>,
+    /// Bandwidths of each link, by fault number. The lowest one applies.
+    bandwidths: BTreeMap<Link, BTreeMap<u64, Option<u64>>>,
 }
 
 impl Links {
@@ -98,6 +100,14 @@ impl Links {
         for link in links {
             self.change_delays(*link, |delays| delays.remove(&fault));
         }
+    }
+
+    /// Sets or ends the bandwidth of the fault with number `fault`.
+    pub fn throttle(&self, fault: u64, (from, to): Link, bytes_per_s: Option<u64>) {
+        let mut broken = self.broken();
+        let bandwidths = broken.bandwidths.entry((from, to)).or_default();
+        bandwidths.insert(fault, bytes_per_s);
+        set_link_bandwidth(from, to, bandwidths.values().flatten().min().copied());
     }
 
     fn change_delays<T>(

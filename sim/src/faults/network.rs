@@ -186,6 +186,30 @@ impl Network {
         self.recorder.fault(Incident::DelayEnds(slow));
     }
 
+    pub(super) async fn throttle(
+        &self,
+        fault: u64,
+        target: Target,
+        kbit_per_s: u64,
+        time: Duration,
+    ) {
+        let member = self.cluster.resolve(target);
+        let limit = |bytes_per_s: Option<u64>| {
+            for other in self.neighbours(member, false) {
+                self.links
+                    .throttle(fault, (member_ip(member), other), bytes_per_s);
+                self.links
+                    .throttle(fault, (other, member_ip(member)), bytes_per_s);
+            }
+        };
+        self.recorder
+            .fault(Incident::Throttled { member, kbit_per_s });
+        limit(Some(kbit_per_s.saturating_mul(1_000 / 8)));
+        sleep(time).await;
+        limit(None);
+        self.recorder.fault(Incident::Unthrottled { member });
+    }
+
     pub(super) fn cut(&self, target: Target, clients: bool) {
         let victim = self.cluster.resolve(target);
         self.recorder

@@ -1,6 +1,6 @@
 //! The beginnings and ends of faults, and the actions of the operator.
 
-use crate::plan::AlarmName;
+use crate::plan::{AlarmName, FileKind};
 
 /// What a `fault` record reports. Oracles and reports match on this type, never on its text.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -140,6 +140,18 @@ pub enum Incident {
         /// The term of its entry.
         term: u64,
     },
+    /// The links between a member and the others get a bandwidth.
+    Throttled {
+        /// The member.
+        member: u64,
+        /// The bandwidth of each link.
+        kbit_per_s: u64,
+    },
+    /// They are fast again.
+    Unthrottled {
+        /// The member.
+        member: u64,
+    },
     /// The operator asks for a leader transfer.
     HandOver {
         /// The leader.
@@ -192,6 +204,8 @@ pub enum DiskFault {
     Stalls(u64),
     /// No sync completes until the end of the run.
     StallsForGood,
+    /// No sync of these files completes.
+    FilesStall(FileKind),
     /// Files can grow by only this many bytes.
     IsFull(u64),
     /// A bit flips.
@@ -330,6 +344,7 @@ impl Incident {
             | Self::Cut(_)
             | Self::CutForGood { .. }
             | Self::Held { .. }
+            | Self::Throttled { .. }
             | Self::Delayed { .. }
             | Self::ConnectionFails(_)
             | Self::AlarmRaised { .. } => true,
@@ -352,6 +367,7 @@ impl Incident {
                 member == same
             }
             (Self::AllSyncsSlow, Self::AllSyncsMended) => true,
+            (&Self::Throttled { member, .. }, end) => *end == Self::Unthrottled { member },
             (&Self::Refused { member }, end) => *end == Self::Accepted { member },
             (Self::Cut(partition), Self::Mended(same)) => partition == same,
             (&Self::Held { from, to }, end) => *end == Self::Released { from, to },

@@ -228,6 +228,15 @@ pub enum What {
     },
     /// The first state of a lineage other than the first.
     Begins(Beginning),
+    /// What members must keep to during faults; see [`Lasting`](crate::plan::Lasting).
+    Bounds {
+        /// The period in which a sound majority serves.
+        serve_ms: u64,
+        /// Additional time for throttled links.
+        catch_up_ms: u64,
+        /// The size of a member's files.
+        disk_bytes: u64,
+    },
     /// The members whose data directories were used for `--force-new-cluster` or for a salvage.
     Directories(Vec<u64>),
     /// The keys that the salvage, with which this lineage begins, has listed as missing.

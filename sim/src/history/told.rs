@@ -125,6 +125,8 @@ pub enum Told {
         /// How many small writes the clients of each member may have in the log.
         window: u64,
     },
+    /// A client has asked for its health pages.
+    Polled(Poll),
     /// It logged a warning or an error.
     Logs {
         /// Severity of the message.
@@ -134,6 +136,25 @@ pub enum Told {
         /// The message with its fields.
         text: String,
     },
+}
+
+/// The answers of the health pages, and the state of their member when they were requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Poll {
+    /// How long ago that was.
+    pub took_ms: u64,
+    /// Whether `/readyz` has succeeded.
+    pub is_ready: bool,
+    /// Whether `/health` has, apart from NOSPACE.
+    pub is_healthy: bool,
+    /// The applied index.
+    pub applied: u64,
+    /// The index of the last entry in the log.
+    pub last: u64,
+    /// The last revision that a watch which requires a leader has delivered, if that watch is open.
+    pub watched: Option<i64>,
+    /// The size of the files.
+    pub disk_bytes: u64,
 }
 
 /// How far a member has got. It has acknowledged no later vote or entry.

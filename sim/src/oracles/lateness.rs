@@ -255,7 +255,7 @@ fn hindrance(incident: &Incident) -> Option<(u64, u64)> {
             ..
         }
         | Incident::DiskBreaks {
-            fault: DiskFault::Stalls(_) | DiskFault::StallsForGood,
+            fault: DiskFault::Stalls(_) | DiskFault::StallsForGood | DiskFault::FilesStall(_),
             ..
         } => Some((0, 0)),
         Incident::DiskBreaks {

@@ -17,6 +17,7 @@ mod durability;
 mod elections;
 mod fairness;
 mod floors;
+mod lasting;
 mod lateness;
 mod leadership;
 mod lease;
@@ -86,7 +87,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 34] = [
+pub const ORACLES: [Oracle; 38] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -347,6 +348,38 @@ pub const ORACLES: [Oracle; 34] = [
         subjects: "requests",
         count: service::requests,
         judged_percent_min: 1,
+    },
+    Oracle {
+        name: "availability",
+        promise: "While faults last, a majority serves if one has working disks and links, and members catch up.",
+        check: Check::Each(lasting::availability::check),
+        subjects: "periods",
+        count: lasting::availability::periods,
+        judged_percent_min: 50,
+    },
+    Oracle {
+        name: "health",
+        promise: "A stalled member fails its health checks and ends the streams that require a leader; a busy one stays ready.",
+        check: Check::Each(lasting::health::check),
+        subjects: "polls",
+        count: lasting::polls,
+        judged_percent_min: 50,
+    },
+    Oracle {
+        name: "costs",
+        promise: "No member costs the others disk space or snapshots without a bound.",
+        check: Check::Each(lasting::costs::check),
+        subjects: "polls",
+        count: lasting::polls,
+        judged_percent_min: 50,
+    },
+    Oracle {
+        name: "hand_overs",
+        promise: "A hand-over for priority cuts off no voter that served.",
+        check: Check::Each(lasting::hand_overs::check),
+        subjects: "hand-overs",
+        count: lasting::hand_overs::count,
+        judged_percent_min: 20,
     },
     Oracle {
         name: "convergence",

@@ -98,6 +98,8 @@ impl Plan {
             Some("sharing.window_writes is 0")
         } else if self.sharing.flood_gap_ms.is_some() && self.sharing.window_writes.is_none() {
             Some("sharing.flood_gap_ms needs sharing.window_writes")
+        } else if self.lasting.is_some() && (self.auth.is_some() || self.has_procedures()) {
+            Some("[lasting] cannot be combined with [auth] or `operate`")
         } else if schedule.quiet_ms == 0 {
             Some("schedule.quiet_ms is 0")
         } else if !schedule.faults.is_sorted_by_key(|timed| timed.at_ms) {
@@ -180,6 +182,8 @@ impl Plan {
             && !self.keeps_all_copies()
         {
             Some("needs three members, none of which is replaced, lost or damaged otherwise")
+        } else if matches!(fault, Fault::Throttle { kbit_per_s: 0, .. }) {
+            Some("has no bandwidth; use `isolate` for that")
         } else if matches!(fault, Fault::Install { .. }) && self.cluster.release.is_none() {
             Some("needs cluster.release")
         } else if matches!(fault, Fault::LoseVolume { .. } | Fault::HideVolumes { .. })

@@ -34,6 +34,9 @@ const ANYTHING_PERCENT: u64 = 5;
 /// Share of those that have priorities and quotas, in percent.
 const SHARING_PERCENT: u64 = 25;
 
+/// Share of the remaining default plans that are those of [`Focus::Lasting`], in percent.
+const LASTING_PERCENT: u64 = 4;
+
 /// The faults to generate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum Focus {
@@ -72,6 +75,9 @@ pub enum Focus {
     /// Floods of writes, quotas of prefixes, priorities of leaders and serving learners, during and after
     /// other faults.
     Sharing,
+    /// Slow links, hanging and full disks, dead members and partial partitions that stay while clients require a
+    /// leader, and poll the health pages.
+    Lasting,
 }
 
 impl Plan {
@@ -83,6 +89,7 @@ impl Plan {
             Focus::Everything if stream(seed, "unlimited").chance(ANYTHING_PERCENT) => {
                 Focus::Anything
             }
+            Focus::Everything if stream(seed, "stays").chance(LASTING_PERCENT) => Focus::Lasting,
             focus => focus,
         };
         let mut plan = Self {
@@ -96,6 +103,7 @@ impl Plan {
             backups: None,
             programs: None,
             sharing: Sharing::default(),
+            lasting: None,
             schedule: Schedule::default(),
         };
         match focus {
@@ -118,6 +126,7 @@ impl Plan {
             Focus::Production => plan.add_production(),
             Focus::Anything => plan.add_anything(),
             Focus::Sharing => plan.add_sharing(),
+            Focus::Lasting => plan.add_lasting(),
         }
         let sharing = &mut plan.stream("sharing");
         if focus == Focus::Anything && sharing.chance(SHARING_PERCENT) {
@@ -279,6 +288,10 @@ fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
             // Few entries are committed while a request is on its way, which `fairness` counts.
             (link_us, fsync_min, fsync_max) = (Span(100, 1_000), 3_000, 8_000);
             (heartbeat_ms, spares) = (heartbeat_ms.max(100), stream.between(0, 1));
+        }
+        Focus::Lasting => {
+            members = stream.pick(&[1, 3, 3, 3, 3, 3, 3, 5, 5]);
+            spares = u64::from(members == 1 || stream.chance(20));
         }
         Focus::Members => {
             members = stream.pick(&[1, 1, 2, 3, 3, 3, 4, 5]);

@@ -15,6 +15,7 @@ mod failover;
 mod fault;
 mod generate;
 mod knobs;
+mod lasting;
 mod lifecycle;
 mod loss;
 mod mix;
@@ -43,9 +44,10 @@ pub use bursts::{Burst, Bursts};
 pub use check::Invalid;
 pub use crash_at::CrashAt;
 pub(crate) use fault::last_over_ms;
-pub use fault::{AlarmName, Fault, MemberStep, Side, TimedFault, ring_gaps};
+pub use fault::{AlarmName, Fault, FileKind, MemberStep, Side, TimedFault, ring_gaps};
 pub use generate::Focus;
 pub use knobs::Limits;
+pub use lasting::{Bulk, Lasting};
 pub use lifecycle::{Founder, Step};
 pub use loss::{Loss, LossKind};
 pub use programs::{NodeFault, Programs, Suite};
@@ -92,6 +94,9 @@ pub struct Plan {
     /// Priorities, serving learners and floods of writes.
     #[serde(default, skip_serializing_if = "Sharing::is_unused")]
     pub sharing: Sharing,
+    /// Clients and bounds with which members are judged during faults.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lasting: Option<Lasting>,
     /// The duration of the run, and its faults.
     pub schedule: Schedule,
 }

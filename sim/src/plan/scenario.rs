@@ -48,6 +48,7 @@ impl Scenario {
             auth: None,
             backups: None,
             sharing: Sharing::default(),
+            lasting: None,
             programs: Some(Programs {
                 suite: Suite::User,
                 nodes: self.nodes.clone(),

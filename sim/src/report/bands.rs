@@ -29,6 +29,7 @@ fn sort(incident: &Incident) -> &'static str {
         | Incident::CutForGood { .. }
         | Incident::Refused { .. }
         | Incident::Held { .. }
+        | Incident::Throttled { .. }
         | Incident::ConnectionFails(_)
         | Incident::Delayed { .. } => "link",
         _ => "other",

@@ -156,6 +156,7 @@ impl Rows {
             | What::Lineage { .. }
             | What::Begins(_)
             | What::Directories(_)
+            | What::Bounds { .. }
             | What::Lacks(_)
             | What::Inherits(_)
             | What::Abandoned

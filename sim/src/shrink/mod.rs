@@ -133,9 +133,10 @@ fn fingerprint(plan: &Plan) -> u64 {
         backups,
         programs,
         sharing,
+        lasting,
         schedule,
     } = plan;
-    let sections = (auth, backups, programs, sharing);
+    let sections = (auth, backups, programs, sharing, lasting);
     let bytes = serde_json::to_vec(&(cluster, knobs, workload, sections, schedule));
     fnv1a(&bytes.expect("numbers and names can be written as JSON"))
 }

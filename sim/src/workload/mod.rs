@@ -2,6 +2,7 @@
 
 mod administration;
 mod attempts;
+mod bulk;
 mod calls;
 mod client;
 mod contender;
@@ -11,6 +12,7 @@ mod holder;
 mod inheritance;
 mod keys;
 mod large;
+mod monitor;
 mod observer;
 mod pace;
 mod probe;
@@ -24,6 +26,7 @@ use std::sync::Arc;
 use madsim::task::{JoinHandle, spawn};
 use tokio::sync::Mutex;
 
+pub use monitor::monitor;
 pub use probe::probe;
 pub use session::Session;
 pub use users::Users;
@@ -46,6 +49,7 @@ const FAIL_OVER_PERCENT: u64 = 40;
 const CONTENDERS_PER_OBSERVER: u64 = 2;
 
 /// Client numbers within a lineage that the run itself uses. Those of the plan's clients are smaller.
+const FIRST_MONITOR: u64 = 800;
 const OPERATOR: u64 = 900;
 const FIRST_PROBE: u64 = 901;
 
@@ -122,6 +126,10 @@ fn start(plan: &Plan, users: &Users, recorder: &Recorder) -> Vec<JoinHandle<()>>
         let (session, stream) = client(plan, next(), users, recorder);
         let writer = LargeWriter::new(session.into_root(), stream, large, recorder.clone());
         working.push(spawn(writer.run()));
+    }
+    if let Some(lasting) = plan.lasting {
+        let (session, _) = client(plan, next(), users, recorder);
+        working.push(spawn(bulk::write(session, lasting.bulk)));
     }
     if let Some(gap_ms) = workload.greedy_gap_ms {
         let (session, stream) = client(plan, next(), users, recorder);

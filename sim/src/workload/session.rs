@@ -144,6 +144,11 @@ impl Session {
         self.newest
     }
 
+    /// Lets members refuse its calls, and end its streams, while they have no leader.
+    pub(super) fn require_leader(&mut self) {
+        self.library = self.library.with(|options| options.requires_leader = true);
+    }
+
     pub(super) fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;
     }

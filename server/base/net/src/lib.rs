@@ -75,7 +75,7 @@ pub use upgrade::{Upgrade, UpgradedStream};
 
 #[cfg(madsim)]
 pub use links::{
-    OpenConnections, Side, reset_connections, set_link_delay, set_link_held, set_link_refused,
-    set_misdirected, swallow_link,
+    OpenConnections, Side, reset_connections, set_link_bandwidth, set_link_delay, set_link_held,
+    set_link_refused, set_misdirected, swallow_link,
 };
 pub use net::Listener;

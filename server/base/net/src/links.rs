@@ -1,4 +1,4 @@
-//! Faults of simulated links, besides those of madsim: delays, links that hold data back, and
+//! Faults of simulated links, besides those of madsim: delays, bandwidths, links that hold data back, and
 //! connections that hang, end for one side, or are reset or refused.
 
 use std::{
@@ -20,6 +20,10 @@ pub(super) type Link = (IpAddr, IpAddr);
 #[derive(Default)]
 struct Links {
     delays: BTreeMap<Link, Duration>,
+    /// Bytes per second.
+    bandwidths: BTreeMap<Link, u64>,
+    /// Until which time of the run each of these links is in use.
+    busy_until: BTreeMap<Link, Duration>,
     held: BTreeSet<Link>,
     refused: BTreeSet<Link>,
     swallowed: BTreeSet<Link>,
@@ -41,6 +45,28 @@ pub fn set_link_delay(from: IpAddr, to: IpAddr, delay: Duration) {
         Duration::ZERO => links.delays.remove(&(from, to)),
         _ => links.delays.insert((from, to), delay),
     });
+}
+
+/// Sets the bytes per second that all connections from `from` to `to` share. `None` removes the limit.
+pub fn set_link_bandwidth(from: IpAddr, to: IpAddr, bytes_per_s: Option<u64>) {
+    LINKS.with_borrow_mut(|links| match bytes_per_s {
+        Some(limit) => links.bandwidths.insert((from, to), limit),
+        None => links.bandwidths.remove(&(from, to)),
+    });
+}
+
+pub(super) fn bandwidth(link: Link) -> Option<u64> {
+    LINKS.with_borrow(|links| links.bandwidths.get(&link).copied())
+}
+
+/// Uses a link for `time`, after all that use it already. Returns how long that takes from now.
+pub(super) fn occupy(link: Link, time: Duration) -> Duration {
+    let now = madsim::time::TimeHandle::current().elapsed();
+    LINKS.with_borrow_mut(|links| {
+        let until = links.busy_until.entry(link).or_default();
+        *until = now.max(*until) + time;
+        *until - now
+    })
 }
 
 /// Sets whether data from `from` to `to` is held back. When the link is released, everything

@@ -41,6 +41,11 @@ const DIAL_TIME: Duration = Duration::from_millis(5);
 const PROBE_PAUSE_MIN: Duration = Duration::from_millis(5);
 const PROBE_PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// The connections of a link with a bandwidth take turns.
+const TURNS_PER_S: u64 = 100;
+const TURN_BYTES_MIN: u64 = 1_500;
+const TURN_BYTES_MAX: u64 = 1 << 20;
+
 thread_local! {
     // A simulation runs on one thread.
     static LISTENING: RefCell<Vec<SocketAddr>> = RefCell::default();
@@ -193,6 +198,13 @@ pub(super) struct SimStream {
     unsent: bool,
     gate: Gate,
     news: Option<HeldNews>,
+    passing: Option<Passing>,
+}
+
+/// Data on a link with a bandwidth.
+struct Passing {
+    bytes: Vec<u8>,
+    arrival: Pin<Box<Sleep>>,
 }
 
 impl SimStream {
@@ -203,7 +215,40 @@ impl SimStream {
             unsent: false,
             gate: Gate::default(),
             news: None,
+            passing: None,
         })
+    }
+
+    /// Reads no faster than the link's bandwidth. The sender has a buffer without a limit.
+    fn poll_receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let link = links::back(self.end.link);
+        let passing = match (&mut self.passing, links::bandwidth(link)) {
+            (Some(passing), _) => passing,
+            (None, None) => return Pin::new(&mut self.io).poll_read(cx, buf),
+            (next, Some(bytes_per_s)) => {
+                let mut bytes = vec![
+                    0;
+                    (bytes_per_s / TURNS_PER_S).clamp(TURN_BYTES_MIN, TURN_BYTES_MAX)
+                        as usize
+                ];
+                let mut part = ReadBuf::new(&mut bytes);
+                ready!(Pin::new(&mut self.io).poll_read(cx, &mut part))?;
+                let length = part.filled().len();
+                bytes.truncate(length);
+                let time = Duration::from_secs_f64(length as f64 / bytes_per_s as f64);
+                let arrival = Box::pin(sleep(links::occupy(link, time)));
+                next.insert(Passing { bytes, arrival })
+            }
+        };
+        ready!(passing.arrival.as_mut().poll(cx));
+        let length = passing.bytes.len().min(buf.remaining());
+        buf.put_slice(passing.bytes.drain(..length).as_slice());
+        self.passing.take_if(|it| it.bytes.is_empty());
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -221,7 +266,7 @@ impl AsyncRead for SimStream {
         }
         if this.news.is_none() {
             let filled = buf.filled().len();
-            ready!(Pin::new(&mut this.io).poll_read(cx, buf))?;
+            ready!(this.poll_receive(cx, buf))?;
             if buf.filled().len() > filled {
                 return Poll::Ready(Ok(()));
             }

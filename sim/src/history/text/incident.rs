@@ -5,7 +5,7 @@ use quorate_text::parse::{Parsed, number};
 use super::{Text, pattern::text_form};
 use crate::{
     history::{ConnectionFault, DiskFault, Incident, Partition, ProcessEvent, SlowLinks},
-    plan::AlarmName,
+    plan::{AlarmName, FileKind},
 };
 
 const MENDED: &str = ": mended";
@@ -49,6 +49,8 @@ text_form!(Incident(write, read) {
     AlarmDisarmed { alarm, member } = "alarm {} of n{} is disarmed",
     ChangeRefused { reason } = "a change of the members is refused: {}",
     EtcdAcknowledges { lineage, revision, term } = "etcd before history {} acknowledges revision {} of term {}",
+    Throttled { member, kbit_per_s } = "links of n{} carry {} kbit/s",
+    Unthrottled { member } = "links of n{} are fast",
     HandOver { from, to } = "n{} is asked to hand over to n{}",
     Process { member, event } = "n{} {}",
 });
@@ -89,6 +91,7 @@ text_form!(DiskFault {
     WriteFails = "the next write fails",
     Stalls(for_ms) = "no sync ends for {} ms",
     StallsForGood = "no sync ends any more",
+    FilesStall(files) = "no sync of {} ends",
     IsFull(room_bytes) = "{} bytes are left",
     Rots { file, offset } = "a bit of {} flips at {}",
     IsZeroed { file, offset } = "a sector of {} becomes zero at {}",
@@ -112,6 +115,12 @@ text_form!(ConnectionFault {
 text_form!(SlowLinks {
     Between { from, to } = "from n{} to n{}",
     Around(member) = "around n{}",
+});
+
+text_form!(FileKind {
+    Log = "the log",
+    Values = "value files",
+    Checkpoints = "checkpoints",
 });
 
 text_form!(AlarmName {

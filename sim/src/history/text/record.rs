@@ -57,6 +57,7 @@ text_form!(What(write, read) {
     Sent { message, from, to, text } = "message{} n{} to n{} {}",
     Lineage { number } = "history {}",
     Begins(beginning) = "begins {}",
+    Bounds { serve_ms, catch_up_ms, disk_bytes } = "bounds serve_ms={} catch_up_ms={} disk_bytes={}",
     Directories(members) = "directories {}",
     Lacks(keys) = "lacks {}",
     Inherits(change) = "inherits {}",

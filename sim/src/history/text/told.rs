@@ -4,7 +4,7 @@ use quorate_core::Version;
 use quorate_text::parse::{Parsed, number};
 
 use super::{Text, pattern::text_form};
-use crate::history::{Fill, Progress, RaftView, Severity, Told};
+use crate::history::{Fill, Poll, Progress, RaftView, Severity, Told};
 
 text_form!(Told {
     Raft(view) = "raft {}",
@@ -16,6 +16,7 @@ text_form!(Told {
     Relies { is_later } = "relies on the leader asked_later={}",
     Compacts { revision, retention_ms } = "compacts {} retention_ms={}",
     Occupies { bytes, limit, excess_max } = "occupies {} limit={} excess_max={}",
+    Polled(poll) = "is polled {}",
     HasRoom = "has room",
     Progress(progress) = "has progress {}",
     Expires(ttl_s) = "expires tokens ttl_s={}",
@@ -37,6 +38,10 @@ text_form!(Severity {
     Warning = "warns",
     Error = "errs",
 });
+
+text_form!(struct Poll {
+    took_ms, is_ready, is_healthy, applied, last, watched, disk_bytes
+} = "took_ms={} ready={} healthy={} applied={} last={} watched={} disk_bytes={}");
 
 text_form!(struct Progress { term, last } = "term={} last={}");
 

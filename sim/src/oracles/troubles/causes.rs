@@ -27,6 +27,8 @@ pub(in crate::oracles) enum Cause {
     Pause,
     ClockSkip,
     Network,
+    /// Its links have little bandwidth.
+    Throttle,
     /// Connections break, but new ones work.
     Reset,
     FailedWrite,
@@ -59,7 +61,7 @@ impl Cause {
             Self::Start => "start",
             Self::PowerLoss | Self::Stop => "down",
             Self::Pause | Self::ClockSkip => "pause",
-            Self::Network | Self::Reset | Self::BackupStore => "network",
+            Self::Network | Self::Throttle | Self::Reset | Self::BackupStore => "network",
             Self::FailedWrite
             | Self::FailedSync
             | Self::Stall
@@ -73,7 +75,7 @@ impl Cause {
     }
 
     /// How long its effects may last after its end.
-    pub(super) fn echo_ns(self) -> u64 {
+    pub(in crate::oracles) fn echo_ns(self) -> u64 {
         match self {
             Self::Network => LINK_ECHO_NS,
             Self::Alarm(AlarmName::Corrupt) => CORRUPT_ECHO_NS,
@@ -91,7 +93,7 @@ impl Cause {
     pub(super) fn can_depose(self) -> bool {
         !matches!(
             self,
-            Self::Reset | Self::SlowDisks | Self::Alarm(_) | Self::BackupStore
+            Self::Throttle | Self::Reset | Self::SlowDisks | Self::Alarm(_) | Self::BackupStore
         )
     }
 
@@ -115,6 +117,7 @@ pub(super) fn of(incident: &Incident, members: &[u64]) -> Option<(Cause, Vec<Sco
             (Cause::Network, Member(*member))
         }
         Incident::Cut(partition) => return Some((Cause::Network, cut(partition, members))),
+        Incident::Throttled { member, .. } => (Cause::Throttle, Member(*member)),
         Incident::Held { from, to } => (Cause::Network, Link(*from, *to)),
         Incident::Delayed { links, .. } => match *links {
             SlowLinks::Between { from, to } => (Cause::Network, Link(from, to)),
@@ -157,7 +160,7 @@ fn of_disk(fault: &DiskFault) -> Cause {
     match fault {
         DiskFault::WriteFails => Cause::FailedWrite,
         DiskFault::SyncFails => Cause::FailedSync,
-        DiskFault::Stalls(_) | DiskFault::StallsForGood => Cause::Stall,
+        DiskFault::Stalls(_) | DiskFault::StallsForGood | DiskFault::FilesStall(_) => Cause::Stall,
         DiskFault::IsFull(_) => Cause::FullDisk,
         DiskFault::Rots { .. } | DiskFault::IsZeroed { .. } | DiskFault::IsUnreadable { .. } => {
             Cause::Damage

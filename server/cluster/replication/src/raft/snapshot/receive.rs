@@ -114,6 +114,7 @@ impl Receiver {
         let head = next_head(parts).await?;
         let sender_id = head.vote.as_ref().map_or(0, |vote| vote.voted_for);
         let (vote, offer) = (convert::vote_from_wire(head.vote)?, parse_head(head)?);
+        probe!(SnapshotOffered);
         let sender = peers.of(MemberId(sender_id));
         let (began, running) = (clock::now(), sender.snapshots_received.begin());
         // A snapshot contains only committed entries. So it may be stored even if Raft then refuses

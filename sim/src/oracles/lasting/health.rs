@@ -1,0 +1,105 @@
+//! Checks `/readyz`, `/health`, and the streams that require a leader.
+//!
+//! * A member that has pending entries, and applies none for too long, fails both pages.
+//! * If others have applied those entries, it also ends the streams.
+//! * A member without a trouble passes both pages. So does a leader whose links are merely slow.
+
+use super::{MS, Polled, bounds, is_throttled, latest, leader, polls_of};
+use crate::{
+    history::{History, What},
+    oracles::{
+        Finding, Tally, seconds,
+        troubles::{Cause, Troubles},
+    },
+};
+
+/// Five election timeouts by a slow clock, and the time to notice it.
+const STALL_NS: u64 = 9_000_000_000;
+
+pub(in crate::oracles) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
+    let Some(bounds) = bounds(history) else {
+        return Ok(());
+    };
+    let troubles = Troubles::of(history);
+    for &member in history.members() {
+        let polls = polls_of(history, member);
+        for same in polls.chunk_by(|one, next| one.poll.applied == next.poll.applied) {
+            let behind = same
+                .iter()
+                .find(|it| committed(history, it.at_ns) > it.poll.applied);
+            let pending = same
+                .iter()
+                .find(|it| it.poll.last > it.poll.applied)
+                .or(behind);
+            for now in same {
+                // Bytes may flow, and a fault may have just ended.
+                let is_due = |since: &&Polled| {
+                    let period = since.at_ns..=now.at_ns;
+                    let limit_ns =
+                        STALL_NS + bounds.catch_up_ns * u64::from(is_throttled(&troubles, &period));
+                    now.at_ns > since.at_ns + limit_ns
+                        && polls
+                            .iter()
+                            .any(|it| it.at_ns > now.at_ns && it.poll.applied == now.poll.applied)
+                };
+                let passes = now.poll.is_ready || now.poll.is_healthy;
+                let lie = (pending
+                    .filter(is_due)
+                    .filter(|_| passes)
+                    .map(|it| (it, "passes a health check")))
+                .or(behind
+                    .filter(is_due)
+                    .filter(|_| now.poll.watched.is_some())
+                    .map(|it| (it, "keeps a watch open")));
+                if let Some((since, what)) = lie {
+                    let text = format!(
+                        "n{member} {what}, but has not applied its pending entries for {}",
+                        seconds(now.at_ns - since.at_ns)
+                    );
+                    return Finding::err(text, [since.record, now.record]);
+                }
+                if pending.filter(is_due).is_none() {
+                    check_readiness(history, &troubles, member, now, tally)?;
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+fn check_readiness(
+    history: &History,
+    troubles: &Troubles,
+    member: u64,
+    now: &Polled,
+    tally: &mut Tally,
+) -> Result<(), Finding> {
+    if now.poll.is_ready && now.poll.is_healthy {
+        return Ok(());
+    }
+    let period = now.at_ns..=now.at_ns + now.poll.took_ms * MS;
+    let is_only_busy = leader(history, now.at_ns) == Some(member)
+        && troubles.deposing(period.clone()).is_none()
+        && troubles
+            .faults(period.clone())
+            .all(|it| it.cause == Cause::Throttle);
+    match troubles.slowing(member, period).filter(|_| !is_only_busy) {
+        Some(cause) => {
+            tally.excuse(cause.name(), 1);
+            Ok(())
+        }
+        None => Finding::err(
+            format!("n{member} fails a health check without a reason"),
+            [now.record],
+        ),
+    }
+}
+
+/// The last index that any member has applied.
+fn committed(history: &History, at_ns: u64) -> u64 {
+    let index = latest(history, at_ns, |it| match it {
+        What::Committed { index, .. } => Some(*index),
+        _ => None,
+    });
+    index.unwrap_or(0)
+}

@@ -1,0 +1,194 @@
+//! Plans whose faults stay for as long as clients work. The members have the default timings and limits.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Fault, FileKind, Limits, MemberStep, Plan, Span, Stream, Target, generate::WARM_UP_MS,
+};
+
+/// When the faults begin, in milliseconds.
+const ONSET_MS: Span = Span(4_000, 9_000);
+
+/// Time to notice a stall, to hand over and to elect, and for a client to repeat its request.
+const SERVE_MS: u64 = 25_000;
+
+/// A steady load would need gigabytes to fill several checkpoints and value files, so they are this many times
+/// smaller under it.
+const STEADY_SCALE: u64 = 64;
+
+/// The server's growth of the log between two checkpoints.
+const CHECKPOINT_LOG_BYTES: u64 = 64 << 20;
+
+/// A member's files may have this many times that size.
+const DISK_CHECKPOINTS: u64 = 16;
+
+/// A member that lags needs at most this much: the whole of a burst, or the retained part of a steady load.
+const BACKLOG_BYTES: u64 = 6_000_000;
+
+/// Each member gets a client that requires a leader, and polls the health pages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Lasting {
+    /// A sound majority must serve in each period of this length, in milliseconds.
+    pub serve_ms: u64,
+    /// Additional time after the last large put if a link is throttled, in milliseconds.
+    pub catch_up_ms: u64,
+    /// Maximum size of the files of a member with a working disk, in bytes.
+    pub disk_bytes: u64,
+    /// The large puts.
+    pub bulk: Bulk,
+}
+
+/// A client that overwrites a few keys with large values, and compacts them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Bulk {
+    /// The time of the run in which it works, in milliseconds.
+    pub during_ms: Span,
+    /// Maximum number of puts.
+    pub puts: u64,
+    /// Length of each value, in bytes.
+    pub value_bytes: u64,
+    /// Pause after each put, in milliseconds.
+    pub gap_ms: u64,
+}
+
+impl Plan {
+    pub(super) fn add_lasting(&mut self) {
+        let stream = &mut self.stream("lasting");
+        (self.cluster.heartbeat_ms, self.cluster.election_ms) = (100, 1_000);
+        let workload = &mut self.workload;
+        (workload.clients, workload.think_us) = (1, Span(200_000, 2_000_000));
+        (
+            workload.watchers,
+            workload.lease_holders,
+            workload.contenders,
+        ) = (0, 0, 0);
+        (workload.large, workload.greedy_gap_ms) = (None, None);
+        let (puts, value_bytes, gap_ms, for_ms, scale) = stream.pick(&[
+            (60, 100_000, 0, 8_000, 1),
+            (3, 1_400_000, 1_000, 8_000, 1),
+            (150, 200_000, 50, 20_000, STEADY_SCALE),
+            (60, 100_000, 200, 15_000, STEADY_SCALE),
+        ]);
+        let from_ms = stream.within(ONSET_MS);
+        let during_ms = Span(from_ms, from_ms + for_ms);
+        let usual = Limits::default();
+        self.knobs = Limits {
+            checkpoint_log_bytes: Some(CHECKPOINT_LOG_BYTES / scale),
+            // Segments are filled in advance, which would take most of a run.
+            segment_bytes: usual.segment_bytes / STEADY_SCALE,
+            log_queue_bytes: usual.log_queue_bytes / scale,
+            value_file_bytes: usual.value_file_bytes / scale,
+            ..usual
+        };
+        let kbit_per_s = stream
+            .chance(50)
+            .then(|| stream.pick(&[2_000, 4_000, 8_000, 20_000]));
+        let catch_up_ms = kbit_per_s.map_or(0, |it| BACKLOG_BYTES * 8 / it);
+        self.lasting = Some(Lasting {
+            serve_ms: SERVE_MS,
+            catch_up_ms,
+            disk_bytes: DISK_CHECKPOINTS * CHECKPOINT_LOG_BYTES / scale,
+            bulk: Bulk {
+                during_ms,
+                puts,
+                value_bytes,
+                gap_ms,
+            },
+        });
+        self.schedule.run_ms = during_ms.max() + catch_up_ms + SERVE_MS + WARM_UP_MS;
+        self.add_roles(stream);
+        if let Some(kbit_per_s) = kbit_per_s {
+            self.add_throttles(stream, kbit_per_s);
+        }
+        for _ in 0..stream.between(
+            kbit_per_s.is_none().into(),
+            self.cluster.members.div_ceil(2),
+        ) {
+            self.add_lasting_fault(stream);
+        }
+        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
+    }
+
+    /// Adds the serving learner, and priorities. A restart of the leader then causes a hand-over during the faults.
+    fn add_roles(&mut self, stream: &mut Stream) {
+        if self.cluster.spares > 0 {
+            self.sharing.serving_learners = true;
+            let (target, change) = (Target::Member(self.cluster.nodes()), MemberStep::AddLearner);
+            self.schedule
+                .faults
+                .push(Fault::ChangeMember { target, change }.at(2 * WARM_UP_MS));
+        }
+        if stream.chance(40) {
+            self.sharing.priorities = (0..self.cluster.members)
+                .map(|_| stream.between(0, 3) as u32)
+                .collect();
+            let restart = Fault::Restart {
+                target: Target::Leader,
+                down_ms: 3_000,
+            };
+            self.schedule
+                .faults
+                .push(restart.at(stream.within(ONSET_MS)));
+        }
+    }
+
+    fn add_throttles(&mut self, stream: &mut Stream, kbit_per_s: u64) {
+        let (nodes, at_ms) = (self.cluster.nodes(), ONSET_MS.min());
+        let one = match self.cluster.spares {
+            0 => stream.between(1, nodes),
+            _ => nodes,
+        };
+        let for_ms = self.schedule.run_ms - at_ms;
+        for target in stream
+            .pick(&[one..=one, one..=one, 1..=nodes])
+            .map(Target::Member)
+        {
+            self.schedule.faults.push(
+                Fault::Throttle {
+                    target,
+                    kbit_per_s,
+                    for_ms,
+                }
+                .at(at_ms),
+            );
+        }
+    }
+
+    fn add_lasting_fault(&mut self, stream: &mut Stream) {
+        let (nodes, at_ms) = (self.cluster.nodes(), stream.within(ONSET_MS));
+        let (number, for_ms) = (stream.between(1, nodes), self.schedule.run_ms - at_ms);
+        let target = Target::Member(number);
+        let faults = match stream.weighted(&[2, 4, 2, 3]) {
+            0 => vec![Fault::Crash {
+                target,
+                down_ms: for_ms,
+            }],
+            1 => {
+                use FileKind::{Checkpoints, Log, Values};
+                let files = stream.pick(&[Log, Log, Values, Values, Checkpoints]);
+                vec![Fault::StallFiles {
+                    target,
+                    files,
+                    for_ms,
+                }]
+            }
+            2 => vec![Fault::FullDisk {
+                target,
+                room_bytes: stream.magnitude(1, 1 << 20),
+                copies: false,
+                for_ms,
+            }],
+            _ => {
+                let other = Target::Member((number + stream.between(0, nodes - 2)) % nodes + 1);
+                [(target, other), (other, target)]
+                    .map(|(from, to)| Fault::OneWay { from, to, for_ms })
+                    .into()
+            }
+        };
+        self.schedule
+            .faults
+            .extend(faults.into_iter().map(|it| it.at(at_ms)));
+    }
+}

@@ -1,0 +1,162 @@
+//! A client for each member, which stays there, requires a leader, and polls the health pages.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::join;
+use madsim::{
+    task::spawn,
+    time::{Instant, sleep, timeout},
+};
+use quorate_client::Client;
+use quorate_core::{
+    kv::KeyRange,
+    request::{PutRequest, RangeRequest},
+};
+use quorate_net::{Channel, ChannelOptions};
+use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
+use tokio::sync::watch;
+
+use super::{FIRST_MONITOR, Session, Users};
+use crate::{
+    cluster::{Cluster, Member, client_addr},
+    history::{Body, Outcome, Poll, Request, Told, What},
+    plan::Plan,
+    recorder::Recorder,
+};
+
+/// Pause between two rounds of requests.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Time limit of each request.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+const LEASE_TTL_S: i64 = 8;
+const PAGE_BYTES_MAX: usize = 4 << 10;
+
+/// The key that all of these clients write and watch.
+const KEY: &str = "monitor";
+
+/// See [`Poll::watched`].
+type Watched = watch::Sender<Option<i64>>;
+
+/// Starts the clients, if the plan has them. They run until the quiet phase begins.
+pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
+    let Some(lasting) = plan.lasting else { return };
+    let recorder = &cluster.lineage().recorder;
+    recorder.push(What::Bounds {
+        serve_ms: lasting.serve_ms,
+        catch_up_ms: lasting.catch_up_ms,
+        disk_bytes: lasting.disk_bytes,
+    });
+    for number in 1..=cluster.len() {
+        let mut session = Session::new(
+            plan,
+            FIRST_MONITOR + number,
+            number,
+            users.root(),
+            recorder.clone(),
+        );
+        session.set_timeout(TIMEOUT);
+        session.require_leader();
+        let (library, cluster, recorder) = (session.library(), cluster.clone(), recorder.clone());
+        spawn(call(session));
+        spawn(async move {
+            let watched = Watched::new(None);
+            tokio::select! {
+                biased;
+                () = poll(number, cluster.member(number), &watched, &recorder) => {}
+                () = keep_watching(&library, &watched) => {}
+            }
+        });
+    }
+}
+
+/// Writes, reads, and keeps a lease alive.
+async fn call(mut session: Session) {
+    let mut lease = None;
+    for round in 1_u64.. {
+        sleep(INTERVAL).await;
+        if session.recorder().is_quiet() {
+            return;
+        }
+        let put = PutRequest::new(KEY, format!("c{}-{round}", session.client()));
+        if !matches!(session.execute(Request::Put(put)).await, Outcome::Ok(_)) {
+            continue;
+        }
+        let get = RangeRequest::new(KeyRange::Key(KEY.into()));
+        session.execute(Request::Range(get.into())).await;
+        if lease.is_none() {
+            lease = session.grant(LEASE_TTL_S).await;
+        }
+        if let Some((id, _)) = lease
+            && let Outcome::Ok(answer) = session.execute(Request::LeaseKeepAlive(id)).await
+            && matches!(answer.body, Body::LeaseKeepAlive { ttl_s: ..=0 })
+        {
+            lease = None;
+        }
+    }
+}
+
+async fn keep_watching(library: &Client, watched: &Watched) {
+    loop {
+        let create = WatchCreateRequest {
+            key: KEY.into(),
+            ..WatchCreateRequest::default()
+        };
+        if let Ok(mut stream) = library.call(WatchRequest::from(create)).await {
+            while let Ok(response) = stream.message().await {
+                let last = response.events.last().and_then(|it| it.kv.as_ref());
+                watched.send_replace(Some(last.map_or(0, |it| it.mod_revision)));
+            }
+        }
+        watched.send_replace(None);
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn poll(number: u64, member: &Member, watched: &Watched, recorder: &Recorder) {
+    let channel = Channel::new(
+        client_addr(number, recorder.lineage()),
+        ChannelOptions::for_clients(),
+    );
+    while !recorder.is_quiet() {
+        let indexes = member.server().map(|node| {
+            let last = node.consensus().progress().last;
+            (
+                node.replica().applied_index.get().get(),
+                last.map_or(0, |it| it.entry_index().get()),
+            )
+        });
+        if let Some((applied, last)) = indexes {
+            let (began, watched, disk_bytes) = (
+                Instant::now(),
+                *watched.borrow(),
+                member.disk().used_bytes(),
+            );
+            let (is_ready, is_healthy) = join(
+                is_good(&channel, "/readyz"),
+                is_good(&channel, "/health?exclude=NOSPACE"),
+            )
+            .await;
+            let took_ms = began.elapsed().as_millis() as u64;
+            let poll = Poll {
+                took_ms,
+                is_ready,
+                is_healthy,
+                applied,
+                last,
+                watched,
+                disk_bytes,
+            };
+            recorder.told(number, Told::Polled(poll));
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn is_good(channel: &Channel, path: &str) -> bool {
+    matches!(
+        timeout(TIMEOUT, channel.page(path, PAGE_BYTES_MAX)).await,
+        Ok(Ok(_))
+    )
+}
