@@ -340,6 +340,15 @@ impl peer_server::Peer for PeerService {
         Ok(Response::new(node.report(revision).await))
     }
 
+    async fn survey(
+        &self,
+        request: Request<peer::SurveyRequest>,
+    ) -> Result<Response<peer::SurveyResponse>, Status> {
+        self.check(&request)?;
+        let neighbours = self.stage.node()?.neighbours().await;
+        Ok(Response::new(peer::SurveyResponse { neighbours }))
+    }
+
     async fn change_members(
         &self,
         request: Request<peer::ChangeMembersRequest>,

@@ -33,6 +33,7 @@ mod heavy_commands;
 mod inspect;
 mod kv;
 mod large_values;
+mod lasting;
 mod late_answers;
 mod leader_change;
 mod lease_batches;

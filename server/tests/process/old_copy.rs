@@ -66,21 +66,7 @@ fn a_member_with_an_older_copy_of_its_directory_is_refused() {
 fn a_salvage_does_not_combine_the_histories_before_and_after_a_majority_was_set_back() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
-        for member in &mut cluster.members {
-            member.kill();
-            copy_directory(
-                &member.data_dir(),
-                &member.data_dir().with_extension("copy"),
-            );
-        }
-        write_and_stop(&mut cluster, 3, "first/", 10).await;
-        for member in &cluster.members[..2] {
-            let data_dir = member.data_dir();
-            fs::remove_dir_all(&data_dir).expect("replace the directory");
-            fs::rename(data_dir.with_extension("copy"), data_dir).expect("replace the directory");
-        }
-        write_and_stop(&mut cluster, 2, "second/", 50).await;
-
+        write_two_histories(&mut cluster).await;
         let salvage = async |name: &str, members: &[Member]| {
             let output = directory.join(name);
             let mut export = Command::new(QUORATE);
@@ -105,6 +91,63 @@ fn a_salvage_does_not_combine_the_histories_before_and_after_a_majority_was_set_
             "{keys}"
         );
     });
+}
+
+#[test]
+fn a_salvage_says_so_if_it_cannot_show_that_one_log_continues_the_other() {
+    run(async |directory| {
+        let flags = [
+            FAST,
+            &["--snapshot-count=10", "--snapshot-catchup-entries=1"],
+        ]
+        .concat();
+        let mut cluster = Cluster::start(&directory, 3, &flags).await;
+        write_two_histories(&mut cluster).await;
+        // The majority fills further segments, and removes those that mention the first entries.
+        cluster.members[..2].iter_mut().for_each(Member::start);
+        let value = "x".repeat(1 << 20);
+        eventually("the logs are purged", 3 * LIMIT, async || {
+            let _ = cluster.members[0].client().put("large", &value).await;
+            let has_early = |it: &Member| {
+                (1..=2).any(|number| it.files().join(format!("log-{number:016}")).exists())
+            };
+            (!cluster.members[..2].iter().any(has_early)).then_some(())
+        })
+        .await;
+        cluster.members[..2].iter_mut().for_each(Member::kill);
+        let mut export = Command::new(QUORATE);
+        export.args([
+            "export",
+            "--salvage",
+            "--output",
+            text(&directory.join("all")),
+        ]);
+        let output = export
+            .args(cluster.members.iter().map(Member::data_dir))
+            .output()
+            .expect("it runs");
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(said.contains("m3 has: its log does not overlap"), "{said}");
+        assert_eq!(output.status.code(), Some(3));
+    });
+}
+
+/// Only the third member keeps the first history.
+async fn write_two_histories(cluster: &mut Cluster) {
+    for member in &mut cluster.members {
+        member.kill();
+        copy_directory(
+            &member.data_dir(),
+            &member.data_dir().with_extension("copy"),
+        );
+    }
+    write_and_stop(cluster, 3, "first/", 10).await;
+    for member in &cluster.members[..2] {
+        let data_dir = member.data_dir();
+        fs::remove_dir_all(&data_dir).expect("replace the directory");
+        fs::rename(data_dir.with_extension("copy"), data_dir).expect("replace the directory");
+    }
+    write_and_stop(cluster, 2, "second/", 50).await;
 }
 
 /// Runs the first `members` members for `keys` puts.

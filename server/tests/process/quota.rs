@@ -4,7 +4,8 @@
 use std::{path::Path, time::Duration};
 
 use quorate_proto::etcdserverpb::{
-    AlarmType, CompactionRequest, Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
+    AlarmRequest, AlarmType, CompactionRequest, Compare, DefragmentRequest, DeleteRangeRequest,
+    PutRequest, RequestOp, TxnRequest, alarm_request::AlarmAction,
 };
 use tonic::{Code, Status};
 
@@ -219,5 +220,43 @@ fn etcdctl_prints_the_same_as_with_etcd() {
         assert_same(&etcd, &quorate);
         let refusals = quorate.iter().filter(|it| it.contains("space exceeded"));
         assert!(refusals.count() >= 5, "{quorate:?}");
+    });
+}
+
+/// Both members restart with enough space. When the second one has cleared its alarm, the first one would have, too.
+#[test]
+fn after_a_restart_a_member_clears_its_own_alarm_but_not_that_of_an_operator() {
+    run(async |directory| {
+        let mut cluster = Cluster::stopped(&directory, 2, FAST);
+        cluster.members[1].add_flags(&[&format!("--quota-backend-bytes={QUOTA_BYTES}")]);
+        cluster.members.iter_mut().for_each(Member::start);
+        cluster.leader().await;
+        let (client, member_id) = (
+            cluster.members[0].client().clone(),
+            cluster.members[0].id().await,
+        );
+        fill(cluster.members[1].client()).await;
+        let raise = AlarmRequest {
+            action: AlarmAction::Activate.into(),
+            member_id,
+            alarm: AlarmType::Nospace.into(),
+        };
+        client.call(raise).await.expect("raised");
+        client
+            .call(DefragmentRequest {})
+            .await
+            .expect("a checkpoint");
+        assert_eq!(raised_by(&client).await.len(), 2);
+        cluster.members[1].add_flags(&["--quota-backend-bytes=0"]);
+        for member in &mut cluster.members {
+            member.crash().await;
+        }
+        let left = eventually("an alarm is cleared", LIMIT, async || {
+            client.alarms().await.ok().filter(|it| it.len() < 2)
+        });
+        assert_eq!(
+            Vec::from_iter(left.await.iter().map(|it| it.member_id)),
+            [member_id]
+        );
     });
 }

@@ -15,7 +15,7 @@ use crate::harness::{Cluster, FAST_ALONE, Member, Process, eventually, run};
 const LIMIT: Duration = Duration::from_secs(30);
 
 /// Starts a member with `syncs.c` preloaded. Its [`switch`] controls which syncs fail.
-fn start(member: &Member, directory: &Path) -> Process {
+pub(crate) fn start(member: &Member, directory: &Path) -> Process {
     let library = directory.join("syncs.so");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/process/syncs.c");
     let mut compiler = Command::new(env::var_os("CC").unwrap_or_else(|| "cc".into()));
@@ -33,7 +33,7 @@ fn start(member: &Member, directory: &Path) -> Process {
     )
 }
 
-fn switch(directory: &Path) -> PathBuf {
+pub(crate) fn switch(directory: &Path) -> PathBuf {
     directory.join("fail-syncs")
 }
 

@@ -7,7 +7,7 @@ use quorate_client::{Client, Credentials};
 use quorate_doctor::{Answer, NoReport};
 use quorate_proto::{
     etcdserverpb::{HashKvRequest, MemberListRequest, StatusRequest, StatusResponse},
-    insight::{Hash, Member, OverviewResponse, ReportRequest, ReportResponse},
+    insight::{Hash, Member, OverviewRequest, OverviewResponse, ReportRequest, ReportResponse},
 };
 use tonic::{Code, Status};
 
@@ -63,7 +63,15 @@ pub(super) async fn examine(
                 .map_or(member.client_urls.clone(), |it| vec![it.clone()])
         };
         let urls: BTreeMap<u64, Vec<String>> = members.iter().map(|it| (it.id, urls(it))).collect();
-        let ask = |id, hash_revision| examination.ask(id, &urls[&id], hash_revision);
+        let (examination, urls) = (&examination, &urls);
+        let ask = |id, hash_revision| async move {
+            match examination.ask(id, &urls[&id], hash_revision).await {
+                Err(failed @ NoReport::Failed(_)) => {
+                    examination.ask_through(url, id).await.ok_or(failed)
+                }
+                answer => answer,
+            }
+        };
         return Ok(quorate_doctor::examine(members, compares_hashes, ask).await);
     }
     Err(refusal)
@@ -118,6 +126,23 @@ impl Examination<'_> {
             true => Err(Status::unavailable(failures.join("; "))),
             false => Ok(members),
         }
+    }
+
+    /// A member that has not been able to call its leader since its start serves no clients. Returns its report, if
+    /// the member at `url` gets one.
+    async fn ask_through(&self, url: &str, id: u64) -> Option<ReportResponse> {
+        let overview = self
+            .client(url)
+            .ok()?
+            .call(OverviewRequest::default())
+            .await
+            .ok()?;
+        let report = overview
+            .members
+            .into_iter()
+            .find(|it| it.id == id)?
+            .report?;
+        report.details.as_ref()?.is_cut_off.then_some(report)
     }
 
     /// Calls are not repeated, so that silent members take no time. But a token may have expired.

@@ -65,7 +65,10 @@ fn warning(code: &str) -> Option<Reason> {
         "member-replaced" | "learner-replaced" => Reason::Trouble,
         // An address is outdated, or a member has replaced another one at its URL.
         "call-misdirected" => Reason::AnyTrouble,
-        "auto-compaction-failed" | "health-check-failed" | "member-stalled" => Reason::Timeout(&[]),
+        "auto-compaction-failed"
+        | "health-check-failed"
+        | "member-stalled"
+        | "peers-unreachable" => Reason::Timeout(&[]),
         "backups-not-removed" => Reason::Recent(&[BackupStore]),
         "disk-slow" => Reason::Recent(&[SlowDisk, SlowDisks, Stall, FullDisk]),
         // Recovery truncates a batch that was being written when the power failed, or a damaged one on which

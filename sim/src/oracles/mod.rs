@@ -355,7 +355,7 @@ pub const ORACLES: [Oracle; 38] = [
         check: Check::Each(lasting::availability::check),
         subjects: "periods",
         count: lasting::availability::periods,
-        judged_percent_min: 50,
+        judged_percent_min: 25,
     },
     Oracle {
         name: "health",
@@ -363,7 +363,7 @@ pub const ORACLES: [Oracle; 38] = [
         check: Check::Each(lasting::health::check),
         subjects: "polls",
         count: lasting::polls,
-        judged_percent_min: 50,
+        judged_percent_min: 70,
     },
     Oracle {
         name: "costs",
@@ -371,7 +371,7 @@ pub const ORACLES: [Oracle; 38] = [
         check: Check::Each(lasting::costs::check),
         subjects: "polls",
         count: lasting::polls,
-        judged_percent_min: 50,
+        judged_percent_min: 70,
     },
     Oracle {
         name: "hand_overs",

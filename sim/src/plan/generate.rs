@@ -332,7 +332,9 @@ mod tests {
     fn plans(seeds: usize) -> impl Iterator<Item = Plan> {
         let plans = (0..).map(|seed| Plan::generate(seed, Focus::Everything));
         let plans = plans.filter(|plan| {
-            !plan.has_procedures() && *plan != Plan::generate(plan.seed, Focus::Anything)
+            !plan.has_procedures()
+                && plan.lasting.is_none()
+                && *plan != Plan::generate(plan.seed, Focus::Anything)
         });
         plans.take(seeds)
     }

@@ -22,6 +22,9 @@ const CHECKPOINT_LOG_BYTES: u64 = 64 << 20;
 /// A member's files may have this many times that size.
 const DISK_CHECKPOINTS: u64 = 16;
 
+/// They may also have the puts of this time, in which a leader notices that a follower holds its log back.
+const NOTICE_MS: u64 = 1_000;
+
 /// A member that lags needs at most this much: the whole of a burst, or the retained part of a steady load.
 const BACKLOG_BYTES: u64 = 6_000_000;
 
@@ -58,7 +61,7 @@ impl Plan {
         let stream = &mut self.stream("lasting");
         (self.cluster.heartbeat_ms, self.cluster.election_ms) = (100, 1_000);
         let workload = &mut self.workload;
-        (workload.clients, workload.think_us) = (1, Span(200_000, 2_000_000));
+        (workload.clients, workload.think_us) = (2, Span(400_000, 4_000_000));
         (
             workload.watchers,
             workload.lease_holders,
@@ -86,10 +89,12 @@ impl Plan {
             .chance(50)
             .then(|| stream.pick(&[2_000, 4_000, 8_000, 20_000]));
         let catch_up_ms = kbit_per_s.map_or(0, |it| BACKLOG_BYTES * 8 / it);
+        let unnoticed_puts = NOTICE_MS.checked_div(gap_ms).unwrap_or(puts);
         self.lasting = Some(Lasting {
             serve_ms: SERVE_MS,
             catch_up_ms,
-            disk_bytes: DISK_CHECKPOINTS * CHECKPOINT_LOG_BYTES / scale,
+            disk_bytes: DISK_CHECKPOINTS * CHECKPOINT_LOG_BYTES / scale
+                + unnoticed_puts * value_bytes,
             bulk: Bulk {
                 during_ms,
                 puts,
@@ -102,16 +107,22 @@ impl Plan {
         if let Some(kbit_per_s) = kbit_per_s {
             self.add_throttles(stream, kbit_per_s);
         }
-        for _ in 0..stream.between(
-            kbit_per_s.is_none().into(),
-            self.cluster.members.div_ceil(2),
-        ) {
-            self.add_lasting_fault(stream);
+        let (members, nodes) = (self.cluster.members, self.cluster.nodes());
+        // Some plans leave only one voter without a fault.
+        let victims: Vec<u64> = match stream.chance(15) {
+            true => (2..=members).collect(),
+            false => {
+                let count = stream.between(kbit_per_s.is_none().into(), members.div_ceil(2));
+                (0..count).map(|_| stream.between(1, nodes)).collect()
+            }
+        };
+        for number in victims {
+            self.add_lasting_fault(stream, number);
         }
         self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 
-    /// Adds the serving learner, and priorities. A restart of the leader then causes a hand-over during the faults.
+    /// Adds the serving learner, and priorities. A restart of the preferred member then causes a hand-over during the faults.
     fn add_roles(&mut self, stream: &mut Stream) {
         if self.cluster.spares > 0 {
             self.sharing.serving_learners = true;
@@ -131,6 +142,12 @@ impl Plan {
             self.schedule
                 .faults
                 .push(restart.at(stream.within(ONSET_MS)));
+        } else if stream.chance(30) {
+            let restart = Fault::Restart {
+                target: Target::Follower,
+                down_ms: 100,
+            };
+            self.schedule.faults.push(restart.at(2 * WARM_UP_MS));
         }
     }
 
@@ -156,9 +173,9 @@ impl Plan {
         }
     }
 
-    fn add_lasting_fault(&mut self, stream: &mut Stream) {
+    fn add_lasting_fault(&mut self, stream: &mut Stream, number: u64) {
         let (nodes, at_ms) = (self.cluster.nodes(), stream.within(ONSET_MS));
-        let (number, for_ms) = (stream.between(1, nodes), self.schedule.run_ms - at_ms);
+        let for_ms = self.schedule.run_ms - at_ms;
         let target = Target::Member(number);
         let faults = match stream.weighted(&[2, 4, 2, 3]) {
             0 => vec![Fault::Crash {

@@ -111,9 +111,7 @@ impl Rows {
             }
             What::WatchCreated { watch, .. } => ("watch", self.watcher(*watch), 0),
             What::WatchEnd { watch, .. } => {
-                if let Some(row) = self.watch_rows.get(watch) {
-                    self.watches[*row][1] = at;
-                }
+                self.end_watch(at, *watch);
                 ("watch", self.watcher(*watch), 0)
             }
             What::Observes { client, .. } => ("watch", *client, 0),
@@ -177,6 +175,12 @@ impl Rows {
         self.watch_rows.insert(open.watch, self.watches.len());
         let [client, member, watch] = [open.client, open.member, open.watch].map(|id| id as i64);
         self.watches.push([at, -1, client, member, watch]);
+    }
+
+    fn end_watch(&mut self, at: i64, watch: u64) {
+        if let Some(row) = self.watch_rows.get(&watch) {
+            self.watches[*row][1] = at;
+        }
     }
 
     /// Returns the client of a watch, or 0.

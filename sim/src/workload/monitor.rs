@@ -1,6 +1,9 @@
 //! A client for each member, which stays there, requires a leader, and polls the health pages.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use futures_util::future::join;
 use madsim::{
@@ -14,7 +17,6 @@ use quorate_core::{
 };
 use quorate_net::{Channel, ChannelOptions};
 use quorate_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
-use tokio::sync::watch;
 
 use super::{FIRST_MONITOR, Session, Users};
 use crate::{
@@ -37,7 +39,7 @@ const PAGE_BYTES_MAX: usize = 4 << 10;
 const KEY: &str = "monitor";
 
 /// See [`Poll::watched`].
-type Watched = watch::Sender<Option<i64>>;
+type Watched = Mutex<Option<i64>>;
 
 /// Starts the clients, if the plan has them. They run until the quiet phase begins.
 pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
@@ -58,12 +60,18 @@ pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
         );
         session.set_timeout(TIMEOUT);
         session.require_leader();
-        let (library, cluster, recorder) = (session.library(), cluster.clone(), recorder.clone());
+        let (library, cluster, recorder) = (
+            session.library().with(|it| it.observer = None),
+            cluster.clone(),
+            recorder.clone(),
+        );
         spawn(call(session));
+        let end = sleep(Duration::from_millis(plan.schedule.run_ms));
         spawn(async move {
             let watched = Watched::new(None);
             tokio::select! {
                 biased;
+                () = end => {}
                 () = poll(number, cluster.member(number), &watched, &recorder) => {}
                 () = keep_watching(&library, &watched) => {}
             }
@@ -98,18 +106,21 @@ async fn call(mut session: Session) {
 }
 
 async fn keep_watching(library: &Client, watched: &Watched) {
+    let note = |revision: Option<i64>| *watched.lock().expect("lock is not poisoned") = revision;
     loop {
         let create = WatchCreateRequest {
             key: KEY.into(),
             ..WatchCreateRequest::default()
         };
         if let Ok(mut stream) = library.call(WatchRequest::from(create)).await {
-            while let Ok(response) = stream.message().await {
+            while let Ok(response) = stream.message().await
+                && !response.canceled
+            {
                 let last = response.events.last().and_then(|it| it.kv.as_ref());
-                watched.send_replace(Some(last.map_or(0, |it| it.mod_revision)));
+                note(Some(last.map_or(0, |it| it.mod_revision)));
             }
         }
-        watched.send_replace(None);
+        note(None);
         sleep(INTERVAL).await;
     }
 }
@@ -119,7 +130,7 @@ async fn poll(number: u64, member: &Member, watched: &Watched, recorder: &Record
         client_addr(number, recorder.lineage()),
         ChannelOptions::for_clients(),
     );
-    while !recorder.is_quiet() {
+    loop {
         let indexes = member.server().map(|node| {
             let last = node.consensus().progress().last;
             (
@@ -130,7 +141,7 @@ async fn poll(number: u64, member: &Member, watched: &Watched, recorder: &Record
         if let Some((applied, last)) = indexes {
             let (began, watched, disk_bytes) = (
                 Instant::now(),
-                *watched.borrow(),
+                *watched.lock().expect("lock is not poisoned"),
                 member.disk().used_bytes(),
             );
             let (is_ready, is_healthy) = join(

@@ -30,6 +30,7 @@ use super::{
     deadline,
     endpoint::Endpoint,
     hyper_rt::{Executor, Timer},
+    meter::{Meter, Metered},
     net, page,
     transport::Transport,
 };
@@ -45,6 +46,9 @@ const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
 /// How often a request is sent again if the connection closed before the request was sent.
 const RESENDS_MAX: usize = 1;
+
+/// How long a ping may wait behind transfers.
+const TRANSFER_PING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The error of a dial that timed out.
 const NO_ANSWER: &str = "no answer in time";
@@ -145,6 +149,8 @@ struct Shared {
     preferred: AtomicUsize,
     options: ChannelOptions,
     link: Mutex<Link>,
+    /// See [`Channel::for_transfers`].
+    meter: Option<Meter>,
 }
 
 #[derive(Clone)]
@@ -199,6 +205,23 @@ impl Channel {
             preferred: AtomicUsize::new(0),
             options,
             link: Mutex::new(Link::Idle),
+            meter: None,
+        }))
+    }
+
+    /// Returns a channel with a second connection to the same server, whose large messages do not delay the calls of
+    /// this one. Its pings wait behind them, so it counts as lost only if nothing arrives, and `meter` does not move.
+    #[must_use]
+    pub fn for_transfers(&self, meter: Meter) -> Self {
+        Self(Arc::new(Shared {
+            endpoints: self.0.endpoints.clone(),
+            preferred: AtomicUsize::new(0),
+            options: ChannelOptions {
+                keep_alive_while_idle: true,
+                ..self.0.options
+            },
+            link: Mutex::new(Link::Idle),
+            meter: Some(meter),
         }))
     }
 
@@ -308,12 +331,14 @@ fn absolute(endpoint: &Endpoint, uri: &Uri) -> Result<Uri, Status> {
 
 /// The error of a call that was not sent.
 fn no_connection(endpoint: &Endpoint, reason: &dyn fmt::Display) -> String {
+    let reason = endpoint.refusal().unwrap_or_else(|| reason.to_string());
     format!("cannot connect to {endpoint}: {reason}")
 }
 
 /// The error of a call that may or may not have been executed.
 fn lost(endpoint: &Endpoint, error: &hyper::Error) -> Status {
-    Status::unavailable(format!("connection to {endpoint} lost: {error}"))
+    let reason = endpoint.refusal().unwrap_or_else(|| error.to_string());
+    Status::unavailable(format!("connection to {endpoint} lost: {reason}"))
 }
 
 impl Shared {
@@ -405,6 +430,8 @@ impl Shared {
 
     async fn dial(&self) -> Result<Connection, Arc<str>> {
         let (stream, endpoint) = self.connect().await?;
+        let silence_max = self.options.keep_alive_interval + self.options.keep_alive_timeout;
+        let stream = Metered::new(stream, self.meter.clone()).with_silence_max(silence_max);
         let handshake = self.http_settings().handshake(TokioIo::new(stream));
         match clock::timeout(self.options.connect_timeout, handshake).await {
             Ok(Ok((sender, connection))) => {
@@ -422,7 +449,10 @@ impl Shared {
         builder
             .timer(Timer)
             .keep_alive_interval(self.options.keep_alive_interval)
-            .keep_alive_timeout(self.options.keep_alive_timeout)
+            .keep_alive_timeout(match self.meter {
+                Some(_) => TRANSFER_PING_TIMEOUT,
+                None => self.options.keep_alive_timeout,
+            })
             .keep_alive_while_idle(self.options.keep_alive_while_idle)
             .initial_stream_window_size(self.options.stream_window_bytes)
             // Counts responses to calls that were canceled. By default h2 treats the 1024th such
@@ -466,6 +496,8 @@ impl Dialing {
     /// Logs the first failure and the next success, not every attempt.
     fn report(&self, outcome: &Result<Connection, Arc<str>>) {
         match (outcome, self.dial.failures) {
+            // The first channel to this server logs the same.
+            _ if self.shared.meter.is_some() => {}
             (Err(error), 0) => warn!(code = "cannot-connect", "{error}; retrying"),
             (Ok(connection), 1..) => {
                 info!(peer = %self.shared.endpoints[connection.endpoint], "reconnected")

@@ -4,7 +4,7 @@ use std::{
     fmt, io,
     net::{IpAddr, SocketAddr},
     path::PathBuf,
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -33,6 +33,7 @@ pub struct Endpoint {
     detour: Option<Address>,
     local_addr: Option<IpAddr>,
     refusals: Arc<Refusals>,
+    refusal: Arc<Mutex<Option<String>>>,
 }
 
 /// A host and its port, or a Unix socket.
@@ -79,6 +80,7 @@ impl Endpoint {
             detour: None,
             local_addr: None,
             refusals: Arc::default(),
+            refusal: Arc::default(),
         })
     }
 
@@ -126,6 +128,7 @@ impl Endpoint {
     /// [`io::ErrorKind::TimedOut`], the system's error, or the reason why either side rejects the
     /// other's certificate.
     pub(super) async fn connect(&self, timeout: Duration) -> io::Result<Transport<net::Stream>> {
+        *self.last_refusal() = None;
         let stream = net::connect(self.dialed(), self.local_addr, timeout).await?;
         let Some(tls) = &self.tls else {
             return Ok(Transport::Plain(stream));
@@ -165,7 +168,17 @@ impl Endpoint {
     /// Logs a TLS error. With TLS 1.3, a client learns only after the handshake that the server
     /// rejects its certificate.
     pub(super) fn refuses(&self, reason: &str) {
+        *self.last_refusal() = Some(reason.to_owned());
         self.refusals.refused_by(self, reason);
+    }
+
+    /// The TLS error of the newest connection. Calls on it fail with errors that do not name it.
+    pub(super) fn refusal(&self) -> Option<String> {
+        self.last_refusal().clone()
+    }
+
+    fn last_refusal(&self) -> MutexGuard<'_, Option<String>> {
+        self.refusal.lock().expect("no holder of this lock panics")
     }
 }
 
@@ -186,6 +199,7 @@ impl From<Authority> for Endpoint {
             detour: None,
             local_addr: None,
             refusals: Arc::default(),
+            refusal: Arc::default(),
         }
     }
 }

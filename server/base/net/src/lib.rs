@@ -27,6 +27,7 @@ mod huffman;
 mod hyper_rt;
 #[cfg(madsim)]
 mod links;
+mod meter;
 mod observer;
 mod page;
 mod peeked;
@@ -59,6 +60,7 @@ pub use channel::{Channel, ChannelOptions, MISDIRECTED_KEY, NotSent};
 pub use connections::ConnectionLimit;
 pub use endpoint::{Endpoint, EndpointError};
 pub use grpc_status::to_grpc_go_status;
+pub use meter::Meter;
 pub use observer::{CallObserver, EndedCall};
 #[cfg(not(madsim))]
 use real as net;

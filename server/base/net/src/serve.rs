@@ -19,6 +19,7 @@ use super::{
     connections::{CONNECTIONS_WAITING_MAX, ConnectionLimit, Open},
     frames,
     hyper_rt::{Executor, Timer},
+    meter::{Meter, Metered},
     net::{Accepted, Listener},
     peeked::Peeked,
     ping_limiter::PingLimiter,
@@ -72,6 +73,8 @@ pub struct ServeOptions {
     pub connections: ConnectionLimit,
     /// How long calls in progress may continue after the port is stopped.
     pub grace: Duration,
+    /// Counts what arrives.
+    pub meter: Option<Meter>,
 }
 
 impl Default for ServeOptions {
@@ -86,6 +89,7 @@ impl Default for ServeOptions {
             concurrent_streams_max: None,
             connections: ConnectionLimit::default(),
             grace: Duration::from_secs(5),
+            meter: None,
         }
     }
 }
@@ -211,7 +215,7 @@ impl Connection {
         if !self.wait_until_ready(&mut stream).await? {
             return Ok(());
         }
-        let stream = AuthorityFix::new(stream);
+        let stream = AuthorityFix::new(Metered::new(stream, self.options.meter.clone()));
         let stream = PingLimiter::new(stream, self.options.keep_alive_min_time);
         let builder = http_settings(&self.options);
         let service = service_fn(|mut request: Request<Incoming>| {

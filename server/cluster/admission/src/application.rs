@@ -16,7 +16,8 @@ use quorate_runtime::clock;
 use tonic::Status;
 
 use super::{
-    ANSWER_TIMEOUT, Admission, AdmissionError, OTHER_CLUSTER, random_nonce, runs_etcd_with_data,
+    ANSWER_TIMEOUT, Admission, AdmissionError, LastWarning, OTHER_CLUSTER, random_nonce,
+    runs_etcd_with_data,
     status::{READING, status_from_wire},
 };
 
@@ -56,7 +57,7 @@ impl Admission {
         let is_founder = source.may_found();
         let mut application =
             Application::new(member_id, self.directory_id, own, members, is_founder);
-        let (mut said, mut round, mut attempts) = (String::new(), 0, 0);
+        let (mut said, mut round, mut attempts) = (LastWarning::default(), 0, 0);
         loop {
             let mut pause = ASK_INTERVAL;
             let (answers, holdings) = self.ask_all(&application, members, source).await;
@@ -81,12 +82,14 @@ impl Admission {
                     // With slow disks, another founder's attempt takes as long as this one.
                     pause = pause.max(started.elapsed() * attempts.min(PAUSE_FACTOR_MAX));
                     match attempts <= USUAL_ATTEMPTS_MAX {
-                        true => said.clone(),
+                        true => String::new(),
                         false => NO_AGREEMENT.to_owned(),
                     }
                 }
             };
-            if reason != said {
+            if !reason.is_empty()
+                && let Some(reason) = said.next(&reason, self.peers.errors())
+            {
                 let (answered, of) = (answers.len(), self.others().len());
                 tracing::warn!(
                     code = "not-joined",
@@ -94,7 +97,6 @@ impl Admission {
                     of,
                     "this member has not joined the cluster yet: {reason}"
                 );
-                said = reason;
             }
             // With a random part, founders do not interrupt each other's attempts again and again.
             clock::sleep(with_jitter(pause)).await;

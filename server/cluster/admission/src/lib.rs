@@ -50,6 +50,7 @@ mod forced;
 mod repair;
 mod restart_check;
 mod status;
+mod waiting;
 
 pub use application::with_jitter;
 pub use contacts::{Contacts, OTHER_CLUSTER, OTHER_ORIGIN};
@@ -58,6 +59,7 @@ pub use etcd_peer::{QUORATE_HEADER, runs_etcd_with_data};
 pub use repair::{OpenError, Opening};
 pub use restart_check::PendingPeers;
 pub use status::{READING, status_from_wire, status_to_wire};
+pub use waiting::{LastWarning, with_errors};
 
 /// Message of the error for calls to a member that does not take part yet.
 pub const NOT_JOINED: &str = "this member has not joined the cluster yet";
@@ -238,10 +240,12 @@ impl Admission {
         patience: Duration,
     ) -> Option<Result<(Answer, Progress), Status>> {
         let mut rpc = self.peers.get(peer_id)?.rpc();
-        match clock::timeout(patience, rpc.introduce(request.clone()))
-            .await
-            .ok()?
-        {
+        let answer = clock::timeout(patience, rpc.introduce(request.clone())).await;
+        let error = answer.as_ref().map_or(Some("no answer in time"), |it| {
+            it.as_ref().err().map(Status::message)
+        });
+        self.peers.note_error(peer_id, error);
+        match answer.ok()? {
             Ok(response) => {
                 self.contacts.established(peer_id);
                 let response = response.into_inner();

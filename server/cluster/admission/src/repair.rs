@@ -193,7 +193,8 @@ impl Admission {
     async fn fetch(&self, fetcher: &Fetcher, election_timeout: Duration) -> Result<(), Status> {
         let patience = PATIENCE_MIN.max(PATIENCE_ELECTIONS * election_timeout);
         let (mut index, mut helped_at) = (0, clock::now());
-        for helper in self.helpers().await.iter().cycle() {
+        let mut errors = BTreeMap::new();
+        for (at, helper) in self.helpers().await.iter().enumerate().cycle() {
             let (member, mut rpc) = (Some(self.introduction.clone()), helper.rpc());
             let prepared = rpc.prepare_repair(peer::RepairRequest { member, index });
             let prepared = clock::timeout(PREPARE_ELECTIONS * election_timeout, prepared).await;
@@ -214,8 +215,12 @@ impl Admission {
                 }
                 Err(status) => {
                     self.peers.failed(&status);
+                    errors.insert(at, helper.describe(status.message()));
                     if helped_at.elapsed() > patience || self.peers.removed().is_raised() {
-                        return Err(status);
+                        return Err(Status::new(
+                            status.code(),
+                            Vec::from_iter(errors.into_values()).join("; "),
+                        ));
                     }
                 }
             }

@@ -35,7 +35,7 @@ use quorate_node::Node;
 use quorate_runtime::clock;
 use quorate_storage::Progress;
 
-use super::{Admission, AdmissionError};
+use super::{Admission, AdmissionError, LastWarning};
 
 /// Pause between two rounds of requests to peers that have not answered yet.
 const ASK_AGAIN_INTERVAL: Duration = Duration::from_millis(200);
@@ -50,6 +50,9 @@ const LEADERLESS_INTERVAL: Duration = Duration::from_secs(1);
 /// A member without a leader reports that it is unreachable if, for this many intervals, its peers answer it
 /// but none calls it.
 const ONE_WAY_ROUNDS_MAX: u64 = 5;
+
+/// A member that reaches no leader logs the errors of its calls after this many intervals.
+const SILENT_ROUNDS_MAX: u64 = 3;
 
 /// A member that has neither a state nor a leader logs what it waits for after this many intervals.
 const STATELESS_ROUNDS_MAX: u64 = 5;
@@ -104,16 +107,28 @@ impl Admission {
     /// votes tell this, too, but a learner does not ask for votes. Also notices if they cannot call this one: with
     /// a leader or without, they would.
     pub(super) async fn ask_while_leaderless(self: Arc<Self>, node: Arc<Node>) {
-        let mut one_way_rounds = 0;
+        let (mut one_way_rounds, mut waited_rounds, mut said) = (0, 0, LastWarning::default());
         while !node.is_stopping() {
             clock::sleep(LEADERLESS_INTERVAL).await;
-            let is_answered = node.leader().is_none()
+            let is_leaderless = node.leader().is_none();
+            let waits = is_leaderless || node.consensus().is_cut_off();
+            let is_answered = waits
                 && !self
                     .introduce(&self.others(), &self.introduction, LATE_ANSWER_TIMEOUT)
                     .await
                     .is_empty();
+            waited_rounds = if waits { waited_rounds + 1 } else { 0 };
+            let errors = self.peers.errors();
+            if waited_rounds < SILENT_ROUNDS_MAX || errors.is_empty() {
+                said = LastWarning::default();
+            } else if let Some(reason) = said.next("start them", errors) {
+                tracing::warn!(
+                    code = "peers-unreachable",
+                    "this member reaches no leader: {reason}"
+                );
+            }
             let was_called = self.was_called.swap(false, Relaxed);
-            one_way_rounds = if is_answered && !was_called {
+            one_way_rounds = if is_leaderless && is_answered && !was_called {
                 one_way_rounds + 1
             } else {
                 0

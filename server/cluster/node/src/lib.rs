@@ -8,6 +8,7 @@
 //! * `members`: the members of the cluster, their changes, and transfers of leadership.
 //! * `space`: refuses writes while the disk is full or the state has reached its quota, and marks full
 //!   prefixes.
+//! * `condition`: what is wrong with this member. `survey`: which voters reach each other.
 //! * `upkeep`: regular tasks, such as checkpoints, compactions and the check for corruption.
 //! * `leader_streams`: requests to the leader. `peer_calls`: requests from other members.
 //! * `load`: the sizes of queues. `metrics`: counts failed requests. `report`: all of this, for operators.
@@ -15,6 +16,7 @@
 pub mod memory;
 pub mod slow_requests;
 
+mod condition;
 mod leader_streams;
 mod leases;
 mod load;
@@ -25,6 +27,7 @@ mod proposals;
 mod reads;
 mod report;
 mod space;
+mod survey;
 mod types;
 mod upkeep;
 
@@ -34,31 +37,34 @@ use quorate_auth::Auth;
 use quorate_core::{Command, Response, StateMachine, View, auth::Author, kv::LeaseId};
 use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, Index, MemberId, Term};
+use quorate_proto::peer::Neighbour;
 use quorate_replication::{
     peers::Peers,
     raft::Consensus,
     replica::{LeaseTimes, Replica, WatchStream},
 };
-use quorate_runtime::{Signal, task, turns};
+use quorate_runtime::{BoxFuture, Signal, task, turns};
 use quorate_snapshot::ReadValue;
 use quorate_storage::Values;
 
+pub use self::{
+    condition::{Aspect, Condition, Trouble},
+    load::Load,
+    metrics::NodeMetrics,
+    reads::KnownUsers,
+    types::{NodeError, NodeOptions, RequestLimits, Status, Surroundings},
+};
 use self::{
     leases::{LeaseUpkeep, Leases},
     members::Reconfiguration,
     proposals::{Asked, HeavyCommands, LeaderLog, Proposer, check_values},
     reads::{CatchUp, Reads},
     space::{PrefixQuotas, SpaceGuard},
+    survey::Survey,
     upkeep::{
         AutoCompaction, Checkpoints, ClusterVersion, Compaction, Comparison, CorruptionCheck,
         Upkeep, ValueFiles,
     },
-};
-pub use self::{
-    load::Load,
-    metrics::NodeMetrics,
-    reads::KnownUsers,
-    types::{NodeError, NodeOptions, RequestLimits, Status, Surroundings},
 };
 pub use self::{
     members::{
@@ -120,6 +126,7 @@ pub struct Node {
     checkpoints: Arc<Checkpoints>,
     compaction: Arc<Compaction>,
     catch_up: CatchUp,
+    survey: Survey,
     cluster_version: Arc<ClusterVersion>,
     corruption_check: Arc<CorruptionCheck>,
     peer_calls: PeerCalls,
@@ -180,6 +187,7 @@ impl Node {
             cluster_version,
             corruption_check,
             heavy_commands: HeavyCommands::new(&setup),
+            survey: Survey::new(&setup),
             memory: Memory::new(setup.options.memory_limit_bytes),
             surroundings,
             options: setup.options,
@@ -458,15 +466,9 @@ impl Node {
         self.checkpoints.defragment().await
     }
 
-    /// Whether the disk of this member is full, and the others go on without it.
-    pub fn is_disk_full(&self) -> bool {
-        self.space.is_full_alone()
-    }
-
-    /// Whether the state has reached the memory limit of this member, which as a serving learner raises no
-    /// alarm.
-    pub fn outgrows_memory(&self) -> bool {
-        self.space.outgrows_memory()
+    /// Returns the other voters that answer this member.
+    pub fn neighbours(&self) -> BoxFuture<'_, Vec<Neighbour>> {
+        Box::pin(self.survey.neighbours())
     }
 
     /// Saves what the next start might not find elsewhere: repaired values, those of removed files, and the

@@ -22,6 +22,10 @@ const IDLE_MAX: Duration = Duration::from_secs(5);
 /// do not delay other responses.
 const SNAPSHOTS_MAX: usize = 4;
 
+/// A snapshot that is not read ends after [`IDLE_MAX`] if another one needs its turn, and otherwise after this time.
+/// It keeps old keys and values from being freed.
+const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(300);
+
 /// The part of the limit that responses may use in any case, even if the state needs the rest (1/4).
 const RESPONSES_DIVISOR: u64 = 4;
 
@@ -41,6 +45,8 @@ struct Inner {
     unsent_bytes: AtomicU64,
     released: Notify,
     snapshots: Arc<Semaphore>,
+    /// Notified when a snapshot finds no turn.
+    snapshot_waits: Notify,
     /// Responses that are being sent, and some that were.
     sending: Mutex<Vec<WeakSteps>>,
 }
@@ -63,6 +69,7 @@ impl Memory {
             taken_bytes: AtomicU64::new(0),
             unsent_bytes: AtomicU64::new(0),
             released: Notify::new(),
+            snapshot_waits: Notify::new(),
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS_MAX)),
             sending: Mutex::default(),
         }))
@@ -124,8 +131,21 @@ impl Memory {
 
     /// Waits until another snapshot may be sent. Returns `None` after a while.
     pub async fn snapshot(&self) -> Option<OwnedSemaphorePermit> {
+        if self.0.snapshots.available_permits() == 0 {
+            self.0.snapshot_waits.notify_waiters();
+        }
         let turn = self.0.snapshots.clone().acquire_owned();
         clock::timeout(WAIT_MAX, turn).await.ok()?.ok()
+    }
+
+    /// Returns when a snapshot that is not read from now on has to end.
+    pub async fn snapshot_expires(&self) {
+        clock::sleep(IDLE_MAX).await;
+        let _ = clock::timeout(
+            SNAPSHOT_IDLE_MAX - IDLE_MAX,
+            self.0.snapshot_waits.notified(),
+        )
+        .await;
     }
 
     /// Remembers a response, because it may have to be discarded.

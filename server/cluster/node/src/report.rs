@@ -20,7 +20,7 @@ use quorate_runtime::{clock, task};
 use quorate_tls::Tls;
 use tonic::Code;
 
-use super::{Node, quotas_to_wire};
+use super::{Aspect, Node, Trouble, quotas_to_wire};
 
 /// Time limit for the report of another member, without and with a hash.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,16 +32,13 @@ const DISK_TIMEOUT: Duration = Duration::from_millis(200);
 /// Number of damaged values that a report names.
 const DAMAGED_NAMED_MAX: usize = 5;
 
-/// The name of the alarm NOSPACE in a report.
-pub(crate) const NO_SPACE: &str = "NOSPACE";
-
 impl Node {
     /// Returns the state of this member. It has a hash if the revision is positive and can be read.
     pub async fn report(&self, hash_revision: i64) -> ReportResponse {
         let (status, view) = (self.status(), self.view());
         let alarms = view.alarms().map(|alarm| match alarm.kind {
             AlarmKind::Corrupt => "CORRUPT".to_owned(),
-            AlarmKind::NoSpace => NO_SPACE.to_owned(),
+            AlarmKind::NoSpace => "NOSPACE".to_owned(),
         });
         ReportResponse {
             header: Some(ResponseHeader {
@@ -81,18 +78,13 @@ impl Node {
             compacts_itself: self.options.retention.is_some(),
             memory_bytes: self.replica.memory_bytes(),
             memory_limit_bytes: self.options.state_memory_bytes_max,
-            disk_trouble: self
-                .consensus
-                .disk_trouble()
-                .map(|it| it.to_string())
-                .unwrap_or_default(),
             hash_mismatches: self.hash_mismatches(),
-            is_cut_off: self.consensus.is_cut_off(),
+
             damaged_values: self.values().usage().damaged as u64,
             first_damaged: (self.values().damaged().take(DAMAGED_NAMED_MAX))
                 .map(|it| self.values().unreadable(it).name())
                 .collect(),
-            is_disk_full: self.is_disk_full(),
+
             election_ages_s: election_ages.iter().map(Duration::as_secs).collect(),
             backups: self.backups(),
             has_authentication: view.auth_enabled(),
@@ -101,7 +93,7 @@ impl Node {
             writes: requests.writes.counts(),
             leader_priority: Some(self.consensus.priority()),
             is_serving_learner: self.options.serves_as_learner && self.is_learner(),
-            ..Details::default()
+            ..self.troubles()
         };
         details.flows = self.busiest_flows();
         details.tight_quotas = quotas_to_wire(view);
@@ -117,6 +109,30 @@ impl Node {
         details.is_local = around.is_local;
         details.certificates = around.certificates.iter().flat_map(certificates).collect();
         details
+    }
+
+    /// The details that follow from the condition.
+    fn troubles(&self) -> Details {
+        let condition = self.condition();
+        let text = |trouble: Option<&Trouble>| trouble.map(Trouble::to_string).unwrap_or_default();
+        let is_cut_off = condition.has(&Trouble::CutOff);
+        Details {
+            disk_trouble: text(
+                condition
+                    .trouble_with(Aspect::Disk)
+                    .filter(|it| matches!(it, Trouble::Disk(_))),
+            ),
+            stall: text(condition.trouble_with(Aspect::Progress)),
+            is_cut_off,
+            is_disk_full: condition.has(&Trouble::DiskFull),
+            is_out_of_space: self.surroundings.space.is_out(),
+            automatic_alarms: self.space.automatic_alarms(),
+            peer_errors: match is_cut_off || !condition.has_leader() {
+                true => self.peers.errors(),
+                false => Vec::new(),
+            },
+            ..Details::default()
+        }
     }
 
     fn backups(&self) -> Option<Backups> {

@@ -1,4 +1,5 @@
-//! Connections to the other members: one for each, shared by raft and forwarded requests.
+//! Connections to the other members. Each has two: one for entries, snapshots and values, and one for heartbeats and
+//! all other calls, which must not wait behind those on a slow link.
 
 mod caller;
 mod metrics;
@@ -20,9 +21,9 @@ use http::{Response, uri::Authority};
 use quorate_core::members::Members;
 use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, MemberId};
-use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
+use quorate_net::{Channel, ChannelOptions, Endpoint, Meter, url::Url};
 use quorate_proto::peer::{peer_client, takeover_client::TakeoverClient};
-use quorate_runtime::Signal;
+use quorate_runtime::{Signal, task};
 use quorate_storage::Addresses;
 use quorate_tls::Tls;
 use tonic::{Status, service::interceptor::InterceptedService};
@@ -58,6 +59,9 @@ pub struct Peers {
     metrics: PeersMetrics,
     removed: Signal,
     is_unreachable: AtomicBool,
+    inflow: Meter,
+    /// The error of the last introduction to each member, if that has failed.
+    errors: Mutex<BTreeMap<MemberId, String>>,
 }
 
 /// How a member connects to its peers.
@@ -76,12 +80,14 @@ pub struct Dialer {
     routes: Routes,
 }
 
-/// A connection to one peer. It is established when it is first used, and again after it was lost.
+/// The connections to one peer. Each is established when it is first used, and again after it was lost.
 #[derive(Clone)]
 pub struct PeerClient {
     name: Arc<str>,
     peer_urls: Arc<[String]>,
     channel: Channel,
+    transfers: Channel,
+    meter: Meter,
     caller: Caller,
 }
 
@@ -126,8 +132,11 @@ impl Dialer {
             Some(addr) => Channel::new(*addr, options),
             None => self.outgoing.channel(peer_urls, address, options),
         };
+        let meter = Meter::default();
         PeerClient {
             name: name.into(),
+            transfers: channel.for_transfers(meter.clone()),
+            meter,
             peer_urls: peer_urls.into(),
             channel,
             caller: self.caller.clone(),
@@ -154,6 +163,8 @@ impl Peers {
             metrics: PeersMetrics::default(),
             removed: Signal::new(),
             is_unreachable: AtomicBool::new(false),
+            inflow: Meter::default(),
+            errors: Mutex::default(),
         }
     }
 
@@ -162,6 +173,16 @@ impl Peers {
     pub fn with_routes(mut self, routes: Routes) -> Self {
         self.dialer.routes = routes;
         self
+    }
+
+    /// Sets the meter of this member's peer port.
+    #[must_use]
+    pub fn with_inflow(self, inflow: Meter) -> Self {
+        Self { inflow, ..self }
+    }
+
+    pub(crate) fn inflow(&self) -> &Meter {
+        &self.inflow
     }
 
     /// ID of this member.
@@ -268,6 +289,32 @@ impl Peers {
         }
     }
 
+    /// Records why a call to a member has failed, or that it has succeeded.
+    pub fn note_error(&self, id: MemberId, error: Option<&str>) {
+        let named = self
+            .get(id)
+            .zip(error)
+            .map(|(peer, error)| peer.describe(error));
+        let mut errors = self
+            .errors
+            .lock()
+            .expect("no panic while this lock is held");
+        errors.remove(&id);
+        errors.extend(named.map(|it| (id, it)));
+    }
+
+    /// Names each member whose last recorded call has failed, with the error.
+    pub fn errors(&self) -> Vec<String> {
+        let ids = self.ids();
+        let errors = self
+            .errors
+            .lock()
+            .expect("no panic while this lock is held");
+        ids.iter()
+            .filter_map(|id| errors.get(id).cloned())
+            .collect()
+    }
+
     /// Records whether the others answer this member, but do not call it. Returns whether that has changed.
     pub fn set_unreachable(&self, is_unreachable: bool) -> bool {
         self.is_unreachable.swap(is_unreachable, Relaxed) != is_unreachable
@@ -276,8 +323,9 @@ impl Peers {
     /// Says what helps if they do not.
     pub fn unreachability(&self) -> Option<String> {
         let own = self
-            .get(self.member_id)
-            .filter(|_| self.is_unreachable.load(Relaxed))?;
+            .is_unreachable
+            .load(Relaxed)
+            .then(|| self.get(self.member_id))??;
         Some(format!(
             "other members answer, but none has reached this member at {}; open the way, or give it a URL that \
              they can reach with `etcdctl member update {:x} --peer-urls=URL`",
@@ -361,6 +409,14 @@ impl PeerClient {
         &self.name
     }
 
+    /// Puts the name or the URLs of the peer before an error.
+    pub fn describe(&self, error: &str) -> String {
+        match &*self.name {
+            "" => format!("{}: {error}", self.peer_urls.join(",")),
+            name => format!("{name}: {error}"),
+        }
+    }
+
     /// Whether the host of the peer refuses a new connection.
     pub(crate) async fn is_refused(&self) -> bool {
         self.channel.is_refused().await
@@ -386,16 +442,37 @@ impl PeerClient {
 
     /// Returns a client for the takeover of etcd.
     pub fn takeover_rpc(&self) -> TakeoverRpc {
-        TakeoverRpc::new(self.service())
+        TakeoverRpc::new(self.service(&self.channel))
     }
 
-    fn service(&self) -> InterceptedService<Channel, Caller> {
-        InterceptedService::new(self.channel.clone(), self.caller.clone())
+    fn service(&self, channel: &Channel) -> InterceptedService<Channel, Caller> {
+        InterceptedService::new(channel.clone(), self.caller.clone())
     }
 
     /// Returns a client for the calls of the peer protocol.
     pub fn rpc(&self) -> PeerRpc {
-        peer_client::PeerClient::new(self.service())
+        self.rpc_on(&self.channel)
+    }
+
+    /// The same for calls with large messages.
+    pub fn transfer_rpc(&self) -> PeerRpc {
+        self.rpc_on(&self.transfers)
+    }
+
+    /// Moves while those calls make progress.
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.meter
+    }
+
+    /// Dials for them in advance, so that a failover need not.
+    pub(crate) fn prepare_transfers(self) {
+        if self.channel.is_up() && !self.transfers.is_up() {
+            task::spawn(async move { self.transfers.connect().await });
+        }
+    }
+
+    fn rpc_on(&self, channel: &Channel) -> PeerRpc {
+        peer_client::PeerClient::new(self.service(channel))
             .max_decoding_message_size(PEER_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(PEER_MESSAGE_BYTES_MAX)
     }

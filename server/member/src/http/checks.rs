@@ -1,6 +1,6 @@
 //! `GET /livez` and `GET /readyz`, the probes of Kubernetes. They need no credentials.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -8,10 +8,13 @@ use axum::{
 };
 use http::StatusCode;
 use quorate_core::alarm::AlarmKind;
-use quorate_node::Node;
-use quorate_replication::raft::DiskTrouble;
+use quorate_node::{Aspect, Node};
+use quorate_runtime::clock;
 
 use super::{get_only, parameters, text_error, text_headers};
+
+/// The read of a stalled member may wait for ever, and the probe would then time out without a reason.
+const STALLED_READ_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// A single check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,15 +27,8 @@ enum Check {
     LinearizableRead,
     /// This member can vote, or serves as a learner.
     NonLearner,
-    /// The log is not stalled, and neither much slower nor fuller than those of a majority. etcd has no such check, so
-    /// it is listed only if it fails.
-    Disk,
-    /// Few values wait for their repair. This is listed only if it fails, too.
-    Values,
-    /// Other members can call this one. This is listed only if it fails, too.
-    PeerPort,
-    /// The state fits in the memory of a serving learner. This is listed only if it fails, too.
-    Memory,
+    /// etcd has no such check, so it is listed only if it fails.
+    Own(Aspect),
 }
 
 /// A process that fails these checks should be restarted. A full disk or a lost leader is no reason
@@ -45,10 +41,11 @@ const READINESS: &[Check] = &[
     Check::SerializableRead,
     Check::LinearizableRead,
     Check::NonLearner,
-    Check::Disk,
-    Check::Values,
-    Check::PeerPort,
-    Check::Memory,
+    Check::Own(Aspect::Disk),
+    Check::Own(Aspect::Progress),
+    Check::Own(Aspect::Values),
+    Check::Own(Aspect::PeerPort),
+    Check::Own(Aspect::Memory),
 ];
 
 /// Adds both pages, and one below them for each of their checks.
@@ -89,7 +86,7 @@ async fn respond(
         let health = &node.metrics().health;
         health.checked(page, check.name(), result.is_ok());
         let line = match result {
-            Ok(()) if !check.is_in_etcd() => continue,
+            Ok(()) if matches!(check, Check::Own(_)) => continue,
             Ok(()) => format!("[+]{} ok\n", check.name()),
             Err(reason) => {
                 has_failed = true;
@@ -117,23 +114,17 @@ fn is_verbose(query: &str) -> bool {
 }
 
 impl Check {
-    fn is_in_etcd(self) -> bool {
-        !matches!(
-            self,
-            Self::Disk | Self::Values | Self::PeerPort | Self::Memory
-        )
-    }
-
     fn name(self) -> &'static str {
         match self {
             Self::DataCorruption => "data_corruption",
             Self::SerializableRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
-            Self::Disk => "disk",
-            Self::Values => "values",
-            Self::PeerPort => "peer_port",
-            Self::Memory => "memory",
+            Self::Own(Aspect::Disk) => "disk",
+            Self::Own(Aspect::Progress) => "progress",
+            Self::Own(Aspect::Values) => "values",
+            Self::Own(Aspect::PeerPort) => "peer_port",
+            Self::Own(Aspect::Memory) => "memory",
         }
     }
 
@@ -155,32 +146,21 @@ impl Check {
                 node.with_state(|state| state.revision());
                 Ok(())
             }
-            Self::LinearizableRead => match node.consensus().disk_trouble() {
-                // The read would wait for the disk, and the probe would time out without a reason.
-                Some(DiskTrouble::Stalled(_)) => Err("the log is stalled".to_owned()),
-                _ => node.read_barrier().await.map_err(message),
+            Self::LinearizableRead => match node.condition().blocks_reads() {
+                Some(_) => match clock::timeout(STALLED_READ_TIMEOUT, node.read_barrier()).await {
+                    Ok(read) => read.map_err(message),
+                    Err(_) => Err("the log is stalled".to_owned()),
+                },
+                None => node.read_barrier().await.map_err(message),
             },
             Self::NonLearner => match node.refuses_clients() {
                 true => Err("not supported for learner".to_owned()),
                 false => Ok(()),
             },
-            Self::Values => match node.values().lacks_much() {
-                true => Err(format!(
-                    "{} values are missing",
-                    node.values().usage().damaged
-                )),
-                false => Ok(()),
-            },
-            Self::PeerPort => node.peers().unreachability().map_or(Ok(()), Err),
-            Self::Memory => match node.outgrows_memory() {
-                true => Err("the state outgrows --memory-limit".to_owned()),
-                false => Ok(()),
-            },
-            Self::Disk if node.is_disk_full() => Err("the disk is full".to_owned()),
-            Self::Disk => match node.consensus().disk_trouble() {
-                Some(trouble) => Err(trouble.to_string()),
-                None => Ok(()),
-            },
+            Self::Own(aspect) => node
+                .condition()
+                .trouble_with(aspect)
+                .map_or(Ok(()), |it| Err(it.to_string())),
         }
     }
 }

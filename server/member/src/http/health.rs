@@ -4,13 +4,12 @@ use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
 use http::{StatusCode, header};
-use quorate_node::Node;
-use quorate_replication::raft::DiskTrouble;
+use quorate_node::{Aspect, Node};
 use serde_json::Value;
 
 use super::{TEXT, parameters, text_error};
 
-/// A member is healthy if it has a leader, can read linearizably, and its log is not stalled. With
+/// A member is healthy if it has a leader, can read linearizably, and is not stalled. With
 /// `?serializable=true`, it only has to respond. In both cases an alarm makes it unhealthy, unless
 /// `?exclude=` contains its name.
 pub(super) async fn health(node: Arc<Node>, query: Option<String>) -> Response {
@@ -58,14 +57,12 @@ async fn unhealthy_because(node: &Node, serializable: bool) -> Option<String> {
     if serializable {
         return None;
     }
-    if node.is_disk_full() {
-        return Some("DISK ERROR:the disk is full".to_owned());
-    }
-    if let Some(stall @ DiskTrouble::Stalled(_)) = node.consensus().disk_trouble() {
-        return Some(format!("DISK ERROR:{stall}"));
-    }
-    if node.leader().is_none() {
-        return Some("RAFT NO LEADER".to_owned());
+    if let Some(trouble) = node.condition().unhealthy() {
+        return Some(match trouble.aspect() {
+            None => "RAFT NO LEADER".to_owned(),
+            Some(Aspect::Disk) => format!("DISK ERROR:{trouble}"),
+            Some(_) => format!("RAFT STALLED:{trouble}"),
+        });
     }
     let error = node.read_barrier().await.err()?;
     Some(format!(

@@ -3,7 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use quorate_admission::{runs_etcd_with_data, status_from_wire, with_jitter};
+use quorate_admission::{
+    LastWarning, runs_etcd_with_data, status_from_wire, with_errors, with_jitter,
+};
 use quorate_config::{InitialCluster, InitialMember, cli::ClusterState};
 use quorate_core::probe;
 use quorate_founding::{
@@ -53,6 +55,7 @@ pub(super) async fn find_cluster(
     let dialer = Dialer::of_applicant(None, OriginState::Missing, outgoing.clone());
     let dial = |peer: &Listed| dialer.dial(&peer.name, &peer.peer_urls);
     let mut clients: Vec<PeerClient> = others.iter().map(dial).collect();
+    let mut said = LastWarning::default();
     let joined = loop {
         let answers = join_all(clients.iter().map(|it| ask(it, listed.member_id))).await;
         let replies = answers.iter().map(|it| it.as_ref().map_err(String::as_str));
@@ -76,7 +79,12 @@ pub(super) async fn find_cluster(
             }
             Step::Wait(waiting) => (waiting.to_string(), ASK_INTERVAL),
         };
-        if activity.set(&reason) {
+        let failed = clients.iter().zip(&answers);
+        let errors: Vec<String> = failed
+            .filter_map(|(peer, it)| Some(peer.describe(it.as_ref().err()?)))
+            .collect();
+        activity.set(&with_errors(&reason, &errors));
+        if let Some(reason) = said.next(&reason, errors) {
             tracing::warn!(
                 code = "auto-join-waits",
                 "this member has no data, and waits: {reason}"

@@ -305,7 +305,7 @@ pub(super) async fn members(
 /// Returns the first answer.
 async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinError> {
     let dialer = Dialer::of_applicant(None, OriginState::Missing, outgoing);
-    let mut reason = "it lists no other member".to_owned();
+    let mut reasons = Vec::new();
     let mut remedy = "--initial-cluster or --join must contain the peer URL of a running member";
     for url in urls {
         let mut rpc = dialer.dial("", &[url.to_string()]).rpc();
@@ -314,7 +314,7 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
             remedy = "a member runs, but has no leader; start the other members, or, if a majority is lost, \
                       start the one that `quorate member compare` recommends with --force-new-cluster";
         }
-        reason = match answer {
+        let reason = match answer {
             Ok(Ok(answer)) => {
                 let answer = answer.into_inner();
                 let (cluster_id, origin) = (ClusterId(answer.cluster_id), answer.origin.parse());
@@ -340,7 +340,12 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
             reason,
             "a member does not tell the members of its cluster"
         );
+        reasons.push(reason);
     }
+    let reason = match reasons.is_empty() {
+        true => "it lists no other member".to_owned(),
+        false => reasons.join("; "),
+    };
     Err(JoinError::NoAnswer { reason, remedy })
 }
 

@@ -54,6 +54,7 @@ pub(super) async fn open(
     let (owner, origin_state) = (&identity.owner, identity.origin_state());
     let (cluster_id, member_id) = (owner.cluster_id, owner.member_id);
     let peers = Peers::new(cluster_id, member_id, origin_state, outgoing.clone());
+    let peers = peers.with_inflow(gates.inflow.clone());
     let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
     let (attributes, address) = (attributes(config, &identity), config.peer_address);
     let admission = Admission::new(directory, &attributes, address, peers.clone());

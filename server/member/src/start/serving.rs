@@ -7,7 +7,7 @@ use quorate_config::Config;
 use quorate_core::Version;
 use quorate_founding::takeover::EtcdLog;
 use quorate_ids::ClusterId;
-use quorate_net::{ConnectionLimit, GrpcServices, ServeOptions, Services};
+use quorate_net::{ConnectionLimit, GrpcServices, Meter, ServeOptions, Services};
 use quorate_node::{Node, slow_requests::SlowRequests};
 use quorate_runtime::{
     Signal, clock,
@@ -52,6 +52,8 @@ pub(super) struct Gates {
     pub(super) clients: Gate,
     pub(super) peers: Gate,
     pub(super) monitoring: Gate,
+    /// Counts what arrives at the peer port.
+    pub(super) inflow: Meter,
 }
 
 impl Gates {
@@ -62,11 +64,13 @@ impl Gates {
             grace: Duration::ZERO,
             ..ServeOptions::default()
         };
+        let inflow = Meter::default();
         // Other members are served on the caller's thread, which also runs Raft. Their messages therefore
         // stay on one thread and do not wait behind client requests. TLS handshakes run on `workers`, so
         // that unauthenticated callers cannot delay Raft with them.
         let for_peers = ServeOptions {
             handshakes: Some(workers.clone()),
+            meter: Some(inflow.clone()),
             ..impatient.clone()
         };
         let for_monitoring = ServeOptions {
@@ -78,6 +82,7 @@ impl Gates {
             clients: Gate::new(bound.clients, workers.clone(), for_clients).closed_until_ready(),
             peers: Gate::new(bound.peers, Workers::current(), for_peers),
             monitoring: Gate::new(bound.metrics, workers.clone(), for_monitoring),
+            inflow,
         }
     }
 

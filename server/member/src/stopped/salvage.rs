@@ -47,6 +47,8 @@ pub struct Losses {
     pub needed_value: Option<Unreadable>,
     /// Whether later entries may be lost, because fewer than a majority of the voters have a provably complete log.
     pub may_lack_more: bool,
+    /// The directories whose logs end before the others begin. They have lagged, or have writes of another history.
+    pub unlinked: Vec<PathBuf>,
     /// The keys that are left out, with the revisions of their lost values.
     pub keys: Vec<(Bytes, i64)>,
     /// The same for older values. The state is compacted so far that it has none of them.
@@ -121,7 +123,11 @@ pub async fn salvage(directories: Vec<(PathBuf, Arc<dyn Disk>)>) -> Result<Salva
     // Entries before the newest checkpoint are not applied, but they are compared between the directories.
     let checkpoints = sources.iter().map(Source::checkpoint);
     let oldest = checkpoints.min_by_key(|it| it.map(|it| it.index)).flatten();
-    let (remains, complete) = read_logs(&sources, oldest).await?;
+    let Logs {
+        remains,
+        complete,
+        unlinked,
+    } = read_logs(&sources, oldest).await?;
     let mut replay = Replay {
         state: first.state(first.files.checkpoints.latest()).await?,
         reached: first.checkpoint(),
@@ -142,6 +148,7 @@ pub async fn salvage(directories: Vec<(PathBuf, Arc<dyn Disk>)>) -> Result<Salva
         entries: last.map(|last| reached.entry_index().next()..=last.entry_index()),
         needed_value,
         may_lack_more: witnesses.count() < majority(voters.len()),
+        unlinked,
         ..Losses::default()
     };
     let state = without_values(state, &lost, &mut losses)?;
@@ -207,13 +214,21 @@ fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
     Ok(())
 }
 
-/// Also returns the IDs of the members that have all entries which they have acknowledged. A member with a damaged
-/// identity file does not count, because that file may have been the only record that its log is incomplete.
+struct Logs {
+    remains: Remains,
+    /// The members that have all entries which they have acknowledged. A member with a damaged identity file does not
+    /// count, because that file may have been the only record that its log is incomplete.
+    complete: BTreeSet<MemberId>,
+    /// See [`Losses::unlinked`].
+    unlinked: Vec<PathBuf>,
+}
+
+/// The first of the `sources` must have the newest checkpoint.
 async fn read_logs(
     sources: &[Source],
     checkpoint: Option<LogPosition>,
-) -> Result<(Remains, BTreeSet<MemberId>), SalvageError> {
-    let (mut all, mut complete) = (Remains::default(), BTreeSet::new());
+) -> Result<Logs, SalvageError> {
+    let (mut logs, mut complete) = (Vec::<(&PathBuf, Remains)>::new(), BTreeSet::new());
     let first_index = checkpoint.map_or(0, |it| it.index);
     for source in sources {
         let Source { disk, identity, .. } = source;
@@ -221,13 +236,13 @@ async fn read_logs(
         if let Some(position) = newest_checkpoint(&**disk).await? {
             remains.note_committed(position);
         }
-        if remains.contradicts(&all) {
+        if logs.iter().any(|(_, other)| remains.contradicts(other)) {
             return Err(SalvageError::Unrelated {
                 directory: source.path.clone(),
                 problem: "has log entries that contradict another directory",
             });
         }
-        all.merge(remains);
+        logs.push((&source.path, remains));
         let is_doubtful = |it: &Identity| it.repair.is_some() || it.refused.is_some();
         if let Some(identity) = identity
             && !has_lost_end
@@ -236,13 +251,26 @@ async fn read_logs(
             complete.insert(identity.owner.member_id);
         }
     }
-    Ok((all, complete))
+    let mut remains = Remains::default();
+    while let Some(at) = logs
+        .iter()
+        .position(|(_, it)| remains.continues(it) || it.continues(&remains))
+    {
+        remains.merge(logs.remove(at).1);
+    }
+    let unlinked = logs.iter().map(|(path, _)| PathBuf::clone(path)).collect();
+    logs.into_iter().for_each(|(_, it)| remains.merge(it));
+    Ok(Logs {
+        remains,
+        complete,
+        unlinked,
+    })
 }
 
 /// Logs often begin before the newest checkpoint. Applying their entries to an earlier state yields the values
 /// again.
 async fn take_values_from_logs(sources: &[Source], values: &AnyValues) -> Result<(), SalvageError> {
-    let (remains, _) = read_logs(sources, None).await?;
+    let Logs { remains, .. } = read_logs(sources, None).await?;
     let mut beginnings = BTreeMap::new();
     for source in sources {
         let checkpoints = &source.files.checkpoints;

@@ -107,7 +107,7 @@ impl Insight for InsightService {
         let found = node.with_state(|state| access(state, &author, &request));
         Ok(Response::new(AccessResponse {
             header: Some(self.0.header_now()),
-            is_outdated: node.leader().is_none() || node.consensus().is_cut_off(),
+            is_outdated: node.condition().is_outdated(),
             ..found?
         }))
     }

@@ -28,7 +28,10 @@ pub(super) fn check_at_learner<T>(
     context: &Context,
     request: &Request<T>,
 ) -> Result<Caller, ApiError> {
-    check_values(request.metadata(), || context.node.leader().is_some())?;
+    check_values(request.metadata(), || {
+        let condition = context.node.condition();
+        condition.has_leader() && !condition.cannot_follow()
+    })?;
     Ok(Caller::of(request))
 }
 
@@ -41,7 +44,10 @@ pub(super) fn check_stream<T>(context: &Context, request: &Request<T>) -> Result
     if node.refuses_clients() {
         return Err(ApiError::NotSupportedForLearner);
     }
-    let has_leader = || node.leader().is_some() || node.has_just_heard_leader();
+    let has_leader = || {
+        let condition = node.condition();
+        (condition.has_leader() || node.has_just_heard_leader()) && !condition.cannot_follow()
+    };
     check_values(request.metadata(), has_leader)?;
     Ok(Caller::of(request))
 }
@@ -87,15 +93,16 @@ fn requires_leader(metadata: &MetadataMap) -> bool {
         .is_some_and(|value| value.as_bytes() == b"true")
 }
 
-/// Completes when the node has had no leader for [`LEADERLESS_PERIODS_MAX`] election timeouts.
+/// Completes when the node has had no leader for [`LEADERLESS_PERIODS_MAX`] election timeouts, or cannot follow it.
 pub async fn leader_lost(node: &Node) {
     let period = node.election_timeout();
     let mut leaderless_periods = 0;
     while leaderless_periods < LEADERLESS_PERIODS_MAX {
         clock::sleep(period).await;
-        match node.leader() {
-            Some(_) => leaderless_periods = 0,
-            None => leaderless_periods += 1,
+        match node.condition() {
+            it if it.cannot_follow() => return,
+            it if it.has_leader() => leaderless_periods = 0,
+            _ => leaderless_periods += 1,
         }
     }
 }

@@ -1,18 +1,19 @@
 //! Streams the state as a snapshot of etcd (docs/etcd/snapshot.md §5).
 
-use std::{io, task::Poll};
+use std::{io, pin::pin, task::Poll};
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, stream};
-use quorate_proto::etcdserverpb::SnapshotResponse;
-use quorate_runtime::{
-    clock,
-    task::{self, JoinHandle},
-    turns,
+use futures_util::{
+    StreamExt as _,
+    future::{Either, select},
+    stream,
 };
+use quorate_node::memory::Memory;
+use quorate_proto::etcdserverpb::SnapshotResponse;
+use quorate_runtime::{clock, task, turns};
 use quorate_snapshot::{Export, SNAPSHOT_VERSION};
 use quorate_storage::Unreadable;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::{
@@ -27,21 +28,16 @@ const BLOB_BYTES: usize = 32 << 10;
 /// How much is encoded at once.
 const PART_BYTES: usize = 256 << 10;
 
+const NOT_READ: &str = "quorate: the snapshot was not read for too long; request it again";
+
 /// The rest of a snapshot.
 struct Sending {
-    /// Encodes the next part while this one is sent. `None` at the end, and after an error.
-    next: Option<JoinHandle<io::Result<Part>>>,
+    /// The further parts. The last one is empty. `None` after an error.
+    parts: Option<mpsc::Receiver<io::Result<Vec<u8>>>>,
     /// Size of the rest without the digest.
     left: u64,
     /// What is encoded, but not sent.
     part: Bytes,
-    _turn: OwnedSemaphorePermit,
-}
-
-struct Part {
-    bytes: Vec<u8>,
-    /// `None` at the end.
-    rest: Option<Export>,
 }
 
 /// Begins a snapshot of the state that this member has applied.
@@ -57,11 +53,15 @@ pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotRes
         export.map_err(|error| Status::failed_precondition(format!("quorate: {error}")))?;
     let left = export.bytes();
     let export = export.with_values(context.node.read_value());
+    let ((sender, parts), memory) = (mpsc::channel(1), context.node.memory().clone());
+    task::spawn_for_request(turns::inherit(async move {
+        encode(export, left, sender, &memory).await;
+        drop(turn);
+    }));
     let sending = Sending {
-        next: Some(begin_part(export, left)),
+        parts: Some(parts),
         left,
         part: Bytes::new(),
-        _turn: turn,
     };
     let node = context.node.clone();
     let end = stream::poll_fn(move |_| {
@@ -77,10 +77,15 @@ pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotRes
 impl Sending {
     async fn respond(mut self) -> Option<(Result<SnapshotResponse, Status>, Self)> {
         if self.part.is_empty() {
-            match self.next_part().await {
-                Ok(part) if part.is_empty() => return None,
-                Ok(part) => self.part = part.into(),
-                Err(error) => {
+            match self.parts.as_mut()?.recv().await {
+                Some(Ok(part)) if part.is_empty() => return None,
+                Some(Ok(part)) => self.part = part.into(),
+                None => {
+                    self.parts = None;
+                    return Some((Err(Status::aborted(NOT_READ)), self));
+                }
+                Some(Err(error)) => {
+                    self.parts = None;
                     let status = match error.downcast::<Unreadable>() {
                         // Clients would repeat the call for ever if it were `Unavailable`.
                         Ok(value) => Status::data_loss(format!(
@@ -104,34 +109,39 @@ impl Sending {
         };
         Some((Ok(response), self))
     }
-
-    /// Returns the next part, which is empty at the end, and begins to encode the one after it.
-    async fn next_part(&mut self) -> io::Result<Vec<u8>> {
-        let Some(next) = self.next.take() else {
-            return Ok(Vec::new());
-        };
-        let Part { bytes, rest } = next.await.map_err(io::Error::other)??;
-        let left = self.left.saturating_sub(bytes.len() as u64);
-        self.next = rest.map(|export| begin_part(export, left));
-        Ok(bytes)
-    }
 }
 
-/// Encodes the next part on another thread. `left` is the size of `export` without the digest, which is a
-/// part of its own.
-fn begin_part(mut export: Export, left: u64) -> JoinHandle<io::Result<Part>> {
-    let encode = move || {
-        // The last pages usually go beyond the size of a part.
-        let mut bytes = Vec::with_capacity(PART_BYTES + PART_BYTES / 2);
-        for pages in export.by_ref() {
-            bytes.extend(pages?);
-            if bytes.len() as u64 >= left.min(PART_BYTES as u64) {
-                break;
-            }
+/// Encodes each part on another thread while the previous one is sent. `left` is the size of `export` without the
+/// digest, which is a part of its own.
+async fn encode(
+    mut export: Export,
+    mut left: u64,
+    parts: mpsc::Sender<io::Result<Vec<u8>>>,
+    memory: &Memory,
+) {
+    while let Either::Left((Ok(place), _)) =
+        select(pin!(parts.reserve()), pin!(memory.snapshot_expires())).await
+    {
+        let part;
+        (part, export) = task::run_blocking(move || (next_part(&mut export, left), export)).await;
+        let length = part.as_ref().map_or(0, Vec::len);
+        place.send(part);
+        if length == 0 {
+            break;
         }
-        // At the end, the export is dropped on this thread.
-        let rest = (!bytes.is_empty()).then_some(export);
-        Ok(Part { bytes, rest })
-    };
-    task::spawn_for_request(turns::inherit(task::run_blocking(encode)))
+        left = left.saturating_sub(length as u64);
+    }
+    task::drop_in_background(export);
+}
+
+fn next_part(export: &mut Export, left: u64) -> io::Result<Vec<u8>> {
+    // The last pages usually go beyond the size of a part.
+    let mut bytes = Vec::with_capacity(PART_BYTES + PART_BYTES / 2);
+    for pages in export {
+        bytes.extend(pages?);
+        if bytes.len() as u64 >= left.min(PART_BYTES as u64) {
+            break;
+        }
+    }
+    Ok(bytes)
 }

@@ -83,7 +83,9 @@ fn the_alarm_of_a_full_log_is_raised_and_cleared_after_an_election_and_a_restart
         for _ in 0..PUTS_MAX / 2 {
             put_is_taken(&client).await;
         }
+        // Its reads work until the queue of its log is full, too.
         eventually("a full log", LIMIT, async || {
+            put_is_taken(&client).await;
             let (_, page) = cluster.members[2].client().http_get("/readyz").await;
             page.contains("the log is stalled").then_some(())
         })
@@ -170,6 +172,40 @@ fn deleting_frees_a_disk_that_another_program_has_filled() {
         acknowledged.insert("k/after".to_owned(), put_is_taken(&client).await);
         cluster.members[0].crash().await;
         assert_all_there(&client, &acknowledged).await;
+        drop(cluster);
+    });
+}
+
+#[test]
+fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
+    run(async |directory| {
+        let data_dir = directory.join("m3");
+        let Some(_mounted) = Mounted::new(&data_dir, LOG_MIB + 8) else {
+            return;
+        };
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        is_prepared(&data_dir).await;
+        let full = cluster.members[2].client().requiring_leader();
+        let mut watch =
+            eventually("a watch", LIMIT, async || full.watch("other", 0).await.ok()).await;
+        // Until the queue of its log is full, the member applies what it cannot store.
+        eventually("the member stalls", 3 * LIMIT, async || {
+            let _ = cluster.members[0]
+                .client()
+                .put("k", &"x".repeat(1 << 20))
+                .await;
+            full.http_get("/readyz/progress")
+                .await
+                .0
+                .contains("503")
+                .then_some(())
+        })
+        .await;
+        let end = watch.events(1).await.expect_err("it ends");
+        assert_eq!(end.message(), "etcdserver: no leader");
+        cluster.members[1].kill();
+        crate::doctor::finds(&cluster.members[0], "failure full-disk").await;
+        crate::doctor::loses(&cluster.members[0], "slow-disk").await;
         drop(cluster);
     });
 }

@@ -1,12 +1,19 @@
-//! A TCP proxy in front of a peer port, which can make the two sides of a connection disagree.
+//! A TCP proxy in front of a peer port, which can be slow, or make the two sides of a connection disagree.
 
-use std::{net::Ipv4Addr, path::Path};
+use std::{
+    net::Ipv4Addr,
+    path::Path,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use quorate_runtime::Signal;
 use tokio::{
     io::{self, AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, TcpStream},
+    sync::Mutex,
     task::{JoinHandle, JoinSet},
+    time::sleep,
 };
 
 use super::{Cluster, Port};
@@ -19,8 +26,12 @@ pub(crate) struct Proxy {
     port: Port,
     /// Apply to the connections on which the caller has sent [`Self::MARK`].
     pub(crate) marked: Marked,
+    bandwidth: Bandwidth,
     accepting: JoinHandle<()>,
 }
+
+/// The bits per second that all callers share, if there is a limit.
+type Bandwidth = Arc<OnceLock<Mutex<u64>>>;
 
 /// The steps in the life of a marked connection.
 #[derive(Clone, Default)]
@@ -38,16 +49,24 @@ impl Proxy {
 
     pub(crate) async fn start(to: u16) -> Self {
         let (port, marked) = (Port::free(), Marked::default());
-        let accepting = accept(&port, to, marked.clone()).await;
+        let bandwidth = Bandwidth::default();
+        let accepting = accept(&port, to, marked.clone(), bandwidth.clone()).await;
         Self {
             port,
             marked,
             accepting,
+            bandwidth,
         }
     }
 
     pub(crate) fn url(&self) -> String {
         self.port.url()
+    }
+
+    /// Limits what callers send, for good.
+    pub(crate) fn throttle(&self, mbit_per_s: u64) {
+        self.bandwidth
+            .get_or_init(|| Mutex::new(mbit_per_s * 1_000_000));
     }
 
     /// Closes all connections, and refuses new ones.
@@ -57,17 +76,17 @@ impl Proxy {
 
     /// Accepts connections again, some time after [`Self::refuse`].
     pub(crate) async fn resume(&mut self, to: u16) {
-        self.accepting = accept(&self.port, to, self.marked.clone()).await;
+        self.accepting = accept(&self.port, to, self.marked.clone(), self.bandwidth.clone()).await;
     }
 }
 
-async fn accept(port: &Port, to: u16, steps: Marked) -> JoinHandle<()> {
+async fn accept(port: &Port, to: u16, steps: Marked, bandwidth: Bandwidth) -> JoinHandle<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.number())).await;
     let listener = listener.expect("the port is reserved");
     tokio::spawn(async move {
         let mut connections = JoinSet::new();
         while let Ok((caller, _)) = listener.accept().await {
-            connections.spawn(forward(caller, to, steps.clone()));
+            connections.spawn(forward(caller, to, steps.clone(), bandwidth.clone()));
         }
     })
 }
@@ -106,7 +125,12 @@ impl Drop for Proxy {
     }
 }
 
-async fn forward(mut caller: TcpStream, to: u16, marked: Marked) -> io::Result<()> {
+async fn forward(
+    mut caller: TcpStream,
+    to: u16,
+    marked: Marked,
+    bandwidth: Bandwidth,
+) -> io::Result<()> {
     let mut callee = TcpStream::connect((Ipv4Addr::LOCALHOST, to)).await?;
     caller.set_nodelay(true)?;
     callee.set_nodelay(true)?;
@@ -124,6 +148,13 @@ async fn forward(mut caller: TcpStream, to: u16, marked: Marked) -> io::Result<(
         if !marked.is_held.is_raised() && requests.windows(mark.len()).any(|it| it == mark) {
             is_marked = true;
             marked.is_held.raise();
+        }
+        if let Some(link) = bandwidth.get().filter(|_| !requests.is_empty()) {
+            let bits_per_s = link.lock().await;
+            sleep(Duration::from_secs_f64(
+                8.0 * requests.len() as f64 / *bits_per_s as f64,
+            ))
+            .await;
         }
         callee.write_all(&requests).await?;
         requests = Vec::with_capacity(READ_BYTES);

@@ -128,7 +128,7 @@ async fn start(cluster: &mut Cluster, certs: &Path) {
         member.set_client(Client::secure(member.client_port(), &client));
         member.start();
     }
-    cluster.leader().await;
+    cluster.wait_until_caught_up().await;
 }
 
 async fn all_have_reloaded(cluster: &Cluster, times: usize) {
@@ -210,5 +210,61 @@ fn invalid_certificate_files_are_logged_and_not_used() {
         member
             .wait_for_log("certificate files have not changed")
             .await;
+    });
+}
+
+#[test]
+fn a_member_whose_certificate_is_refused_names_each_peer_with_that_error() {
+    run(async |directory| {
+        let [certs, _, foreign, _] = versions(&directory);
+        let mut cluster = members(&directory, &certs);
+        let calls_with = |member: &mut Member, certs: &Path| {
+            let [cert, key] = ["pem", "key"].map(|it| {
+                certs
+                    .join("server")
+                    .with_extension(it)
+                    .display()
+                    .to_string()
+            });
+            member.add_flags(&[
+                &format!("--peer-client-cert-file={cert}"),
+                &format!("--peer-client-key-file={key}"),
+            ]);
+        };
+        let warns = async |member: &Member, code: &str| {
+            let is_refusal = |it: &&str| {
+                (it.contains("m0: ") || it.contains("m1: ")) && it.contains("certificate")
+            };
+            let names_both = |line: &str| {
+                line.contains(code) && line.split("; ").filter(is_refusal).count() == 2
+            };
+            eventually(code, RELOAD_LIMIT, async || {
+                member.log().lines().any(names_both).then_some(())
+            })
+            .await;
+        };
+        calls_with(&mut cluster.members[2], &foreign);
+        cluster.members.iter_mut().for_each(Member::start);
+        warns(&cluster.members[2], "not-joined").await;
+
+        cluster.members.iter_mut().for_each(Member::kill);
+        calls_with(&mut cluster.members[2], &certs);
+        start(&mut cluster, &certs).await;
+        cluster.wait_until_caught_up().await;
+        let member = &mut cluster.members[2];
+        member.kill();
+        calls_with(member, &foreign);
+        member.start();
+        warns(member, "peers-unreachable").await;
+        let endpoint = cluster.members[0].client_url().replace("http:", "https:");
+        let doctor = || {
+            let mut command = crate::doctor::doctor(
+                &endpoint,
+                &["--cacert=ca.pem", "--cert=client.pem", "--key=client.key"],
+            );
+            command.current_dir(&certs);
+            command
+        };
+        crate::doctor::finds_with(doctor, "failure failing-peer-calls").await;
     });
 }

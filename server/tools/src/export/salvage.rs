@@ -73,6 +73,13 @@ fn describe(losses: &Losses, revision: i64, compact_revision: i64) -> Vec<String
             "the writes after revision {revision}, in the log entries {first} to {last}: the first one {cause}"
         ));
     }
+    for directory in &losses.unlinked {
+        lines.push(format!(
+            "possibly writes that only {} has: its log does not overlap with the others; nothing is lost if its \
+             member has only lagged; if directories were set back, salvage it by itself, too, and compare the keys",
+            directory.display()
+        ));
+    }
     if losses.may_lack_more {
         lines.push(format!(
             "possibly writes after revision {revision}: the end of a log or an identity is damaged, or these \

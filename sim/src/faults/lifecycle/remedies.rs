@@ -29,8 +29,9 @@ use crate::{
 const SUPERVISOR_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a cluster must work before the operator leaves. A member may learn only from its leader that
-/// it has to stop.
-const WATCH_TIME: Duration = Duration::from_secs(3);
+/// it has to stop. A disarmed alarm may come back with the next comparison, which is due every 3 s by the
+/// leader's clock.
+const WATCH_TIME: Duration = Duration::from_secs(6);
 
 /// How long the operator waits for a majority that is in doubt, in election timeouts, and at least. Members
 /// that repair themselves wait for each other.
@@ -100,11 +101,12 @@ impl Remedies {
             (now() + STEPS_MAX * patience, now(), now());
         let mut values_due = self.plan.may_lose_values().then(|| now() + 2 * patience);
         let mut disarmed = 0;
-        while now() < deadline && now() < sound_since + WATCH_TIME {
+        let has_alarm = || !self.corrupt_members().is_empty();
+        while now() < deadline && (now() < sound_since + WATCH_TIME || has_alarm()) {
             let members = self.roster.written_members().await;
             let is_sound = |it: &Members| numbers(it).into_iter().all(|it| self.is_sound(it));
             let was_sound = members.as_ref().is_some_and(is_sound);
-            if was_sound && !self.corrupt_members().is_empty() {
+            if was_sound && has_alarm() {
                 // This may use --force-new-cluster, after which `members` is outdated.
                 self.end_corruption(&mut disarmed).await;
                 (worked_at, sound_since) = (now(), now());

@@ -91,7 +91,7 @@ text_form!(DiskFault {
     WriteFails = "the next write fails",
     Stalls(for_ms) = "no sync ends for {} ms",
     StallsForGood = "no sync ends any more",
-    FilesStall(files) = "no sync of {} ends",
+    FilesStall(files) = "no sync of {} files ends",
     IsFull(room_bytes) = "{} bytes are left",
     Rots { file, offset } = "a bit of {} flips at {}",
     IsZeroed { file, offset } = "a sector of {} becomes zero at {}",
@@ -118,9 +118,9 @@ text_form!(SlowLinks {
 });
 
 text_form!(FileKind {
-    Log = "the log",
-    Values = "value files",
-    Checkpoints = "checkpoints",
+    Log = "log",
+    Values = "value",
+    Checkpoints = "checkpoint",
 });
 
 text_form!(AlarmName {
@@ -212,6 +212,9 @@ the store of backups fails once
 a bit flips in the running hash of n1
 harmless: n1 is asked to defragment
 n1 is asked to hand over to n2
+links of n1 carry 2000 kbit/s
+links of n1 are fast
+disk of n1 breaks: no sync of value files ends
 40 ms delay from n1 to n2
 no delay around n1
 alarm CORRUPT of n1 is raised

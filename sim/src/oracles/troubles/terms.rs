@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Cause, Period, Scope, Trouble, Troubles};
 use crate::{
-    history::{History, Incident, Told, What},
+    history::{History, Incident, Record, Told, What},
     oracles::priorities,
 };
 
@@ -185,9 +185,29 @@ fn leaders_and_voters(history: &History) -> (Vec<Leader>, Voters<'_>) {
                     record,
                 });
             }
-            What::Members { ref voters, .. } => _ = all.insert(entry.at_ns, voters),
+            What::Members {
+                index, ref voters, ..
+            } => {
+                let previous_ns = all.keys().next_back().copied().unwrap_or(0);
+                let since_ns =
+                    appended_ns(&history.records()[..record], index).unwrap_or(entry.at_ns);
+                all.insert(since_ns.max(previous_ns), voters);
+            }
             _ => {}
         }
     }
     (leaders, all)
+}
+
+/// Since when the leaders in these records have had the entry with this index. New voters count from then on,
+/// before the entry is committed.
+fn appended_ns(records: &[Record], index: u64) -> Option<u64> {
+    let reports = records.iter().rev().filter_map(|it| match &it.what {
+        What::Told {
+            told: Told::Raft(view),
+            ..
+        } if view.leads => Some((it.at_ns, view.last())),
+        _ => None,
+    });
+    Some(reports.take_while(|(_, last)| *last >= index).last()?.0)
 }

@@ -16,8 +16,10 @@ const ELECTIONS_PERIOD_S: u64 = 15 * 60;
 pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
     let members = || cluster.members.iter();
     let mut found: Vec<Finding> = members().filter_map(unreachable).collect();
+    found.extend(failing_calls(cluster));
     found.extend(leader(cluster));
     found.extend(leader_port(cluster));
+    found.extend(stalls(cluster));
     found.extend(members().filter_map(lag));
     found.extend(tolerance(cluster));
     found.extend(elections(cluster));
@@ -47,8 +49,8 @@ fn unreachable(member: &Member) -> Option<Finding> {
 fn leader(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "no-leader",
-        cause: "An election is in progress, or these members do not reach a majority. They serve no writes.",
-        next_step: "If it lasts, start the missing members, and check their peer ports. If a majority is gone \
+        cause: "An election is in progress, these members do not reach a majority, or their disks hang. They serve no writes.",
+        next_step: "If it lasts, repair the disks that other findings name, start the missing members, and check their peer ports. If a majority is gone \
                     for good, see `quorate member compare`.",
     };
     let without = cluster.reports().filter(|(_, report)| report.leader == 0);
@@ -71,6 +73,32 @@ fn leader_port(cluster: &Cluster<'_>) -> Option<Finding> {
     let evidence = list(cut_off.map(|(name, _)| format!("{name} cannot call the leader")))?;
     let summary = "The peer port of the leader cannot be reached";
     Some(CHECK.found(Severity::Failure, summary, evidence))
+}
+
+fn failing_calls(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "failing-peer-calls",
+        cause: "The called members are down, or a certificate, a peer URL or a firewall keeps the caller out.",
+        next_step: "If the called members run, correct these errors before you replace a member or force a new cluster.",
+    };
+    let each = cluster.details().flat_map(|(name, it)| {
+        it.peer_errors
+            .iter()
+            .map(move |error| format!("{name} cannot call {error}"))
+    });
+    Some(CHECK.found(Severity::Failure, "Calls between members fail", list(each)?))
+}
+
+fn stalls(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "stalled-member",
+        cause: "A disk hangs or is full, or a link is slower than the writes. These members are not ready.",
+        next_step: "Repair the disks and start the members that other findings name. If there are none, check the disks and links of these members.",
+    };
+    let stalled = cluster.details().filter(|(_, it)| !it.stall.is_empty());
+    let each = stalled
+        .map(|(name, it)| format!("{name}: {}", it.stall.split(';').next().unwrap_or_default()));
+    Some(CHECK.found(Severity::Failure, "Writes make no progress", list(each)?))
 }
 
 fn lag(member: &Member) -> Option<Finding> {
@@ -100,7 +128,9 @@ fn tolerance(cluster: &Cluster<'_>) -> Option<Finding> {
         member
             .report
             .as_ref()
-            .map_or(member.is_earlier_release, |it| it.leader != 0)
+            .map_or(member.is_earlier_release, |it| {
+                it.leader != 0 && it.details.as_ref().is_none_or(|it| it.stall.is_empty())
+            })
     };
     let (all, working) = (voters().count(), voters().filter(works).count());
     let check = if all < 3 { SMALL } else { DEGRADED };

@@ -58,7 +58,7 @@ fn hashes(cluster: &Cluster<'_>) -> Option<Finding> {
     const UNCOMPARED: Check = Check {
         name: "hashes-not-compared",
         cause: "A member lags, a compaction came in between, or this user does not have the role root.",
-        next_step: "Try again, as root.",
+        next_step: "Try again when no member lags. With authentication, use the role root.",
     };
     let hashes = cluster
         .reports()
@@ -134,9 +134,20 @@ fn full_disks(cluster: &Cluster<'_>) -> Option<Finding> {
         cause: "The other members have space, so they go on. If it is a voter, they tolerate fewer failures.",
         next_step: "Free space on that disk or extend it, or replace the member.",
     };
-    let full = cluster.details().filter(|(_, it)| it.is_disk_full);
+    const NEEDED: Check = Check {
+        cause: "The other members cannot do without it, so it raises NOSPACE.",
+        next_step: "Free space on that disk or extend it, and start the members that are down.",
+        ..CHECK
+    };
+    let is_needed = cluster
+        .details()
+        .any(|(_, it)| it.is_out_of_space && !it.is_disk_full);
+    let check = if is_needed { NEEDED } else { CHECK };
+    let full = cluster
+        .details()
+        .filter(|(_, it)| it.is_disk_full || it.is_out_of_space);
     let evidence = list(full.map(|(name, _)| format!("the disk of {name} is full")))?;
-    Some(CHECK.found(Severity::Failure, "A member takes no writes", evidence))
+    Some(check.found(Severity::Failure, "A member takes no writes", evidence))
 }
 
 fn missing_backups(cluster: &Cluster<'_>) -> Option<Finding> {

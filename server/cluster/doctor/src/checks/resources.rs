@@ -40,9 +40,16 @@ fn slow_disk((name, details): (String, &Details)) -> Option<Finding> {
         true => details.disk_trouble.clone(),
         false => format!("its latest syncs took {:.0} ms", details.sync_s * 1e3),
     };
-    let summary = format!("The disk of member {name} is slow");
+    let state = if is_trouble {
+        "is slow or hangs"
+    } else {
+        "is slow"
+    };
+    let summary = format!("The disk of member {name} {state}");
     // A full disk stalls the log, too, and has a finding of its own.
-    let is_slow = !details.is_disk_full && (is_trouble || details.sync_s >= SLOW_SYNC_S);
+    let is_slow = !details.is_disk_full
+        && !details.is_out_of_space
+        && (is_trouble || details.sync_s >= SLOW_SYNC_S);
     is_slow.then(|| CHECK.found(failure_if(is_trouble), summary, evidence))
 }
 

@@ -1,71 +1,96 @@
 //! Transfers of leadership.
 
-use std::{sync::Arc, time::Duration};
+use std::{mem, sync::Arc, time::Duration};
 
 use quorate_core::probe;
 use quorate_ids::MemberId;
+use quorate_replication::raft::{Links, Reason};
 use quorate_runtime::clock;
 
-use crate::{Node, NodeError};
+use crate::{Aspect, Node, NodeError};
 
 /// How often a leader checks whether another member would lead better.
 const FITNESS_TICK: Duration = Duration::from_millis(200);
 
-/// A member with more committed entries to apply is not preferred as the leader.
-const UNAPPLIED_MAX: u64 = 5_000;
+/// Pause after the links between the voters have prevented a hand-over.
+const SURVEY_PAUSE: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Transfers leadership whenever this member leads with a slow or full disk, with a peer port that its
-    /// followers cannot reach, or with a lower priority than another one. Runs until the server stops.
+    /// Transfers leadership whenever another member would lead better, and logs stalls. Runs until the server stops.
     pub(crate) async fn avoid_leading_badly(self: Arc<Self>) {
+        let mut was_stalled = false;
         while !self.is_stopping() {
             clock::sleep(FITNESS_TICK).await;
-            if let Some(to) = self.consensus.reachable_transferee() {
-                tracing::warn!(
-                    code = "leader-hands-over",
-                    "the other members cannot reach the peer port of this one, so it hands its \
-                     leadership over; check its peer URL, and any proxy or firewall in front of it"
-                );
-                // The new leader cannot reach this member either, so there is nothing to wait for.
-                self.flush_lease_renewals().await;
-                self.consensus.transfer_leader(to).await;
-            }
-            let leads_full = self.is_disk_full() && self.consensus.leading_term().is_some();
-            let roomier = leads_full.then(|| self.consensus.best_transferee());
-            if let Some(to) = roomier.flatten().or(self.consensus.faster_transferee()) {
-                let successor = format!("{to:x}");
-                match self.transfer_leader(to).await {
-                    Ok(()) => {
-                        tracing::info!(successor, "a member with a better disk has taken over")
-                    }
-                    Err(error) => tracing::debug!(successor, %error, "cannot transfer leadership"),
+            let condition = self.condition();
+            let stall = condition.trouble_with(Aspect::Progress);
+            match (mem::replace(&mut was_stalled, stall.is_some()), stall) {
+                (false, Some(stall)) => {
+                    probe!(MemberStalls);
+                    let own_disk = condition
+                        .trouble_with(Aspect::Disk)
+                        .map(ToString::to_string);
+                    tracing::warn!(
+                        code = "member-stalled",
+                        own_disk,
+                        "this member is not ready: {stall}"
+                    );
                 }
-            } else if let Some(to) = self.consensus.preferred_transferee(self.is_healthy()) {
-                self.yield_to(to).await;
+                (true, None) => tracing::info!("this member no longer counts as stalled"),
+                _ => {}
+            }
+            self.consensus.examine_candidates(condition.is_fit());
+            if let Some((reason, to)) = self.find_successor().await {
+                self.hand_over(reason, to).await;
             }
         }
     }
 
-    /// Whether nothing outside of Raft speaks against this member as the leader.
-    fn is_healthy(&self) -> bool {
-        let (status, own_id) = (self.status(), self.member_id().get());
-        status.committed_index.get() <= status.applied_index.get() + UNAPPLIED_MAX
-            && !self.is_disk_full()
-            && !self.values().lacks_much()
-            && self.peers.unreachability().is_none()
-            && self.with_state(|state| state.alarms().all(|it| it.member_id != own_id))
+    /// The voters are asked for their links only if the result depends on them.
+    async fn find_successor(&self) -> Option<(Reason, MemberId)> {
+        let choose = |links: &Links| {
+            self.consensus
+                .successor(&self.condition().reasons_to_hand_over(), links)
+        };
+        let likely = choose(&Links::new())?;
+        if !matches!(likely.0, Reason::Priority | Reason::NoCommit) {
+            return Some(likely);
+        }
+        let chosen = choose(&self.survey.links().await);
+        if chosen.is_none() {
+            clock::sleep(SURVEY_PAUSE.min(self.election_timeout())).await;
+        }
+        chosen
     }
 
-    async fn yield_to(&self, to: MemberId) {
-        probe!(PreferredTakesOver);
+    async fn hand_over(&self, reason: Reason, to: MemberId) {
+        let better = match reason {
+            Reason::Unreachable => return self.give_way(to).await,
+            Reason::Priority => "a higher priority",
+            Reason::NoCommit => "better links",
+            Reason::NoApply | Reason::Disk | Reason::Leaving => "a better disk",
+        };
+        probe!(PreferredTakesOver if reason == Reason::Priority);
         let successor = format!("{to:x}");
         match self.transfer_leader(to).await {
-            Ok(()) => tracing::info!(successor, "a member with a higher priority has taken over"),
-            Err(error) => {
-                tracing::info!(successor, %error, "a member with a higher priority has not taken over");
+            Ok(()) => tracing::info!(successor, "a member with {better} has taken over"),
+            Err(error) if reason == Reason::Priority => {
+                tracing::info!(successor, %error, "a member with {better} has not taken over");
                 self.consensus.note_failed_successor(to);
             }
+            Err(error) => tracing::debug!(successor, %error, "cannot transfer leadership"),
         }
+    }
+
+    async fn give_way(&self, to: MemberId) {
+        tracing::warn!(
+            code = "leader-hands-over",
+            "the other members cannot reach the peer port of this one, so it hands its \
+             leadership over; check its peer URL, and any proxy or firewall in front of it"
+        );
+        self.consensus.note_unreachable();
+        // The new leader cannot reach this member either, so there is nothing to wait for.
+        self.flush_lease_renewals().await;
+        self.consensus.transfer_leader(to).await;
     }
 
     /// Like [`Self::transfer_leader`], for the operator, whose choice then outweighs priorities for a while.

@@ -62,7 +62,7 @@ impl Call for Propose {
         leader: &PeerClient,
         requests: impl Stream<Item = Proposal> + Send + 'static,
     ) -> Result<Response<Streaming<ProposalRefused>>, Status> {
-        leader.rpc().propose(requests).await
+        leader.transfer_rpc().propose(requests).await
     }
 
     fn receive(&self, refused: ProposalRefused) {

@@ -3,17 +3,16 @@
 //! applied the alarm, and clears it when there is enough space again. A member with a full disk raises
 //! no alarm while the [`others`] can do without it, and a serving learner never does.
 //!
-//! Alarms are part of the replicated state, not of this process. A member clears the alarm that it
-//! has raised itself since it was started. It also clears an alarm for itself that exists at its
-//! start, because its previous process may have raised it. So an alarm that was raised manually for
-//! a member with enough space must be raised again after that member restarts. The leader clears the
-//! alarm of a member that was removed. Other alarms are never changed.
+//! [`room`] decides about the alarm. A member never clears one that a client has raised. The leader clears the
+//! alarm of a member that was removed.
 
 mod others;
 mod prefixes;
 mod quota;
+mod room;
 
 use std::{
+    mem,
     sync::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering},
@@ -27,50 +26,33 @@ use quorate_core::{
     auth::Author,
     probe,
 };
-use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
+use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Changes, Signal, clock};
 use quorate_storage::Space;
 
-pub(super) use self::prefixes::PrefixQuotas;
 use self::{
-    others::{FullDisk, Others, ReportedLeader},
+    others::{Others, ReportedLeader},
     quota::Quota,
+    room::{Level, RaisedBy, Room, Shortage, Usage},
 };
+pub(super) use self::{prefixes::PrefixQuotas, room::DiskSpace};
 pub use self::{
     prefixes::quotas_to_wire,
     quota::{lease_cost, put_cost},
 };
-use super::{NodeError, Setup, proposals::Proposer, reads::Reads};
+use super::{NodeError, Setup, proposals::Proposer, reads::Reads, survey::Survey};
 
 /// How often the available space is checked.
 const SPACE_TICK: Duration = Duration::from_millis(100);
 
-/// How long there must be enough space before the alarm is cleared. The disk needs space for one
-/// segment of the log; for the quota, see
-/// [`Quota::has_room_again`].
-const ROOM_MIN_TIME: Duration = Duration::from_secs(2);
+/// The bytes of the state at the last check. `None` until the entries from before the start are applied.
+struct LastSize(Option<u64>);
 
-/// State of this member's alarm.
-#[derive(Default)]
-struct OwnAlarm {
-    /// Whether this member has checked for an alarm that existed at its start.
-    is_settled: bool,
-    /// Whether this member may clear the alarm.
-    is_own: bool,
-    /// Whether the state is too large for the memory.
-    lacks_memory: bool,
-    room_since: Option<clock::Instant>,
-    /// Size of the state at the last check, bytes. `None` until all entries are applied that were
-    /// in the log at the start.
-    size_bytes: Option<u64>,
-}
-
-impl OwnAlarm {
-    /// Whether the state has grown since the last check.
-    fn notice_growth(&mut self, size_bytes: u64) -> bool {
-        let before = self.size_bytes;
-        self.size_bytes = self.is_settled.then_some(size_bytes);
-        before.is_some_and(|before| size_bytes > before)
+impl LastSize {
+    fn notice_growth(&mut self, bytes: u64) -> bool {
+        self.0
+            .as_mut()
+            .is_some_and(|last| mem::replace(last, bytes) < bytes)
     }
 }
 
@@ -78,11 +60,11 @@ impl OwnAlarm {
 pub(super) struct SpaceGuard {
     replica: Arc<Replica>,
     consensus: Consensus,
-    peers: Arc<Peers>,
+    survey: Survey,
     proposer: Arc<Proposer>,
     reads: Arc<Reads>,
-    /// `None` while there is space, and until the others were asked.
-    full_disk: Mutex<Option<FullDisk>>,
+    /// What a full disk means at present.
+    full_disk: Mutex<DiskSpace>,
     /// Announces each check of the disk.
     judged: Changes,
     /// Space on the disk.
@@ -92,7 +74,7 @@ pub(super) struct SpaceGuard {
     memory: Quota,
     /// See [`NodeOptions::serves_as_learner`](crate::NodeOptions::serves_as_learner).
     serves_as_learner: bool,
-    /// Whether commands have to be checked because of an alarm or a full disk.
+    /// Whether commands have to be checked because of an alarm.
     refusing: AtomicBool,
     /// The alarm that this member raises.
     alarm: Alarm,
@@ -112,10 +94,10 @@ impl SpaceGuard {
         Arc::new(Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
-            peers: setup.peers.clone(),
+            survey: Survey::new(setup),
             proposer,
             reads,
-            full_disk: Mutex::default(),
+            full_disk: Mutex::new(DiskSpace::Unjudged),
             judged: Changes::default(),
             space,
             quota: Quota::new(setup.options.quota_bytes),
@@ -134,33 +116,47 @@ impl SpaceGuard {
 
     /// Checks the available space until the server stops.
     pub(super) async fn run(self: Arc<Self>) {
-        let mut own = OwnAlarm::default();
+        let (mut room, mut others) = (Room::Tight, Others::new(self.survey.clone()));
+        let (mut last_size, mut lacked_memory) = (LastSize(None), false);
         let was_raised = self.is_raised();
-        let (replica, peers) = (self.replica.clone(), self.peers.clone());
-        let mut others = Others::new(replica, self.consensus.clone(), peers);
         while !self.stopping.is_raised() {
             clock::sleep(SPACE_TICK).await;
             self.look_at_others(&mut others).await;
-            if !own.is_settled {
-                self.look_for_own_alarm(&mut own).await;
-                probe!(AlarmAppliedLate if own.is_settled && self.is_raised() && !was_raised);
+            if last_size.0.is_none() && !self.space.is_out() && self.reads.barrier().await.is_ok() {
+                probe!(AlarmAppliedLate if self.is_raised() && !was_raised);
+                last_size = LastSize(Some(self.replica.size_bytes()));
             }
-            // With a full log, this member cannot check for an alarm from before its restart, so it assumes one.
-            let is_reported = others.leader().is_some_and(|it| it.has_alarm);
-            own.is_own |= is_reported && !own.is_settled && self.is_full_alone();
-            if let Some(action) = self.look_at_space(&mut own) {
+            let has_grown = last_size.notice_growth(self.replica.size_bytes());
+            self.look_at_alarms();
+            room = room.next(self.usage(has_grown), clock::now());
+            if let Some(action) = self.due_action(room, others.leader()).await {
                 self.tell_unknown_leader(others.leader(), action);
-                self.set_own_alarm(action, &mut own).await;
+                room = self.set_own_alarm(action, room).await;
             }
+            self.warn_as_learner(&mut lacked_memory);
             if self.consensus.leading_term().is_some() {
                 self.clear_alarm_of_removed().await;
             }
         }
     }
 
-    /// Whether the disk is full, and the others go on without this member.
-    pub(super) fn is_full_alone(&self) -> bool {
-        *self.full_disk() == Some(FullDisk::FailsAlone)
+    pub(super) fn disk(&self) -> DiskSpace {
+        match self.space.is_out() {
+            true => *self.full_disk(),
+            false => DiskSpace::Free,
+        }
+    }
+
+    /// The members that have raised their alarm themselves.
+    pub(super) fn automatic_alarms(&self) -> Vec<u64> {
+        self.replica.with_state(|state| {
+            let manual = self.replica.manual_alarms.get();
+            let raised = state.alarms().filter(|it| it.kind == AlarmKind::NoSpace);
+            raised
+                .map(|it| it.member_id)
+                .filter(|id| !manual.contains(id))
+                .collect()
+        })
     }
 
     /// The limits of a serving learner do not stop the cluster. The voters raise their own alarms.
@@ -172,14 +168,13 @@ impl SpaceGuard {
             })
     }
 
-    /// See [`Node::outgrows_memory`](super::Node::outgrows_memory).
+    /// Whether the state has reached the memory limit of this serving learner.
     pub(super) fn outgrows_memory(&self) -> bool {
         self.memory.is_reached(self.replica.memory_bytes()) && self.is_serving_learner()
     }
 
-    fn look_at_space_as_learner(&self, own: &mut OwnAlarm) -> Option<AlarmAction> {
-        let lacked_memory = std::mem::replace(&mut own.lacks_memory, self.outgrows_memory());
-        if own.lacks_memory && !lacked_memory {
+    fn warn_as_learner(&self, lacks_memory: &mut bool) {
+        if !mem::replace(lacks_memory, self.outgrows_memory()) && *lacks_memory {
             tracing::warn!(
                 code = "learner-out-of-memory",
                 memory_bytes = self.replica.memory_bytes(),
@@ -187,10 +182,9 @@ impl SpaceGuard {
                  on; restart it with more memory and a higher --memory-limit"
             );
         }
-        (own.is_own && self.is_raised()).then_some(AlarmAction::Deactivate)
     }
 
-    fn full_disk(&self) -> MutexGuard<'_, Option<FullDisk>> {
+    fn full_disk(&self) -> MutexGuard<'_, DiskSpace> {
         self.full_disk
             .lock()
             .expect("no holder of this lock panics")
@@ -198,9 +192,9 @@ impl SpaceGuard {
 
     async fn look_at_others(&self, others: &mut Others) {
         let verdict = others.judge(self.space.is_out()).await;
-        let before = std::mem::replace(&mut *self.full_disk(), verdict);
+        let before = mem::replace(&mut *self.full_disk(), verdict);
         self.judged.announce();
-        if before != verdict && self.is_full_alone() {
+        if before != verdict && verdict == DiskSpace::FailsAlone {
             probe!(DiskFullAlone);
             tracing::warn!(
                 code = "disk-full",
@@ -211,9 +205,9 @@ impl SpaceGuard {
     }
 
     /// Changes the alarm of this member through a leader that it knows only from a report.
-    fn tell_unknown_leader(&self, reported: Option<ReportedLeader>, action: AlarmAction) {
+    fn tell_unknown_leader(&self, reported: Option<&ReportedLeader>, action: AlarmAction) {
         let known = self.consensus.leadership().leader;
-        if let Some(ReportedLeader { id, term, .. }) = reported.filter(|it| Some(it.id) != known) {
+        if let Some(&ReportedLeader { id, term, .. }) = reported.filter(|it| Some(it.id) != known) {
             let alarm = self.alarm;
             (self.proposer).send_unanswered(id, term, &Command::Alarm { action, alarm });
         }
@@ -238,49 +232,46 @@ impl SpaceGuard {
         }
     }
 
-    /// Returns how the alarm has to change, if at all.
-    fn look_at_space(&self, own: &mut OwnAlarm) -> Option<AlarmAction> {
-        let is_out = self.space.is_out();
-        let is_raised = self.is_raised();
+    fn look_at_alarms(&self) {
         let any = (self.replica).with_state(|state| state.alarms().next().is_some());
-        self.refusing.store(is_out || any, Ordering::Relaxed);
-        if is_raised {
+        self.refusing.store(any, Ordering::Relaxed);
+        if self.is_raised() {
             self.alarm_is_raised();
         }
-        if self.is_serving_learner() {
-            return self.look_at_space_as_learner(own);
-        }
-        let (size_bytes, memory_bytes) = (self.replica.size_bytes(), self.replica.memory_bytes());
-        // Writes accepted by members with a larger quota can exceed the quota of this one. A member
-        // that starts above its quota raises the alarm only after the first write, like etcd.
-        let has_grown = own.notice_growth(size_bytes);
-        let is_full =
-            |quota: &Quota, bytes| quota.has_refused() || has_grown && quota.is_reached(bytes);
-        own.lacks_memory = is_full(&self.memory, memory_bytes);
-        let stops_all = *self.full_disk() == Some(FullDisk::StopsAll);
-        if stops_all || is_full(&self.quota, size_bytes) || own.lacks_memory {
-            own.room_since = None;
-            return (!is_raised).then_some(AlarmAction::Activate);
-        }
-        let has_room =
-            self.quota.has_room_again(size_bytes) && self.memory.has_room_again(memory_bytes);
-        if !has_room || is_out && !self.is_full_alone() {
-            own.room_since = None;
-            return None;
-        }
-        let since = *own.room_since.get_or_insert_with(clock::now);
-        // A member whose log is full does not apply its own alarm.
-        let may_be_raised = is_raised || self.is_full_alone();
-        let may_clear = may_be_raised && own.is_own && since.elapsed() >= ROOM_MIN_TIME;
-        may_clear.then_some(AlarmAction::Deactivate)
     }
 
-    /// Checks for an alarm that this member's previous process has raised. Its entry may be in the
-    /// log, but not yet known to be committed, so this needs a read barrier.
-    async fn look_for_own_alarm(&self, own: &mut OwnAlarm) {
-        if self.reads.barrier().await.is_ok() {
-            own.is_settled = true;
-            own.is_own |= self.is_raised();
+    fn usage(&self, has_grown: bool) -> Usage {
+        let level = |limit: &Quota, bytes: u64| match self.is_serving_learner() {
+            true => Level::Low,
+            false => limit.level(bytes, has_grown),
+        };
+        Usage {
+            disk: self.disk(),
+            quota: level(&self.quota, self.replica.size_bytes()),
+            memory: level(&self.memory, self.replica.memory_bytes()),
+        }
+    }
+
+    /// Returns how the alarm has to change. It is cleared only on current evidence: after a read barrier, or, since
+    /// a member with a full log applies nothing, by the report of the `leader`.
+    async fn due_action(&self, room: Room, leader: Option<&ReportedLeader>) -> Option<AlarmAction> {
+        let decide = |room: Room| {
+            let automatic =
+                leader.map_or_else(|| self.automatic_alarms(), |it| it.automatic_alarms.clone());
+            let raised_by = match (automatic.contains(&self.alarm.member_id), self.is_raised()) {
+                (true, _) => RaisedBy::Member,
+                (false, true) => RaisedBy::Client,
+                (false, false) => RaisedBy::Nobody,
+            };
+            room.action(raised_by, clock::now())
+        };
+        match decide(room)? {
+            AlarmAction::Deactivate if leader.is_none() => {
+                self.reads.barrier().await.ok()?;
+                decide(room.next(self.usage(false), clock::now()))
+                    .filter(|it| *it == AlarmAction::Deactivate)
+            }
+            action => Some(action),
         }
     }
 
@@ -297,22 +288,21 @@ impl SpaceGuard {
         self.raised.announce();
     }
 
-    async fn set_own_alarm(&self, action: AlarmAction, own: &mut OwnAlarm) {
-        let alarm = self.alarm;
-        // If someone else raises the same alarm in the meantime, this has no effect.
-        own.is_own |= action == AlarmAction::Activate;
-        let command = Command::Alarm { action, alarm };
-        match (
-            self.proposer.propose(&Author::Member, &command).await,
+    /// Returns the next state.
+    async fn set_own_alarm(&self, action: AlarmAction, room: Room) -> Room {
+        let command = Command::Alarm {
             action,
-        ) {
-            (Ok(_), AlarmAction::Activate) => {
+            alarm: self.alarm,
+        };
+        match (self.proposer.propose(&Author::Member, &command).await, room) {
+            (Ok(_), Room::Short(cause)) => {
                 self.alarm_is_raised();
                 tracing::warn!(
                     code = "nospace-alarm",
+                    %cause,
                     "NOSPACE alarm raised: writes are refused until space is freed"
                 );
-                if own.lacks_memory {
+                if cause == Shortage::Memory {
                     tracing::warn!(
                         code = "out-of-memory",
                         memory_bytes = self.replica.memory_bytes(),
@@ -321,14 +311,16 @@ impl SpaceGuard {
                     );
                 }
             }
-            (Ok(_), AlarmAction::Deactivate) => {
-                own.is_own = false;
+            (Ok(_), _) => {
                 tracing::info!("NOSPACE alarm cleared: there is enough space again");
+                // The last report of the leader still has the alarm.
+                return Room::Tight;
             }
             (Err(error), _) => {
                 tracing::debug!(%error, "cannot change the NOSPACE alarm yet");
             }
         }
+        room
     }
 
     /// Refuses a command that exceeds the quota, that would be refused when it is applied because
@@ -345,14 +337,13 @@ impl SpaceGuard {
         if !self.space.is_out() || !command.takes_space() {
             return Ok(());
         }
-        let judged = self.judged.until(|| match self.space.is_out() {
-            true => self.full_disk().map(Some),
-            false => Some(None),
-        });
+        let judged = self
+            .judged
+            .until(|| Some(self.disk()).filter(|it| *it != DiskSpace::Unjudged));
         match Box::pin(clock::timeout(self.request_timeout, judged)).await {
-            Ok(None) => Ok(()),
-            Ok(Some(FullDisk::FailsAlone)) => Err(NodeError::DiskFull),
-            Ok(Some(FullDisk::StopsAll)) | Err(_) => Err(Error::NoSpace.into()),
+            Ok(DiskSpace::Free) => Ok(()),
+            Ok(DiskSpace::FailsAlone) => Err(NodeError::DiskFull),
+            _ => Err(Error::NoSpace.into()),
         }
     }
 
@@ -387,11 +378,10 @@ mod tests {
 
     #[test]
     fn ignores_growth_until_the_log_is_replayed() {
-        let mut own = OwnAlarm::default();
+        let mut own = LastSize(None);
         assert!(!own.notice_growth(10));
         assert!(!own.notice_growth(20));
-        own.is_settled = true;
-        assert!(!own.notice_growth(30));
+        own = LastSize(Some(30));
         assert!(!own.notice_growth(30));
         assert!(own.notice_growth(31));
         assert!(!own.notice_growth(5));

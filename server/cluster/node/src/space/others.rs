@@ -4,50 +4,34 @@
 //! apply the deletes that would free its space. So members whose disks fill at about the same time must
 //! still raise the alarm at once: another one counts only if it has plenty of space.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_core::members::majority;
 use quorate_ids::{MemberId, Term};
-use quorate_proto::insight::{ReportRequest, ReportResponse};
-use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
+use quorate_proto::insight::ReportResponse;
 use quorate_runtime::clock::{self, Instant};
 
-use crate::report::NO_SPACE;
+use super::DiskSpace;
+use crate::survey::{Survey, neighbour};
 
-/// Plenty of space is this much beside that for a checkpoint. Half of it may be reserved for cleaning.
-const PLENTY_BYTES: u64 = 512 << 20;
-
-/// How often the others are asked. They have half an election timeout for their answers.
+/// How often the others are asked.
 const ASK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The alarm is raised after this many checks in a row have found no majority with space. A single check can
 /// fail because an answer is late.
 const DOUBTS_MAX: u32 = 2;
 
-/// What a full disk means for the cluster.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FullDisk {
-    /// Its member has no vote, or a majority of the voters works and has plenty of space.
-    FailsAlone,
-    /// Its member is needed, and raises the alarm.
-    StopsAll,
-}
-
 /// A leader, according to its own report. A member with a full log cannot save votes or entries, so Raft
 /// does not tell it about a new leader or an alarm.
-#[derive(Clone, Copy)]
 pub(super) struct ReportedLeader {
     pub(super) id: MemberId,
     pub(super) term: Term,
-    /// Whether NOSPACE is raised for any member.
-    pub(super) has_alarm: bool,
+    pub(super) automatic_alarms: Vec<u64>,
 }
 
 pub(super) struct Others {
-    replica: Arc<Replica>,
-    consensus: Consensus,
-    peers: Arc<Peers>,
+    survey: Survey,
     asked_at: Option<Instant>,
     /// How many more checks may find no majority with space before the alarm is raised. At 0, it is raised.
     credit: u32,
@@ -55,11 +39,9 @@ pub(super) struct Others {
 }
 
 impl Others {
-    pub(super) fn new(replica: Arc<Replica>, consensus: Consensus, peers: Arc<Peers>) -> Self {
+    pub(super) fn new(survey: Survey) -> Self {
         Self {
-            replica,
-            consensus,
-            peers,
+            survey,
             asked_at: None,
             credit: 0,
             leader: None,
@@ -67,10 +49,10 @@ impl Others {
     }
 
     /// Call this regularly, also while there is space, so that no old answer is used.
-    pub(super) async fn judge(&mut self, is_full: bool) -> Option<FullDisk> {
+    pub(super) async fn judge(&mut self, is_full: bool) -> DiskSpace {
         if !is_full {
             (self.asked_at, self.credit, self.leader) = (None, 0, None);
-            return None;
+            return DiskSpace::Unjudged;
         }
         if self.asked_at.is_none_or(|at| at.elapsed() >= ASK_INTERVAL) {
             self.credit = match self.ask().await {
@@ -79,52 +61,51 @@ impl Others {
             };
             self.asked_at = Some(clock::now());
         }
-        Some(match self.credit {
-            0 => FullDisk::StopsAll,
-            _ => FullDisk::FailsAlone,
-        })
+        match self.credit {
+            0 => DiskSpace::StopsAll,
+            _ => DiskSpace::FailsAlone,
+        }
     }
 
     /// The leader among those that have answered at the last check.
-    pub(super) fn leader(&self) -> Option<ReportedLeader> {
-        self.leader
+    pub(super) fn leader(&self) -> Option<&ReportedLeader> {
+        self.leader.as_ref()
     }
 
+    /// A voter also counts if only another one reaches it.
     async fn ask(&mut self) -> bool {
-        let voters: Vec<MemberId> =
-            (self.replica).with_state(|it| it.members().voters().map(MemberId).collect());
-        let own_id = self.consensus.member_id();
-        if !voters.contains(&own_id) {
-            return true;
-        }
-        let (peers, patience) = (&self.peers, self.consensus.election_timeout() / 2);
-        let ask = |id: MemberId| async move {
-            let mut rpc = peers.get(id)?.rpc();
-            let answer = rpc.report(ReportRequest { hash_revision: 0 });
-            let answer = clock::timeout(patience, answer).await;
-            Some(answer.ok()?.ok()?.into_inner())
+        let (survey, (others, is_voter)) = (&self.survey, self.survey.voters());
+        let ask = async |id: MemberId| {
+            let report = survey.report_of(id).await?;
+            let mut found = vec![neighbour(id, &report)];
+            if is_voter && found[0].has_room {
+                found.extend(survey.neighbours_of(id).await.unwrap_or_default());
+            }
+            Some((report, found))
         };
-        let others = voters.iter().copied().filter(|id| *id != own_id);
-        let answers = join_all(others.map(ask)).await;
-        let leaders = answers.iter().flatten().filter_map(as_leader);
-        self.leader = leaders.max_by_key(|it| it.term);
-        let able = answers.iter().flatten().filter(|it| is_able(it));
-        able.count() >= majority(voters.len())
+        let answers: Vec<_> = join_all(others.iter().copied().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect();
+        self.leader = answers
+            .iter()
+            .filter_map(|(report, _)| as_leader(report))
+            .max_by_key(|it| it.term);
+        let found = answers.iter().flat_map(|(_, found)| found);
+        let able: BTreeSet<u64> = found
+            .filter(|it| it.has_room)
+            .map(|it| it.member_id)
+            .collect();
+        !is_voter || able.len() >= majority(others.len() + 1)
     }
 }
 
 fn as_leader(report: &ReportResponse) -> Option<ReportedLeader> {
-    let header = report.header.as_ref()?;
+    let (header, details) = (report.header.as_ref()?, report.details.as_ref()?);
     (report.leader == header.member_id).then(|| ReportedLeader {
         id: MemberId(header.member_id),
         term: Term(header.raft_term),
-        has_alarm: report.alarms.iter().any(|it| it == NO_SPACE),
-    })
-}
-
-fn is_able(report: &ReportResponse) -> bool {
-    report.details.as_ref().is_some_and(|it| {
-        let needed_bytes = PLENTY_BYTES.saturating_add(it.memory_bytes);
-        it.disk_free_bytes >= Some(needed_bytes) && !it.is_disk_full && it.disk_trouble.is_empty()
+        automatic_alarms: details.automatic_alarms.clone(),
     })
 }

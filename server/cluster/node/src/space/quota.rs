@@ -7,6 +7,8 @@ use quorate_core::{
     request::{Op, TxnRequest},
 };
 
+use super::room::Level;
+
 /// What etcd counts for a version of a key in addition to the key and its value, and for a lease.
 const VERSION_COST_BYTES: u64 = 256;
 const LEASE_COST_BYTES: u64 = 64;
@@ -78,9 +80,21 @@ impl Quota {
     }
 
     /// Whether a state of `size_bytes` leaves enough space to clear the alarm.
-    pub(super) fn has_room_again(&self, size_bytes: u64) -> bool {
+    fn has_room_again(&self, size_bytes: u64) -> bool {
         self.bytes
             .is_none_or(|quota| size_bytes.saturating_add(quota / ROOM_DIVISOR) < quota)
+    }
+
+    /// Writes accepted by members with a larger quota can exceed this one. A member that starts above its quota
+    /// raises the alarm only when the state `has_grown`, like etcd.
+    pub(super) fn level(&self, size_bytes: u64, has_grown: bool) -> Level {
+        if self.has_refused() || has_grown && self.is_reached(size_bytes) {
+            Level::Exceeded
+        } else if self.has_room_again(size_bytes) {
+            Level::Low
+        } else {
+            Level::High
+        }
     }
 
     /// Records that a request was refused, so that the alarm is raised.
@@ -89,7 +103,7 @@ impl Quota {
     }
 
     /// Whether a request was refused since the last alarm.
-    pub(super) fn has_refused(&self) -> bool {
+    fn has_refused(&self) -> bool {
         self.has_refused.load(Ordering::Relaxed)
     }
 

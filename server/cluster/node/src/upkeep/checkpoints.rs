@@ -69,10 +69,13 @@ impl Checkpoints {
     /// Trims the log behind the checkpoints. Starts another one if the log has grown enough or needs stored
     /// values, if the last one cannot be sent, or to free space.
     pub(crate) async fn start_if_due(&self) {
-        self.consensus.purge_log().await;
-        self.trim_if_due().await;
         let growth = self.replica.log_growth();
         let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
+        self.trim_if_due();
+        let is_full = self.replica.values.space().is_out();
+        self.consensus
+            .purge_log(if is_full { 0 } else { bytes_max })
+            .await;
         let applied_index = self.replica.applied_index.get();
         let entries = applied_index.since(growth.checkpoint_index());
         let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
@@ -81,9 +84,11 @@ impl Checkpoints {
         let is_due = growth.bytes() >= bytes_max || many || self.has_read_values();
         let damaged = self.consensus.take_damaged_checkpoint();
         // A new checkpoint trims the log. But a peer that is receiving the last one then continues
-        // with the entries after it, so it is better to keep the log for a while.
+        // with the entries after it, so it is better to keep the log for a while. If its link outruns
+        // the writes, these entries are smaller than the state.
         let in_use = self.consensus.is_sending_checkpoint()
             && growth.bytes() / SENDING_LOG_FACTOR < bytes_max
+            && growth.bytes().saturating_sub(self.replica.size_bytes()) < bytes_max
             && entries_max.is_none_or(|max| entries / SENDING_LOG_FACTOR < max);
         let frees_space = !self.consensus.is_sending_checkpoint() && self.holds_space();
         if frees_space && growth.written_index() >= applied_index {
@@ -113,13 +118,13 @@ impl Checkpoints {
 
     /// With large values, the entries that are kept for slow members could have gigabytes, which each
     /// start reads. A snapshot is as cheap then, because it includes only the values that a member lacks.
-    async fn trim_if_due(&self) {
+    fn trim_if_due(&self) {
         let is_due =
             self.replica.log_growth().written_index() >= Index(self.trim_index.load(Relaxed));
-        if is_due && !self.consensus.is_sending_checkpoint() {
+        if is_due {
             self.trim_index.store(u64::MAX, Relaxed);
             if self.replica.values.usage().files > 0 {
-                self.consensus.trim_log().await;
+                self.consensus.trim_log();
             }
         }
     }

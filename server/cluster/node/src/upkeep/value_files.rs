@@ -154,9 +154,7 @@ impl ValueFiles {
     /// need no space. A restart then misses them only until it has applied their compaction again, provided
     /// that no entry in between reads them.
     fn must_free_early(&self, values: &Values) -> bool {
-        values.space().is_lacking(Need::Checkpoint)
-            && !self.replica.log_growth().needs_values()
-            && !self.consensus.is_sending_checkpoint()
+        values.space().is_lacking(Need::Checkpoint) && !self.replica.log_growth().needs_values()
     }
 }
 

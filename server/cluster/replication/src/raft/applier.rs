@@ -92,6 +92,9 @@ impl Applier {
                 let snapshot = StoredSnapshot::open(&checkpoints, latest).await?;
                 let (index, hash) = (latest.position.entry_index(), snapshot.running_hash()?);
                 replica.running_hash.restart(index, hash);
+                replica
+                    .manual_alarms
+                    .set(snapshot.membership()?.manual_alarms);
                 snapshot.meta()?
             }
         };
@@ -222,6 +225,7 @@ impl Applier {
         self.replica.metrics.set_restoring(true);
         let (position, bytes) = (snapshot.read().position(), snapshot.content().bytes);
         let running_hash = snapshot.running_hash()?;
+        let manual_alarms = snapshot.membership()?.manual_alarms;
         let machine = snapshot.into_state(&self.replica.values).await?;
         check_version(machine.cluster_version(), self.version)?;
         let index = Index(machine.applied_index());
@@ -233,6 +237,7 @@ impl Applier {
         tracing::info!(index = index.get(), bytes, "state replaced by a snapshot");
         probe!(SnapshotInstalled);
         self.replica.running_hash.restart(index, running_hash);
+        self.replica.manual_alarms.set(manual_alarms);
         self.replica.replace(machine, bytes);
         self.replica.metrics.set_restoring(false);
         Ok(())
@@ -289,6 +294,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 last_membership: self.membership.clone(),
             },
             running_hash: self.replica.running_hash.latest().map(|it| it.hash),
+            manual_alarms: self.replica.manual_alarms.get(),
             view: Some(self.replica.view()),
         }
     }

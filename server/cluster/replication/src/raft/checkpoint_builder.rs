@@ -35,6 +35,7 @@ pub(super) struct CheckpointBuilder {
     pub(super) meta: SnapshotMeta,
     /// The running hash after the last entry of the view.
     pub(super) running_hash: Option<u32>,
+    pub(super) manual_alarms: Vec<u64>,
     /// `None` after the checkpoint is written. Dropping the view may free large parts of an old
     /// state.
     pub(super) view: Option<View>,
@@ -97,6 +98,7 @@ impl CheckpointBuilder {
         let mut writer = {
             let mut membership = convert::stored_membership_to_wire(&self.meta.last_membership);
             membership.running_hash = self.running_hash;
+            membership.manual_alarms.clone_from(&self.manual_alarms);
             snapshot::begin(&self.checkpoints, self.meta.last_log_id, &membership, large).await?
         };
         let (view, chunk_bytes) = (view.clone(), self.chunk_bytes);

@@ -9,19 +9,8 @@ use quorate_ids::MemberId;
 /// Maximum time for the transfer and installation of a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// An append request that is not answered within this many heartbeat intervals fails its stream.
-/// The timeout is at least half an election timeout. On a slow disk, an fsync takes several
-/// intervals.
-const APPEND_PATIENCE_HEARTBEATS: u32 = 10;
-
 /// How long the answer to a heartbeat may take, in election timeouts. The next heartbeat waits for it.
 const HEARTBEAT_PATIENCE_ELECTIONS: f64 = 0.4;
-
-/// How long the answer to an append request may take.
-pub(super) fn append_patience(options: &ConsensusOptions) -> Duration {
-    let heartbeats = options.heartbeat_interval * APPEND_PATIENCE_HEARTBEATS;
-    heartbeats.max(options.election_timeout / 2)
-}
 
 /// Options of [`Consensus`](super::Consensus).
 #[derive(Clone, Debug)]
@@ -133,7 +122,10 @@ mod tests {
             // Answers to heartbeats must count even if they take longer than a heartbeat interval.
             assert!(config.heartbeat_interval >= heartbeat_ms, "{config:?}");
             assert_eq!(config.election_timeout_max, election_ms, "{config:?}");
-            assert!(append_patience(&options) >= Duration::from_millis(config.heartbeat_interval));
+            assert!(
+                crate::raft::stall_limit(options.election_timeout)
+                    >= Duration::from_millis(config.heartbeat_interval)
+            );
         }
     }
 }

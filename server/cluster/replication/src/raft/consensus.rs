@@ -15,7 +15,7 @@ use quorate_storage::{Acknowledgements, Checkpoint, Checkpoints, Progress, Stora
 
 use super::{
     applier::{Applier, Failure, Raft},
-    config::{ConsensusOptions, append_patience, config},
+    config::{ConsensusOptions, config},
     contact::LeaderContact,
     convert,
     disks::Disks,
@@ -28,16 +28,16 @@ use super::{
     network::Network,
     priorities::Priorities,
     progress::Acknowledged,
+    purge::Purges,
     reach::Reach,
+    retries::Retries,
     service::RaftService,
     snapshot::{receive::Receiver, send::Transfers},
+    stalls::{StallWatch, stall_limit},
     traffic::{Tap, TracedService},
     types::{Callback, EncodedProposal, TypeConfig},
 };
 use crate::{peers::Peers, replica::Replica, values::repair};
-
-/// The default of `--snapshot-catchup-entries`.
-const TRIMMED_CATCHUP_ENTRIES_MAX: u64 = 5_000;
 
 /// Handle of the running Raft instance.
 #[derive(Clone)]
@@ -46,10 +46,12 @@ pub struct Consensus {
     member_id: MemberId,
     election_timeout: Duration,
     /// See [`ConsensusOptions::catchup_entries`].
-    catchup_entries: u64,
-    service: RaftService,
+    pub(super) catchup_entries: u64,
+    pub(super) service: RaftService,
     traced_service: TracedService,
-    checkpoints: Checkpoints,
+    pub(super) checkpoints: Checkpoints,
+    pub(super) purges: Purges,
+    pub(super) retries: Retries,
     applier_failure: Failure,
     pub(super) leaders: LeaderWatch,
     pub(super) log_store: LogStore,
@@ -108,7 +110,9 @@ impl Consensus {
                 log_store: log_store.clone(),
                 transfers: Transfers::new(storage.state_files()),
                 tap,
-                append_patience: append_patience(&options),
+                purges: Purges::default(),
+                retries: Retries::new(stall_limit(options.election_timeout)),
+                stalls: StallWatch::default(),
             };
             let applier_failure = applier.failure.clone();
             let raft = Raft::new(member_id, config, network.clone(), log_store, applier);
@@ -130,6 +134,8 @@ impl Consensus {
                 leaders,
                 log_store: network.log_store,
                 disks: network.disks,
+                purges: network.purges,
+                retries: network.retries,
                 reach: network.reach,
                 priorities: network.priorities,
                 tap,
@@ -152,6 +158,7 @@ impl Consensus {
         task::spawn(ElectionTimer::new(self.clone(), self.service.contact.clone()).run());
         task::spawn(self.clone().compare_disks());
         task::spawn(self.clone().check_quorum());
+        task::spawn(self.clone().watch_stalls(peers.inflow().clone()));
         task::spawn(self.clone().try_leader(peers.clone()));
         let failover = Failover {
             consensus: self.clone(),
@@ -313,37 +320,11 @@ impl Consensus {
         })
     }
 
-    /// Removes the entries that the newest checkpoint contains, except for those that are kept for slow
-    /// members. Call this regularly.
-    pub fn purge_log(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            let [checkpoint, purged] = {
-                let metrics = self.leaders.data_metrics.borrow_watched();
-                [metrics.snapshot, metrics.purged].map(|log_id| log_id.map(|it| it.index))
-            };
-            let upto = checkpoint.and_then(|index| index.checked_sub(self.catchup_entries));
-            if let Some(upto) = upto.filter(|_| upto > purged) {
-                let _ = self.raft.trigger().purge_log(upto).await;
-            }
-        })
-    }
-
-    /// Removes the entries before the older checkpoint, even those that are usually kept for slow
-    /// members. Does nothing if the operator has asked for more of these.
-    pub fn trim_log(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            if self.catchup_entries <= TRIMMED_CATCHUP_ENTRIES_MAX
-                && let Some(older) = self.checkpoints.oldest()
-                && Some(older) != self.checkpoints.latest()
-            {
-                let _ = self.raft.trigger().purge_log(older.position.index).await;
-            }
-        })
-    }
-
-    /// Whether a checkpoint is being sent to another member, or was until recently.
+    /// Whether one of the kept checkpoints is being sent to another member, or was until recently. Nothing is held
+    /// back for an older one, or on a full disk.
     pub fn is_sending_checkpoint(&self) -> bool {
-        self.service.transfers.going_on().is_some()
+        self.service.transfers.going_on() >= Some(self.oldest_checkpoint_in_use())
+            && !self.checkpoints.space().is_out()
     }
 
     /// Returns the oldest checkpoint that is kept.
@@ -351,12 +332,10 @@ impl Consensus {
         self.checkpoints.oldest()
     }
 
-    /// Returns the log index of the oldest checkpoint that is kept or being sent; [`Index::MAX`] if there
-    /// is none.
+    /// Returns the log index of that checkpoint; [`Index::MAX`] if there is none.
     pub fn oldest_checkpoint_in_use(&self) -> Index {
-        let kept = self.oldest_checkpoint().map(|it| it.position.entry_index());
-        let in_use = kept.into_iter().chain(self.service.transfers.going_on());
-        in_use.min().unwrap_or(Index::MAX)
+        self.oldest_checkpoint()
+            .map_or(Index::MAX, |it| it.position.entry_index())
     }
 
     /// Removes the older checkpoint if the newer one has all applied entries, so that there cannot be

@@ -213,6 +213,7 @@ pub(super) fn stored_membership_to_wire(stored: &StoredMembership) -> peer::Stor
         log_id: stored.log_id().map(log_id_to_wire),
         membership: Some(membership_to_wire(stored.membership())),
         running_hash: None,
+        manual_alarms: Vec::new(),
     }
 }
 

@@ -18,7 +18,7 @@ use quorate_core::{members::majority, probe};
 use quorate_ids::MemberId;
 use quorate_runtime::clock;
 
-use super::consensus::Consensus;
+use super::{consensus::Consensus, stalls::stall_limit};
 
 /// How often the disks are compared.
 const TICK: Duration = Duration::from_millis(200);
@@ -92,6 +92,11 @@ impl Disks {
 
     pub(super) fn is_slow(&self) -> bool {
         self.0.is_slow.load(Relaxed)
+    }
+
+    /// Whether this member is slow, and a majority is still faster.
+    pub(super) fn is_outpaced(&self) -> bool {
+        self.is_slow() && is_slow_sync(self.own_us(), self.majority_us())
     }
 
     pub(super) fn may_stand(&self) -> bool {
@@ -173,7 +178,8 @@ impl Consensus {
             }
             let is_needed = times.has_seen_shorter.load(Relaxed)
                 || led_at.elapsed() > RESTRAINT_ELECTIONS * self.election_timeout();
-            let is_reluctant = evidence.is_slow || self.priorities.is_last_resort();
+            let is_stalled = self.stalls().apply >= stall_limit(self.election_timeout());
+            let is_reluctant = evidence.is_slow || is_stalled || self.priorities.is_last_resort();
             let is_restrained = is_reluctant && !is_needed;
             times.is_restrained.store(is_restrained, Relaxed);
         }
@@ -196,6 +202,8 @@ impl Consensus {
     fn report_disk(&self) {
         probe!(DiskSlow if self.disks.is_slow());
         match self.disk_trouble().filter(|_| self.disks.is_slow()) {
+            // The lack of space was logged.
+            Some(_) if self.checkpoints.space().is_out() => {}
             Some(trouble) => tracing::warn!(
                 code = "disk-slow",
                 %trouble,
@@ -216,14 +224,6 @@ impl Consensus {
             own: Duration::from_micros(self.disks.own_us()),
             majority: Duration::from_micros(self.disks.majority_us()),
         })
-    }
-
-    /// Returns the member that should take over, if this one leads with a slow disk, and a majority is
-    /// still faster.
-    pub fn faster_transferee(&self) -> Option<MemberId> {
-        let disks = &self.disks;
-        let is_due = disks.is_slow() && is_slow_sync(disks.own_us(), disks.majority_us());
-        is_due.then(|| self.best_transferee())?
     }
 }
 

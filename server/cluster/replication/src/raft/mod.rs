@@ -14,6 +14,8 @@
 //!   `disks`: finds out whether the disk of this member is too slow for a leader. `reach`: replaces a leader
 //!   that its followers cannot answer or call. `election`: when this member stands. `priorities`: which
 //!   member should lead.
+//! * `ranking`: to whom the leader hands over. `stalls`: whether entries make progress.
+//! * `purge`, `retries`: what a slow follower may cost in log and in transfers.
 //! * `read_index`: what must be applied before a linearizable read.
 //! * `divergence`: stops a member whose committed entries are not those of its leader.
 //! * `progress`: the terms and log positions that other members have acknowledged.
@@ -42,11 +44,15 @@ mod members;
 mod network;
 mod priorities;
 mod progress;
+mod purge;
+mod ranking;
 mod reach;
 mod read_index;
+mod retries;
 mod runtime;
 mod service;
 mod snapshot;
+mod stalls;
 mod state;
 mod traffic;
 mod transfer;
@@ -60,8 +66,10 @@ pub use divergence::Divergence;
 pub use founding::{FOUNDING_TERM, found_with, restore};
 pub use leadership::Leadership;
 pub use members::{LastChange, NotChanged};
+pub use ranking::{Links, Reason};
 pub use read_index::{ReadIndex, ReadIndexError};
 pub use snapshot::Fetcher;
+pub use stalls::{Stalls, stall_limit};
 pub use state::RaftState;
 pub use traffic::{
     Audit, Audited, Basis, Confirmation, Message, Moment, Tap, TracedService, Traffic,

@@ -1,5 +1,4 @@
-//! Implements openraft's network traits with the peer protocol. Appends, votes and snapshots share
-//! one connection to each peer.
+//! Implements openraft's network traits with the peer protocol.
 
 use std::{future::Future, iter, sync::Arc, time::Duration};
 
@@ -22,11 +21,14 @@ use super::{
     log_store::LogStore,
     priorities::Priorities,
     progress::Acknowledged,
+    purge::Purges,
     reach::Reach,
+    retries::Retries,
     snapshot::{
         StoredSnapshot,
         send::{self, Broken, Transfers},
     },
+    stalls::StallWatch,
     traffic::{Tap, TracedPeer},
     types::{TypeConfig, Vote},
 };
@@ -52,8 +54,9 @@ pub(super) struct Network {
     pub(super) reach: Reach,
     pub(super) priorities: Priorities,
     pub(super) log_store: LogStore,
-    /// An append request that is not answered within this time fails its stream.
-    pub(super) append_patience: Duration,
+    pub(super) purges: Purges,
+    pub(super) retries: Retries,
+    pub(super) stalls: StallWatch,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -61,18 +64,10 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
     async fn new_client(&mut self, target: MemberId, _node: &()) -> Link {
         Link {
-            member_id: self.peers.member_id(),
+            network: Arc::new(self.clone()),
             peer_id: target,
-            replica: self.replica.clone(),
             metrics: self.peers.metrics().of(target),
-            acknowledged: self.acknowledged.clone(),
-            disks: self.disks.clone(),
-            reach: self.reach.clone(),
-            priorities: self.priorities.clone(),
-            log_store: self.log_store.clone(),
             peer: TracedPeer::new(self.peers.clone(), target, self.tap.clone()),
-            transfers: self.transfers.clone(),
-            append_patience: self.append_patience,
             heartbeats: None,
         }
     }
@@ -88,18 +83,10 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 
 /// Client for one peer.
 pub(super) struct Link {
-    member_id: MemberId,
+    network: Arc<Network>,
     peer_id: MemberId,
-    replica: Arc<Replica>,
     metrics: Arc<PeerMetrics>,
-    acknowledged: Acknowledged,
-    disks: Disks,
-    reach: Reach,
-    priorities: Priorities,
-    log_store: LogStore,
     peer: TracedPeer,
-    transfers: Transfers,
-    append_patience: Duration,
     /// Set if this client sends only heartbeats.
     heartbeats: Option<append::Heartbeats>,
 }
@@ -177,13 +164,16 @@ impl NetVote<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let request = convert::vote_request_to_wire(&request);
-        let (call, _pending) = (self.peer.vote(request), self.log_store.voting().begin());
+        let (call, _pending) = (
+            self.peer.vote(request),
+            self.network.log_store.voting().begin(),
+        );
         let response = self.counted(within(option.hard_ttl(), "vote", call).await)?;
         let response = convert::vote_response_from_wire(response).map_err(malformed)?;
         // The peer saves the vote in its answer before it answers, whether or not it grants the
         // request.
         let term = convert::term_of_vote(&response.vote);
-        self.acknowledged.note_term(self.peer_id, term);
+        self.network.acknowledged.note_term(self.peer_id, term);
         Ok(response)
     }
 
@@ -225,16 +215,28 @@ impl NetSnapshot<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        if !self.network.retries.may_send_snapshot(self.peer_id) {
+            // openraft asks again, with the checkpoint that is the newest by then.
+            return Err(RpcError::Unreachable(Unreachable::from_string("snapshots pause")).into());
+        }
         let (began, running) = (clock::now(), self.metrics.snapshots_sent.begin());
-        let send = send::send(&self.peer, vote, snapshot.snapshot, self.transfers.clone());
+        let send = send::send(
+            &self.peer,
+            vote,
+            snapshot.snapshot,
+            self.network.transfers.clone(),
+        );
         let answer = tokio::select! {
             biased;
             closed = cancel => return Err(StreamingError::Closed(closed)),
             sent = self.peer.audited(send) => sent,
         };
+        if !answer.as_ref().is_err_and(Broken::is_interruption) {
+            self.network.retries.sent_snapshot(self.peer_id);
+        }
         let mut answer = answer.map_err(broken)?;
         if answer.leader_id.term > vote.leader_id.term {
-            answer = deposing(answer, self.member_id, self.peer_id);
+            answer = deposing(answer, self.network.peers.member_id(), self.peer_id);
         }
         running.succeeded(began.elapsed());
         Ok(SnapshotResponse::new(answer))

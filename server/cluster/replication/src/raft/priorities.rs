@@ -15,13 +15,12 @@ use std::{
     time::Duration,
 };
 
-use openraft::async_runtime::watch::WatchReceiver as _;
 use quorate_ids::{Index, MemberId, Term};
 use quorate_proto::peer::Candidacy;
 use quorate_runtime::clock::{self, Instant};
 
 use self::succession::Succession;
-use super::{config::ConsensusOptions, consensus::Consensus, convert};
+use super::{config::ConsensusOptions, consensus::Consensus, ranking::Merit};
 
 /// What a follower of an older release stands for.
 const OLDER_RELEASE: Candidacy = Candidacy {
@@ -97,28 +96,33 @@ impl Priorities {
         }
     }
 
-    /// Returns a follower with a higher priority than `member_id` that is ready to lead.
-    pub(super) fn better_than(&self, member_id: MemberId) -> Option<MemberId> {
-        self.succession().better_than(member_id, clock::now())
+    pub(super) fn merit(&self, member_id: MemberId) -> Merit {
+        self.succession().merit(member_id, self.0.own, clock::now())
+    }
+
+    /// Whether the operator has chosen the leader a short time ago.
+    pub(super) fn is_resting(&self) -> bool {
+        !self.succession().rest_left(clock::now()).is_zero()
     }
 }
 
 impl Consensus {
-    /// Returns the member that should take over, if this one leads with a lower priority. Call this
-    /// regularly on each member. `is_healthy` covers what Raft does not know of.
-    pub fn preferred_transferee(&self, is_healthy: bool) -> Option<MemberId> {
+    /// Records whether this member could lead, and which of its followers could. Call this regularly on each member.
+    pub fn examine_candidates(&self, is_healthy: bool) {
         let (priorities, now) = (&self.priorities, clock::now());
-        let is_healthy = is_healthy
-            && self.disk_trouble().is_none()
-            && !self.is_cut_off()
-            && !self.reach.has_just_handed_over(self.election_timeout());
+        let is_healthy = is_healthy && !self.reach.has_just_handed_over(self.election_timeout());
         priorities.0.is_healthy.store(is_healthy, Relaxed);
         if let Some(leader) = self.leadership().leader {
             let mut succession = priorities.succession();
             succession.reported(self.member_id(), priorities.0.own, false);
             succession.led_by(leader, now);
         }
-        let able = self.examine_followers(self.leading_term()?, now)?;
+        let Some(able) = self
+            .leading_term()
+            .and_then(|term| self.examine_followers(term, now))
+        else {
+            return;
+        };
         let mut succession = priorities.succession();
         let before = succession.awaited(priorities.0.own, now).map(|(id, _)| id);
         succession.examined(&able, now);
@@ -131,10 +135,6 @@ impl Consensus {
                 "a member with a higher priority will take over if it stays healthy"
             );
         }
-        let is_resting = !succession.rest_left(now).is_zero();
-        succession
-            .above(priorities.0.own, now)
-            .filter(|_| !is_resting)
     }
 
     /// Returns the other voters that answer and have caught up, if an examination is due.
@@ -153,16 +153,9 @@ impl Consensus {
         let Some(previous) = previous else {
             return Some(Vec::new());
         };
-        let (mut voters, silences) = (self.leaders.voters(), self.silences());
-        let metrics = self.leaders.data_metrics.borrow_watched();
-        let matched = metrics.replication.as_ref()?;
-        voters.retain(|id| {
-            let last = matched.get(id).copied().flatten();
-            silences.get(id).is_some_and(|it| *it < interval)
-                && last.is_some_and(|it| convert::entry_index(&it) >= previous.committed)
-                && !self.disks.lags(*id)
-        });
-        Some(voters)
+        let mut able = self.followers();
+        able.retain(|it| it.is_in_touch && it.has_fast_disk && it.stored >= previous.committed);
+        Some(able.iter().map(|it| it.id).collect())
     }
 
     /// `--leader-priority`.

@@ -96,6 +96,12 @@ impl Reach {
         self.leading().answers.insert(member_id, answer);
     }
 
+    /// Whether a follower has answered within `time`, and can call this member.
+    pub(super) fn is_reached_by(&self, member_id: MemberId, time: Duration) -> bool {
+        let answer = self.leading().answers.get(&member_id).copied();
+        answer.is_some_and(|(at, is_cut_off)| at.elapsed() < time && !is_cut_off)
+    }
+
     /// Whether this member should leave the next election to the others.
     pub(super) fn has_just_handed_over(&self, election_timeout: Duration) -> bool {
         self.has_handed_over_within(RESTRAINT_ELECTIONS * election_timeout)
@@ -119,6 +125,10 @@ impl Consensus {
         let mut failing: Option<(Term, Instant)> = None;
         while !self.leaders.is_stopped() {
             clock::sleep(failing.map_or(timeout, |_| timeout / CHECKS_PER_ELECTION)).await;
+            peers
+                .others()
+                .into_iter()
+                .for_each(PeerClient::prepare_transfers);
             let (now, began) = (self.leadership(), clock::now());
             let leader = now.leader.filter(|id| *id != self.member_id());
             let has_failed = match leader.and_then(|id| peers.get(id)) {
@@ -162,16 +172,18 @@ impl Consensus {
         }
     }
 
-    /// Returns the member that should take over, if this one leads, and a majority cannot call it.
-    pub fn reachable_transferee(&self) -> Option<MemberId> {
-        let pause = PAUSE_ELECTIONS * self.election_timeout();
-        let is_due = self.leading_term().is_some()
-            && self.voters().need_another_leader()
-            && !self.reach.has_handed_over_within(pause);
-        let successor = is_due.then(|| self.best_transferee())??;
+    /// Whether this leader should hand over, because a majority cannot call it.
+    pub(super) fn is_unreachable(&self) -> bool {
+        self.voters().need_another_leader()
+            && !self
+                .reach
+                .has_handed_over_within(PAUSE_ELECTIONS * self.election_timeout())
+    }
+
+    /// Records that this member hands over for that reason.
+    pub fn note_unreachable(&self) {
         probe!(LeaderUnreachable);
         self.reach.leading().handed_over_at = Some(clock::now());
-        Some(successor)
     }
 
     fn voters(&self) -> Voters {

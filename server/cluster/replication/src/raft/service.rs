@@ -10,7 +10,8 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use openraft::raft::AppendError;
-use quorate_ids::Term;
+use quorate_ids::{Index, Term};
+use quorate_net::Meter;
 use quorate_proto::peer::{self, snapshot_request::Part};
 use quorate_storage::Progress;
 use tonic::Status;
@@ -27,7 +28,11 @@ use super::{
     priorities::Priorities,
     progress::Acknowledged,
     reach::Reach,
-    snapshot::{receive::Receiver, send::Transfers},
+    snapshot::{
+        receive::{self, Receiver},
+        send::Transfers,
+    },
+    stalls::StallWatch,
     transfer,
 };
 use crate::{peers::PeersMetrics, replica::Replica};
@@ -46,6 +51,8 @@ pub(super) struct RaftService {
     priorities: Priorities,
     pub(super) log_store: LogStore,
     pub(super) verdict: Verdict,
+    pub(super) stalls: StallWatch,
+    inflow: Meter,
 }
 
 fn stopped(error: impl std::fmt::Display) -> Status {
@@ -72,6 +79,8 @@ impl RaftService {
             priorities: network.priorities,
             log_store: network.log_store,
             verdict: Verdict::default(),
+            stalls: network.stalls,
+            inflow: network.peers.inflow().clone(),
         }
     }
 
@@ -94,6 +103,7 @@ impl RaftService {
             if let Some(applied) = request.applied {
                 service.replica.running_hash.compare(applied.into());
             }
+            let commit_stall_ms = request.commit_stall_ms;
             let request = convert::append_from_wire(request).ok()?;
             let entries = request.entries.iter().map(|entry| entry.log_id);
             let others = [request.prev_log_id, request.leader_commit, durable];
@@ -115,6 +125,11 @@ impl RaftService {
                 higher_vote.get_or_init(|| own);
                 return None;
             }
+            let committed = request
+                .leader_commit
+                .as_ref()
+                .map_or(Index(0), convert::entry_index);
+            service.stalls.heard(committed, commit_stall_ms);
             Some((request, (requests, service, higher_vote, Some(open))))
         });
         let refusal = stream::once(async move { higher_vote.get().copied() })
@@ -122,10 +137,12 @@ impl RaftService {
             .map(|own| Ok(Err(AppendError::HigherVote(own))));
         let answers = self.raft.stream_append(Box::pin(requests)).chain(refusal);
         let (disks, reach) = (self.disks.clone(), self.reach.clone());
-        let priorities = self.priorities.clone();
+        let (priorities, stalls) = (self.priorities.clone(), self.stalls.clone());
         let to_wire = move |answer: Result<_, _>| {
             Ok(peer::AppendResponse {
                 sync_us: disks.own_us(),
+                received_bytes: stalls.received_bytes(),
+                cannot_store: stalls.cannot_store(),
                 is_cut_off: reach.is_cut_off(),
                 candidacy: Some(priorities.candidacy()),
                 ..convert::appended_to_wire(answer.map_err(stopped)?)
@@ -161,6 +178,9 @@ impl RaftService {
         let request = convert::vote_request_from_wire(request)?;
         let answer = self.raft.pre_vote(request.clone()).await;
         let mut answer = answer.map_err(stopped)?;
+        // After `Consensus::forget_leader`, openraft grants pre-votes for the rest of the term.
+        let silence = self.contact.silence(convert::term_of_vote(&answer.vote));
+        answer.vote_granted &= silence.is_none_or(|it| it >= self.contact.silence_max());
         if is_early {
             answer.vote_granted = failover::grants_early(&self.contact, &request, &answer);
         } else if request.last_log_id < answer.last_log_id {
@@ -201,7 +221,7 @@ impl RaftService {
         S: Stream<Item = Result<peer::SnapshotRequest, Status>> + Unpin + Send + 'static,
     {
         let (verdict, log) = (self.verdict.clone(), self.log_store.clone());
-        let parts = parts.map(move |request| {
+        let parts = receive::while_flowing(parts, self.inflow.clone()).map(move |request| {
             let request = request?;
             if let Some(Part::Head(head)) = &request.part {
                 let last = head.last_log_id.map(convert::log_id_from_wire);

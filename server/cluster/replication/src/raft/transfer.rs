@@ -3,10 +3,9 @@
 //! openraft cannot cancel a transfer. The leader accepts no proposals and sends no heartbeats until
 //! a later term begins.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use openraft::{
-    async_runtime::watch::WatchReceiver as _,
     errors::RaftError,
     raft::{TransferLeaderRequest, VoteRequest, VoteResponse},
 };
@@ -18,6 +17,7 @@ use super::{
     applier::Raft,
     consensus::Consensus,
     convert,
+    ranking::{Follower, Links, Ranking, Reason},
     types::{TypeConfig, Vote},
 };
 
@@ -25,35 +25,50 @@ use super::{
 const NOBODY: MemberId = MemberId(0);
 
 impl Consensus {
-    /// Returns the best target for a transfer of leadership, if this member leads: the voter with
-    /// the longest log and, among equals, the one with the latest contact. Voters with slow disks come
-    /// after the others, and silent ones last. A voter with a higher priority than this choice replaces it,
-    /// once that voter has been healthy for long enough. It need not wait if the choice has priority 0.
+    /// Returns the member that should take over from this leader before it stops or is removed.
     pub fn best_transferee(&self) -> Option<MemberId> {
-        let likeliest = self.transferee(None)?;
-        self.transferee(self.priorities.better_than(likeliest))
+        self.successor(&[Reason::Leaving], &Links::new())
+            .map(|(_, id)| id)
     }
 
-    fn transferee(&self, preferred: Option<MemberId>) -> Option<MemberId> {
-        let (voters, silences) = (self.leaders.voters(), self.silences());
-        let silence_max = self.election_timeout() / 2;
-        let metrics = self.leaders.data_metrics.borrow_watched();
-        let (matched, heard) = (metrics.replication.as_ref()?, metrics.heartbeat.as_ref()?);
-        let others = matched.iter();
-        let others = others.filter(|(id, _)| **id != self.member_id() && voters.contains(id));
-        let likeliest = others.max_by_key(|(id, last)| {
-            let heard = heard.get(id).copied().flatten();
-            let is_in_touch = silences.get(id).is_some_and(|it| *it < silence_max);
-            let is_preferred = Some(**id) == preferred;
-            (
-                is_in_touch,
-                !self.disks.lags(**id),
-                is_preferred,
-                **last,
-                heard,
-            )
-        });
-        likeliest.map(|(id, _)| *id)
+    /// If this member leads, returns why it should hand over, and to whom. `reasons` are those that Raft does not
+    /// know of.
+    pub fn successor(&self, reasons: &[Reason], links: &Links) -> Option<(Reason, MemberId)> {
+        self.leading_term()?;
+        let own = [
+            (!self.priorities.is_resting()).then_some(Reason::Priority),
+            self.disks.is_outpaced().then_some(Reason::Disk),
+            self.is_unreachable().then_some(Reason::Unreachable),
+        ];
+        let reasons: Vec<Reason> = own.iter().flatten().chain(reasons).copied().collect();
+        let ranking = Ranking {
+            leader_id: self.member_id(),
+            priority: self.priority(),
+            followers: &self.followers(),
+            links,
+        };
+        ranking.successor(&reasons)
+    }
+
+    pub(super) fn followers(&self) -> Vec<Follower> {
+        let silences = self.silences();
+        let follower = |id: MemberId| {
+            let silence = silences.get(&id).copied().unwrap_or(Duration::MAX);
+            Follower {
+                id,
+                is_in_touch: silence < self.election_timeout() / 2,
+                serves: self.reach.is_reached_by(id, self.election_timeout()),
+                has_fast_disk: !self.disks.lags(id),
+                merit: self.priorities.merit(id),
+                stored: self.replicated(id),
+                silence,
+            }
+        };
+        let voters = self.leaders.voters().into_iter();
+        voters
+            .filter(|id| *id != self.member_id())
+            .map(follower)
+            .collect()
     }
 
     /// Starts a transfer of leadership to `to`, without waiting for its end.

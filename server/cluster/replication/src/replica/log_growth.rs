@@ -6,6 +6,7 @@ use quorate_ids::Index;
 
 /// Size of the log since the last checkpoint, which has to be replayed after a restart.
 pub struct LogGrowth {
+    total_bytes: AtomicU64,
     bytes: AtomicU64,
     checkpoint_bytes: AtomicU64,
     checkpoint_index: AtomicU64,
@@ -18,6 +19,7 @@ impl LogGrowth {
     pub(super) fn new(checkpoint_bytes: u64, checkpoint_index: Index) -> Self {
         Self {
             bytes: AtomicU64::new(0),
+            total_bytes: AtomicU64::new(0),
             checkpoint_bytes: AtomicU64::new(checkpoint_bytes),
             checkpoint_index: AtomicU64::new(checkpoint_index.get()),
             written_index: AtomicU64::new(checkpoint_index.get()),
@@ -27,6 +29,7 @@ impl LogGrowth {
 
     pub(super) fn add(&self, bytes: u64) {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        self.total_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
     pub(super) fn note_reading(&self, index: Index) {
@@ -54,6 +57,11 @@ impl LogGrowth {
     /// Size of the payloads, and of the values that they have copied, applied since the last checkpoint was started.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// The same since the start of the process.
+    pub(crate) fn total_bytes(&self) -> u64 {
+        self.total_bytes.load(Ordering::Relaxed)
     }
 
     /// Size of the last checkpoint, bytes.

@@ -7,7 +7,7 @@
 //! * `leases`: the deadlines of leases, which the leader keeps. `cluster_clock`: the leader's time.
 //! * `apart`: commands that take long. `restore`: the state of a checkpoint.
 //! * `log_growth`: the entries since the last checkpoint. `metrics`: counts what was applied.
-//! * `running_hash`: what members compare.
+//! * `running_hash`: what members compare. `manual_alarms`: which alarms they leave alone.
 
 mod apart;
 mod applied_index;
@@ -18,6 +18,7 @@ mod effects;
 mod event_size;
 mod leases;
 mod log_growth;
+mod manual_alarms;
 mod metrics;
 mod proposals;
 mod restore;
@@ -43,7 +44,7 @@ use quorate_storage::{Unreadable, Values};
 
 use self::{
     applied_index::AppliedIndex, effects::Effects, leases::LeaderLeases, log_growth::LogGrowth,
-    proposals::Proposals, watches::Watches,
+    manual_alarms::ManualAlarms, proposals::Proposals, watches::Watches,
 };
 pub use self::{
     cluster_clock::ClusterClock,
@@ -95,6 +96,8 @@ pub struct Replica {
     pub leases: LeaderLeases,
     /// What was applied.
     pub metrics: ApplyMetrics,
+    /// The NOSPACE alarms that clients have raised.
+    pub manual_alarms: ManualAlarms,
     /// The hash of what was applied.
     pub running_hash: RunningHash,
     /// Whether the cluster version has that hash.
@@ -162,6 +165,7 @@ impl Replica {
             leases: LeaderLeases::new(clock.clone()),
             clock,
             running_hash: RunningHash::default(),
+            manual_alarms: ManualAlarms::default(),
             is_hashed: AtomicBool::new(false),
             is_stamped: AtomicBool::new(false),
             audit_log,
@@ -292,6 +296,9 @@ impl Replica {
         if let Some(observer) = &self.observer {
             observer.stored(&effects.values);
             observer.applied(entry, applied, state);
+        }
+        if applied.result.is_ok() {
+            self.manual_alarms.applied(entry);
         }
         if effects.has_read_values {
             self.log_growth.note_reading(Index(entry.index));

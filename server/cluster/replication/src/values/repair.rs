@@ -10,10 +10,10 @@ use quorate_storage::Values;
 use super::{accept, next_batch, request};
 use crate::peers::{PeerClient, Peers};
 
-/// How long other members have for their answers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long another member may send nothing of its answer.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
 
-/// The time for an answer grows with its size, by a second for this many bytes.
+/// It first reads the values, for which it gets another second for this many bytes.
 const SLOWEST_BYTES_PER_S: u64 = 1 << 20;
 
 /// Pause before values are requested again that no member has sent.
@@ -77,19 +77,23 @@ fn report_lost(values: &Values, reported: &mut Vec<String>) {
 
 /// Asks all other members at once, because readers wait and some members may not answer.
 async fn repair(values: &Values, peers: &Peers, batch: &[Reference]) {
-    let ask = |peer: PeerClient| async move { peer.rpc().values(request(batch)).await };
-    let mut answers: FuturesUnordered<_> = peers.others().into_iter().map(ask).collect();
-    let collect = async {
-        while batch.iter().any(|it| values.is_damaged(*it))
-            && let Some(answer) = answers.next().await
-        {
-            if let Ok(answer) = answer {
-                accept(values, batch, answer.into_inner());
-            }
-        }
-    };
     let seconds = batch.iter().map(|it| u64::from(it.bytes)).sum::<u64>() / SLOWEST_BYTES_PER_S;
-    let _ = clock::timeout(ANSWER_TIMEOUT + Duration::from_secs(seconds), collect).await;
+    let silence_max = SILENCE_MAX + Duration::from_secs(seconds);
+    let ask = |peer: PeerClient| async move {
+        let mut rpc = peer.transfer_rpc();
+        peer.meter()
+            .while_flowing(silence_max, rpc.values(request(batch)))
+            .await
+    };
+    let mut answers: FuturesUnordered<_> = peers.others().into_iter().map(ask).collect();
+    while batch.iter().any(|it| values.is_damaged(*it))
+        && let Some(answer) = answers.next().await
+    {
+        if let Ok(Ok(answer)) = answer {
+            accept(values, batch, answer.into_inner());
+        }
+    }
+    drop(answers);
     for &reference in batch {
         if values.is_damaged(reference) {
             values.retry(reference).await;

@@ -116,6 +116,22 @@ impl Remains {
         self.has_other_terms(other) || self.has_other_payloads(other)
     }
 
+    /// Whether this log shows that it continues the other one: it has the last entry that the other one knows to be
+    /// committed. The two must not [contradict](Self::contradicts) each other.
+    pub fn continues(&self, other: &Self) -> bool {
+        let Some((&term, &index)) = other.committed.last_key_value().filter(|it| *it.1 > 0) else {
+            return true;
+        };
+        self.committed_ranges()
+            .get(&term)
+            .is_some_and(|it| it.contains(&index))
+            || self
+                .runs
+                .iter()
+                .flatten()
+                .any(|it| it.position() == LogPosition { term, index })
+    }
+
     /// The last entry that is known to have existed.
     pub fn last(&self) -> Option<LogPosition> {
         let committed = self.committed.last_key_value();

@@ -205,7 +205,9 @@ impl Choice {
             );
         }
         if self.warning_at.take_if(|at| *at <= clock::now()).is_some() {
-            tracing::warn!(code = "takeover-waits", "takeover: {reason}");
+            // Members that still run etcd fail these calls, too.
+            let last_errors = self.survey.errors().join("; ");
+            tracing::warn!(code = "takeover-waits", last_errors, "takeover: {reason}");
         }
         clock::sleep(CHECK_INTERVAL).await;
         Ok(())

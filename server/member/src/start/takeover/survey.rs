@@ -41,7 +41,7 @@ struct Shared {
 enum Call {
     /// The first call has begun at this time.
     Pending(clock::Instant),
-    Failed,
+    Failed(String),
     Answered(Box<Status>),
 }
 
@@ -82,9 +82,19 @@ impl Survey {
         let calls = self.0.calls();
         let answers = calls.values().filter_map(|call| match call {
             Call::Answered(answer) => Some((answer.member_id, Status::clone(answer))),
-            Call::Pending(_) | Call::Failed => None,
+            Call::Pending(_) | Call::Failed(_) => None,
         });
         BTreeMap::from_iter(answers).into_values().collect()
+    }
+
+    /// Names each member whose last call has failed, with the error.
+    pub(super) fn errors(&self) -> Vec<String> {
+        let calls = self.0.calls();
+        let failed = calls.iter().filter_map(|(urls, call)| match call {
+            Call::Failed(error) => Some(format!("{}: {error}", urls.join(","))),
+            Call::Pending(_) | Call::Answered(_) => None,
+        });
+        failed.collect()
     }
 
     /// Whether a member that was first called less than `patience` ago has neither answered nor failed.
@@ -166,6 +176,12 @@ impl Shared {
 async fn keep_asking(survey: Weak<Shared>, peer_urls: Vec<String>, mut rpc: TakeoverRpc) {
     loop {
         let response = clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {})).await;
+        let error = match &response {
+            Ok(Ok(_)) => "it is no other member of this cluster",
+            Ok(Err(status)) => status.message(),
+            Err(clock::Elapsed) => "no answer in time",
+        };
+        let failed = Call::Failed(error.to_owned());
         let response = response.ok().and_then(Result::ok);
         let Some(survey) = survey.upgrade() else {
             return;
@@ -173,7 +189,7 @@ async fn keep_asking(survey: Weak<Shared>, peer_urls: Vec<String>, mut rpc: Take
         let answer =
             response.and_then(|it| status_from_wire(it.into_inner(), survey.owner.member_id));
         let answer = answer.filter(|answer| survey.accepts(answer)).map(Box::new);
-        let call = answer.map_or(Call::Failed, Call::Answered);
+        let call = answer.map_or(failed, Call::Answered);
         survey.calls().insert(peer_urls.clone(), call);
         drop(survey);
         clock::sleep(ASK_INTERVAL).await;

@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use openraft::{
-    OptionalSend,
+    LogIdOptionExt as _, OptionalSend,
     base::{BoxFuture, BoxStream},
     errors::{RPCError, Unreachable},
     network::{NetStreamAppend, RPCOption},
@@ -16,19 +16,17 @@ use openraft::{
 };
 use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
+use quorate_net::Meter;
 use quorate_proto::peer;
 use quorate_runtime::clock::{self, Instant};
 use quorate_storage::Progress;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::{Link, RpcError, malformed, timed_out, unreachable, within};
+use super::{Link, Network, RpcError, malformed, timed_out, unreachable};
 use crate::{
     peers::PeerMetrics,
-    raft::{
-        convert, disks::Disks, priorities::Priorities, progress::Acknowledged, reach::Reach,
-        types::TypeConfig,
-    },
+    raft::{convert, types::TypeConfig},
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -37,9 +35,8 @@ type Append = AppendEntriesRequest<TypeConfig>;
 /// this member was removed.
 const HEARTBEAT_STREAM_LIFETIME: Duration = Duration::from_secs(1);
 
-/// A request gets the usual time once more for each part of this size. Flow control lets only one part
-/// pass in a round trip, and a request that fails is sent again whole.
-const PATIENCE_BYTES: usize = 1 << 20;
+/// How often a stream that gets no answers is examined.
+const TICK: Duration = Duration::from_millis(100);
 
 /// Keeps a stream open between heartbeats. openraft asks for a new one each time, which would cost
 /// more than the heartbeat itself, and linearizable reads cause thousands per second.
@@ -53,15 +50,15 @@ struct HeartbeatStream {
 }
 
 impl HeartbeatStream {
-    async fn open(link: &Link, first: Append) -> Result<Self, RpcError> {
+    fn open(link: &Link, first: Append) -> Self {
         let (requests, mut later) = mpsc::unbounded_channel();
         let later = stream::poll_fn(move |cx| later.poll_recv(cx));
-        let answers = link.open(stream::iter([first]).chain(later)).await?;
-        Ok(Self {
+        let answers = link.open(stream::iter([first]).chain(later));
+        Self {
             requests,
             answers,
             opened: clock::now(),
-        })
+        }
     }
 
     fn is_usable(&self) -> bool {
@@ -85,7 +82,7 @@ impl Heartbeats {
                 let _ = stream.requests.send(heartbeat);
                 stream
             }
-            None => HeartbeatStream::open(link, heartbeat).await?,
+            None => HeartbeatStream::open(link, heartbeat),
         };
         let ended = || RPCError::Unreachable(Unreachable::from_string("the stream has ended"));
         let answer = stream.answers.next().await.ok_or_else(ended)??;
@@ -101,15 +98,9 @@ impl Heartbeats {
 struct Request {
     sent_at: Instant,
     term: Term,
-    is_heartbeat: bool,
-    bytes: usize,
-}
-
-impl Request {
-    fn is_overdue(&self, patience: Duration) -> bool {
-        let parts = u32::try_from(1 + self.bytes / PATIENCE_BYTES).unwrap_or(u32::MAX);
-        self.sent_at.elapsed() >= patience.saturating_mul(parts)
-    }
+    /// The first entry that the peer may lack.
+    next_index: u64,
+    has_entries: bool,
 }
 
 /// The unanswered requests of a stream, oldest first. openraft does not limit the time to wait for an
@@ -153,7 +144,7 @@ impl NetStreamAppend<TypeConfig> for Link {
         let link = &*self;
         Box::pin(async move {
             let answers: BoxStream<'s, _> = match &link.heartbeats {
-                None => link.open(input).await?,
+                None => link.open(input),
                 Some(heartbeats) => {
                     // openraft sends no further heartbeat until this one has ended.
                     let limit = option.hard_ttl();
@@ -173,117 +164,163 @@ impl Link {
     fn open(
         &self,
         input: impl Stream<Item = Append> + Send + 'static,
-    ) -> BoxFuture<'_, Result<BoxStream<'static, AppendAnswer>, RpcError>> {
-        let patience = self.append_patience;
+    ) -> BoxStream<'static, AppendAnswer> {
         let unanswered = Unanswered::default();
-        let sent = unanswered.clone();
-        let (log_store, metrics) = (self.log_store.clone(), self.metrics.clone());
-        let (disks, replica) = (self.disks.clone(), self.replica.clone());
+        let (sent, network, metrics) = (
+            unanswered.clone(),
+            self.network.clone(),
+            self.metrics.clone(),
+        );
         let requests = input.map(move |request| {
             let term = convert::term_of_vote(&request.vote);
-            let is_heartbeat = request.entries.is_empty();
+            let (next_index, has_entries) = (
+                request.prev_log_id.next_index(),
+                !request.entries.is_empty(),
+            );
             let mut request = convert::append_to_wire(request);
-            request.leader_durable = log_store.durable_in(term).map(convert::log_id_to_wire);
-            request.majority_sync_us = disks.majority_us();
-            request.applied = replica.running_hash.latest().map(Into::into);
+            request.leader_durable = network
+                .log_store
+                .durable_in(term)
+                .map(convert::log_id_to_wire);
+            request.majority_sync_us = network.disks.majority_us();
+            request.applied = network.replica.running_hash.latest().map(Into::into);
+            request.commit_stall_ms = network.stalls.commit_stall_ms();
+            metrics.sent(&request);
             sent.sent(Request {
                 sent_at: clock::now(),
                 term,
-                is_heartbeat,
-                bytes: metrics.sent(&request),
+                next_index,
+                has_entries,
             });
             request
         });
-        Box::pin(async move {
-            let answers = within(patience, "append", self.peer.append(requests)).await;
+        let (peer, has_entries) = (self.peer.clone(), self.heartbeats.is_none());
+        // The wait for the call has the same limits as that for any answer.
+        let call = stream::once(async move {
+            let answers = peer.append(requests, has_entries).await;
             probe!(AppendStreamFails if answers.is_err());
-            let answers = self.counted(answers)?;
-            let answers = AppendAnswers {
-                member_id: self.member_id,
-                peer_id: self.peer_id,
-                metrics: self.metrics.clone(),
-                acknowledged: self.acknowledged.clone(),
-                disks: self.disks.clone(),
-                reach: self.reach.clone(),
-                priorities: self.priorities.clone(),
-                answers,
-                unanswered,
-                patience,
-            };
-            let stream = stream::unfold(
-                Some(answers),
-                |answers| async move { answers?.next().await },
-            );
-            Ok(Box::pin(stream) as BoxStream<'static, _>)
-        })
+            answers
+        });
+        let meter = self
+            .network
+            .peers
+            .get(self.peer_id)
+            .map(|it| it.meter().clone());
+        let answers = AppendAnswers {
+            network: self.network.clone(),
+            peer_id: self.peer_id,
+            metrics: self.metrics.clone(),
+            meter: meter.unwrap_or_default(),
+            is_for_heartbeats: self.heartbeats.is_some(),
+            answers: Box::pin(call.try_flatten()),
+            unanswered,
+        };
+        let stream = stream::unfold(Some(answers), |answers| async move {
+            let mut answers = answers?;
+            let answer = answers.next().await?;
+            // An error or a refusal ends the stream.
+            let rest = matches!(answer, Ok(Ok(_))).then_some(answers);
+            Some((answer, rest))
+        });
+        Box::pin(stream)
     }
 }
 
 struct AppendAnswers<A> {
-    member_id: MemberId,
+    network: Arc<Network>,
     peer_id: MemberId,
     metrics: Arc<PeerMetrics>,
-    acknowledged: Acknowledged,
-    disks: Disks,
-    reach: Reach,
-    priorities: Priorities,
+    /// Moves when the answer to a heartbeat says that more bytes have arrived.
+    meter: Meter,
+    is_for_heartbeats: bool,
     answers: A,
     unanswered: Unanswered,
-    patience: Duration,
 }
 
 type AppendAnswer = Result<AppendResult<TypeConfig>, RpcError>;
 
 impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswers<A> {
-    /// Returns the next answer and the rest of the stream. An error or a refusal ends the stream.
-    async fn next(mut self) -> Option<(AppendAnswer, Option<Self>)> {
+    /// Waits for the next answer as long as its request makes progress.
+    async fn next(&mut self) -> Option<AppendAnswer> {
+        let (mut bytes, mut idle) = (self.meter.bytes(), Duration::ZERO);
         loop {
-            match clock::timeout(self.patience, self.answers.next()).await {
-                Ok(Some(Ok(answer))) => {
-                    self.metrics.received(&answer);
-                    self.disks.report(self.peer_id, answer.sync_us);
-                    self.reach.answered(self.peer_id, answer.is_cut_off);
-                    self.priorities.report(self.peer_id, answer.candidacy);
-                    let request = self.unanswered.answered();
-                    if let Some(heartbeat) = request.filter(|request| request.is_heartbeat) {
-                        let round_trip = heartbeat.sent_at.elapsed();
-                        self.metrics.round_trips.observe_time(round_trip);
-                    }
-                    let answer = convert::appended_from_wire(answer);
-                    return Some(match answer {
-                        Ok(Ok(matched)) => {
-                            if let Some(Request { term, .. }) = request {
-                                let last = matched.as_ref().map(convert::log_position);
-                                let progress = Progress { term, last };
-                                self.acknowledged.note(self.peer_id, progress);
-                            }
-                            (Ok(Ok(matched)), Some(self))
-                        }
-                        Ok(Err(AppendError::HigherVote(vote))) => {
-                            let vote = super::deposing(vote, self.member_id, self.peer_id);
-                            (Ok(Err(AppendError::HigherVote(vote))), None)
-                        }
-                        Ok(Err(refused)) => (Ok(Err(refused)), None),
-                        Err(error) => (Err(malformed(error)), None),
-                    });
-                }
+            let oldest = self.unanswered.oldest();
+            if oldest.is_some_and(|it| self.is_outrun(it)) {
+                return Some(Err(timed_out("append")));
+            }
+            match clock::timeout(TICK, self.answers.next()).await {
+                Ok(Some(Ok(answer))) => return Some(self.accept(answer)),
                 Ok(None) => return None,
                 Ok(Some(Err(status))) => {
                     self.metrics.failed();
-                    return Some((Err(unreachable(&status)), None));
+                    return Some(Err(unreachable(&status)));
                 }
-                Err(_) => match self.unanswered.oldest() {
-                    Some(request) if request.is_overdue(self.patience) => {
-                        probe!(AppendUnanswered);
-                        self.metrics.failed();
-                        return Some((Err(timed_out("append")), None));
-                    }
-                    // All requests are answered, and no more will follow. openraft waits until this
-                    // stream ends, but an unreachable peer would never close it.
-                    None if self.unanswered.is_closed() => return None,
-                    _ => {}
-                },
+                // All requests are answered, and no more will follow. openraft waits until this
+                // stream ends, but an unreachable peer would never close it.
+                Err(_) if self.unanswered.is_closed() && self.unanswered.oldest().is_none() => {
+                    return None;
+                }
+                Err(_) if oldest.is_none() => {}
+                Err(_) if self.meter.bytes() != bytes => {
+                    probe!(TransferSlow);
+                    (bytes, idle) = (self.meter.bytes(), Duration::ZERO);
+                }
+                Err(_) => idle += TICK,
+            }
+            if idle >= self.network.retries.patience(self.peer_id) {
+                probe!(AppendUnanswered);
+                self.metrics.failed();
+                self.network.retries.timed_out(self.peer_id);
+                return Some(Err(timed_out("append")));
             }
         }
+    }
+
+    /// Whether the stream has to end, so that the log can be purged.
+    fn is_outrun(&self, oldest: Request) -> bool {
+        // While a snapshot is sent, requests without entries are usual, and hold nothing back unless they hang.
+        let holds_log =
+            !self.is_for_heartbeats && (oldest.has_entries || oldest.sent_at.elapsed() >= TICK);
+        let is_outrun = holds_log && self.network.purges.is_given_up(oldest.next_index);
+        if is_outrun && oldest.has_entries {
+            probe!(FollowerOutrun);
+            let follower = format!("{:x}", self.peer_id);
+            tracing::info!(
+                follower,
+                "a member is slower than the writes, and gets a snapshot instead of the log"
+            );
+        }
+        is_outrun
+    }
+
+    fn accept(&self, answer: peer::AppendResponse) -> AppendAnswer {
+        let (network, peer_id) = (&self.network, self.peer_id);
+        self.metrics.received(&answer);
+        self.meter
+            .add(network.stalls.report(peer_id, answer.received_bytes));
+        if !answer.cannot_store {
+            network.retries.can_store(peer_id);
+        }
+        network.disks.report(peer_id, answer.sync_us);
+        network.reach.answered(peer_id, answer.is_cut_off);
+        network.priorities.report(peer_id, answer.candidacy);
+        let request = self.unanswered.answered();
+        if let Some(heartbeat) = request.filter(|it| !it.has_entries) {
+            self.metrics
+                .round_trips
+                .observe_time(heartbeat.sent_at.elapsed());
+        }
+        let mut result = convert::appended_from_wire(answer).map_err(malformed)?;
+        match (&mut result, request) {
+            (Ok(matched), Some(Request { term, .. })) => {
+                let last = matched.as_ref().map(convert::log_position);
+                network.acknowledged.note(peer_id, Progress { term, last });
+            }
+            (Err(AppendError::HigherVote(vote)), _) => {
+                *vote = super::deposing(*vote, network.peers.member_id(), peer_id)
+            }
+            _ => {}
+        }
+        Ok(result)
     }
 }

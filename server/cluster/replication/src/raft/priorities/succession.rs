@@ -9,6 +9,8 @@ use std::{collections::BTreeMap, time::Duration};
 use quorate_ids::MemberId;
 use quorate_runtime::clock::Instant;
 
+use crate::raft::ranking::Merit;
+
 /// Each failure makes the probation this many times as long, up to [`FAILURES_MAX`] times.
 const FAILURE_FACTOR: u32 = 4;
 const FAILURES_MAX: u32 = 3;
@@ -96,20 +98,19 @@ impl Succession {
         self.rests_until - now
     }
 
-    /// Returns a member that should get the leadership in place of this one, when it has to move anyway.
-    pub(super) fn better_than(&self, member_id: MemberId, now: Instant) -> Option<MemberId> {
-        let priority = self.members.get(&member_id)?.priority?;
-        let able = self.awaited(0, now).filter(|_| priority == 0);
-        self.above(priority, now).or(able.map(|(id, _)| id))
-    }
-
-    /// Returns the member with the highest priority above this one that has passed its probation.
-    pub(super) fn above(&self, priority: u32, now: Instant) -> Option<MemberId> {
-        let has_passed =
-            |it: &Candidate| self.probation_left(it, priority, now) == Some(Duration::ZERO);
-        let members = self.members.iter();
-        let better = members.filter(|(_, it)| it.priority > Some(priority) && has_passed(it));
-        better.max_by_key(|(_, it)| it.priority).map(|(id, _)| *id)
+    /// Returns the merit of a member in place of a leader with the priority `replaced`.
+    pub(super) fn merit(&self, member_id: MemberId, replaced: u32, now: Instant) -> Merit {
+        let Some(member) = self.members.get(&member_id).filter(|it| it.is_fit) else {
+            return Merit::Unfit;
+        };
+        match member
+            .priority
+            .zip(self.probation_left(member, replaced, now))
+        {
+            None => Merit::Fit,
+            Some((priority, Duration::ZERO)) => Merit::Proven(priority),
+            Some((priority, _)) => Merit::OnProbation(priority),
+        }
     }
 
     /// Returns the able member with the highest priority above this one, and how long it has to wait.
@@ -154,17 +155,17 @@ mod tests {
     fn wait(succession: &mut Succession, from: u64) -> Option<u64> {
         (0..1_000).find(|waited| {
             succession.examined(&[PREFERRED, OTHER], at(from + waited));
-            succession.above(1, at(from + waited)) == Some(PREFERRED)
+            succession.merit(PREFERRED, 1, at(from + waited)) == Merit::Proven(3)
         })
     }
 
     #[test]
-    fn only_a_higher_priority_takes_over() {
+    fn only_priority_0_is_replaced_without_a_probation() {
         let mut succession = leading();
         succession.examined(&[PREFERRED, OTHER], at(0));
-        let above = |priority, seconds| succession.above(priority, at(seconds));
-        assert_eq!([above(1, 4), above(3, 900)], [None; 2]);
-        assert_eq!([above(2, 5), above(0, 0)], [Some(PREFERRED); 2]);
+        let merit = |priority, seconds| succession.merit(PREFERRED, priority, at(seconds));
+        assert_eq!(merit(1, 4), Merit::OnProbation(3));
+        assert_eq!([merit(2, 5), merit(0, 0)], [Merit::Proven(3); 2]);
     }
 
     #[test]
@@ -172,11 +173,8 @@ mod tests {
         let mut succession = leading();
         succession.failed(PREFERRED);
         succession.examined(&[PREFERRED], at(0));
-        let above = [4, 5].map(|seconds| succession.above(0, at(seconds)));
-        assert_eq!(above, [None, Some(PREFERRED)]);
-        assert_eq!(succession.better_than(OTHER, at(0)), None);
-        succession.reported(OTHER, 0, true);
-        assert_eq!(succession.better_than(OTHER, at(0)), Some(PREFERRED));
+        let merits = [4, 5].map(|seconds| succession.merit(PREFERRED, 0, at(seconds)));
+        assert_eq!(merits, [Merit::OnProbation(3), Merit::Proven(3)]);
     }
 
     #[test]

@@ -19,7 +19,7 @@ use super::receive::{Answer, next_part_unless, report};
 use crate::values::{accept, next_batch, request};
 
 /// Number of requests that may wait for their answers.
-const REQUESTS_AHEAD: usize = 4;
+pub(super) const REQUESTS_AHEAD: usize = 4;
 
 /// Returns the values that the sender cannot read, either.
 pub(super) async fn fetch(

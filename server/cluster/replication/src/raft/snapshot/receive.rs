@@ -5,20 +5,24 @@ use std::{
     future::Future,
     io,
     pin::pin,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use futures_util::{Stream, StreamExt as _, stream};
 use quorate_core::{StateMachine, probe};
 use quorate_ids::{Index, MemberId};
+use quorate_net::Meter;
 use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{Checkpoint, CheckpointWriter, Extent, LargeValues, StateFiles};
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::{
     Snapshot, StoredSnapshot, begin, extent_from_wire, extent_to_wire, missing, superseded,
@@ -33,10 +37,10 @@ use crate::{
     },
 };
 
-/// How often the sender gets a message while the received snapshot is being installed.
+/// How often the sender gets a message while a snapshot is being received and installed.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(2);
 
-/// How long [`Receiver::fetch`] waits for the head, and for each further part.
+/// How long no bytes may arrive of the head in [`Receiver::fetch`], and of any other part.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(1);
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -53,6 +57,7 @@ pub(in crate::raft) struct Receiver {
     partial: Arc<AsyncMutex<Option<Partial>>>,
     /// Aborts the current transfer.
     superseded: Arc<Mutex<Signal>>,
+    has_failed: Arc<AtomicBool>,
 }
 
 /// The partial file of an interrupted transfer.
@@ -77,7 +82,13 @@ impl Receiver {
             files,
             partial: Arc::default(),
             superseded: Arc::default(),
+            has_failed: Arc::default(),
         }
+    }
+
+    /// Whether a snapshot of the leader could not be stored since the last call.
+    pub(in crate::raft) fn take_failure(&self) -> bool {
+        self.has_failed.swap(false, Relaxed)
     }
 
     /// Handles a call: receives the snapshot and installs it.
@@ -94,6 +105,9 @@ impl Receiver {
             let end = receiver
                 .install(&raft, &log, &peers, &mut parts, &answers)
                 .await;
+            if end.as_ref().is_err_and(|it| it.code() == Code::Internal) {
+                receiver.has_failed.store(true, Relaxed);
+            }
             let end = end.map(|vote| SnapshotResponse {
                 progress: Some(Progress::Installed(convert::vote_to_wire(&vote))),
             });
@@ -142,11 +156,17 @@ impl Receiver {
         let (answers, mut queue) = mpsc::channel::<Answer>(ANSWERS_WAITING_MAX);
         let requests = stream::poll_fn(move |cx| queue.poll_recv(cx).map(|it| it?.ok()));
         let begin = async {
-            let mut parts = peer.rpc().fetch_snapshot(requests).await?.into_inner();
+            let mut parts = peer
+                .transfer_rpc()
+                .fetch_snapshot(requests)
+                .await?
+                .into_inner();
             Ok::<_, Status>((parse_head(next_head(&mut parts).await?)?, parts))
         };
-        let silent = || Status::deadline_exceeded("no answer in time");
-        let (offer, parts) = clock::timeout(HEAD_TIMEOUT, begin)
+
+        let (offer, parts) = peer
+            .meter()
+            .while_flowing(HEAD_TIMEOUT, begin)
             .await
             .map_err(|_| silent())??;
         if offer
@@ -157,11 +177,8 @@ impl Receiver {
         {
             return Err(Status::failed_precondition("the snapshot is not needed"));
         }
-        let parts = stream::unfold(parts, |mut parts| async move {
-            let part = clock::timeout(PART_TIMEOUT, parts.next()).await;
-            Some((part.unwrap_or_else(|_| Some(Err(silent())))?, parts))
-        });
-        let snapshot = self.receive(&offer, &mut pin!(parts), &answers).await?;
+        let mut parts = while_flowing(parts, peer.meter().clone());
+        let snapshot = self.receive(&offer, &mut parts, &answers).await?;
         let progress = Some(Progress::Installed(peer::Vote::default()));
         let _ = answers.try_send(Ok(SnapshotResponse { progress }));
         Ok(snapshot)
@@ -191,11 +208,9 @@ impl Receiver {
                 return Ok(None);
             }
             let complete = self.complete(&mut partial, parts, answers, &superseded);
-            with_signs_of_life(answers, offer.content, complete)
-                .await
-                .map(Some)
+            complete.await.map(Some)
         };
-        let state = match received.await {
+        let state = match with_signs_of_life(answers, offer.content, received).await {
             Ok(state) => state,
             Err(Ended::Disk(error)) => return Err(cannot_keep(partial, &error).await),
             Err(Ended::Stream(status)) => {
@@ -331,6 +346,27 @@ impl Partial {
             tracing::warn!(code = "snapshot-not-removed", "{error}");
         }
     }
+}
+
+fn silent() -> Status {
+    Status::deadline_exceeded("no answer in time")
+}
+
+/// Lets the wait for a part fail when no bytes arrive.
+pub(in crate::raft) fn while_flowing(
+    parts: impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin + Send + 'static,
+    meter: Meter,
+) -> stream::BoxStream<'static, Result<SnapshotRequest, Status>> {
+    Box::pin(stream::unfold(
+        (parts, meter),
+        |(mut parts, meter)| async move {
+            let part = meter.while_flowing(PART_TIMEOUT, parts.next()).await;
+            Some((
+                part.unwrap_or_else(|_| Some(Err(silent())))?,
+                (parts, meter),
+            ))
+        },
+    ))
 }
 
 async fn next_head(

@@ -21,9 +21,9 @@ use quorate_runtime::{
 };
 use quorate_storage::{CheckpointReader, Extent, LargeValues, StateFiles, StorageError};
 use tokio::sync::mpsc;
-use tonic::Status;
+use tonic::{Code, Status};
 
-use super::{StoredSnapshot, extent_from_wire, extent_to_wire};
+use super::{StoredSnapshot, extent_from_wire, extent_to_wire, missing::REQUESTS_AHEAD};
 use crate::{
     raft::{convert, traffic::TracedPeer, types::Vote},
     values,
@@ -46,7 +46,7 @@ pub(in crate::raft) struct Transfers(Arc<Shared>);
 
 struct Shared {
     files: StateFiles,
-    /// When a peer last accepted a part, and the log index of that snapshot.
+    /// When a peer last accepted a part, and the log index of that snapshot. The newest snapshot counts.
     moved: Mutex<Option<(Instant, Index)>>,
     damaged: AtomicBool,
 }
@@ -122,6 +122,17 @@ pub(in crate::raft) enum Broken {
     /// Values of the checkpoint were freed during the transfer.
     #[error("the checkpoint is too old; a newer one will be sent")]
     Freed,
+}
+
+impl Broken {
+    /// Whether the next attempt can continue this one, or has a better checkpoint.
+    pub(in crate::raft) fn is_interruption(&self) -> bool {
+        match self {
+            Self::Refused(status) => status.code() != Code::Internal,
+            Self::Silent | Self::Unreadable(_) | Self::Outdated => true,
+            Self::Freed => false,
+        }
+    }
 }
 
 /// Returns the first part of a transfer, without a vote.
@@ -200,23 +211,30 @@ impl<A: Stream<Item = Result<SnapshotResponse, Status>> + Unpin> Transfer<A> {
             transfers: self.transfers.clone(),
             taken: self.taken.clone(),
         };
-        let mut chunks = std::pin::pin!(feed.send_chunks(reader, have));
-        let (mut fed, mut sent_bytes) = (false, bytes.saturating_sub(from_byte));
+        let (wants, mut wanted) = mpsc::channel(REQUESTS_AHEAD);
+        let sent_bytes = AtomicU64::new(bytes.saturating_sub(from_byte));
+        let mut feeding = std::pin::pin!(async {
+            feed.send_chunks(reader, have).await?;
+            while let Some(request) = wanted.recv().await {
+                sent_bytes.fetch_add(feed.send_values(&request).await?, Ordering::Relaxed);
+            }
+            Ok(())
+        });
         loop {
             let answer = tokio::select! {
                 biased;
                 answer = self.next_answer() => answer?,
-                done = &mut chunks, if !fed => {
-                    done?;
-                    fed = true;
-                    continue;
-                }
+                // It does not end otherwise while `wants` exists.
+                Err(error) = &mut feeding => return Err(error),
             };
             match answer {
                 Progress::Have(_) => {}
-                Progress::Want(wanted) => sent_bytes += feed.send_values(&wanted).await?,
+                Progress::Want(request) => wants
+                    .try_send(request)
+                    .map_err(|_| Status::internal("too many requests for values"))?,
                 Progress::Installed(vote) => {
                     *self.transfers.moved() = None;
+                    let sent_bytes = sent_bytes.load(Ordering::Relaxed);
                     tracing::info!(index, sent_bytes, "sent database snapshot");
                     let vote = convert::vote_from_wire(Some(vote));
                     return vote.map_err(|error| Broken::Refused(error.into()));
@@ -293,8 +311,8 @@ impl Feed {
             Err(_) => return Err(Broken::Freed),
         };
         let bytes = answer.values.iter().map(|value| value.len() as u64).sum();
-        let sent = clock::timeout(STALL, self.send(Part::Values(answer))).await;
-        sent.map(|_| bytes).map_err(|_| Broken::Silent)
+        self.send(Part::Values(answer)).await;
+        Ok(bytes)
     }
 
     /// Returns `false` if the call has ended. Its answers contain the reason.
@@ -306,7 +324,9 @@ impl Feed {
             .is_ok();
         if is_sent {
             self.taken.fetch_add(1, Ordering::Relaxed);
-            *self.transfers.moved() = Some((clock::now(), self.index));
+            if self.transfers.going_on() <= Some(self.index) {
+                *self.transfers.moved() = Some((clock::now(), self.index));
+            }
         }
         is_sent
     }

@@ -18,6 +18,7 @@ use crate::{
 };
 
 /// The connection to a peer, which traces Raft's messages.
+#[derive(Clone)]
 pub(in crate::raft) struct TracedPeer {
     peers: Arc<Peers>,
     peer_id: MemberId,
@@ -88,6 +89,7 @@ impl TracedPeer {
     pub(in crate::raft) async fn append<S>(
         &self,
         requests: S,
+        has_entries: bool,
     ) -> Result<impl Stream<Item = Result<AppendResponse, Status>> + Unpin + use<S>, Status>
     where
         S: Stream<Item = AppendRequest> + Send + 'static,
@@ -100,7 +102,12 @@ impl TracedPeer {
             sending.sent(|| text::append(request));
             auditing.iter().for_each(|it| it.sent(request));
         });
-        let answers = client.rpc().append(call.request(requests)).await;
+        let mut rpc = if has_entries {
+            client.transfer_rpc()
+        } else {
+            client.rpc()
+        };
+        let answers = rpc.append(call.request(requests)).await;
         let answers = self.checked(answers)?;
         Ok(answers.into_inner().inspect(move |answer| {
             if let Ok(answer) = answer {
@@ -136,7 +143,7 @@ impl TracedPeer {
             part: Some(Part::Head(head)),
         };
         let parts = stream::iter([head]).chain(chunks);
-        let answers = client.rpc().snapshot(call.request(parts)).await;
+        let answers = client.transfer_rpc().snapshot(call.request(parts)).await;
         Ok(self.checked(answers)?.into_inner())
     }
 }

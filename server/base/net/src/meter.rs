@@ -1,0 +1,161 @@
+//! Tells a slow transfer from one that hangs. Calls see only whole messages, which can take many seconds.
+
+use std::{
+    io,
+    pin::{Pin, pin},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    task::{Context, Poll, ready},
+    time::Duration,
+};
+
+use quorate_runtime::clock::{self, Elapsed, Sleep};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+/// A read of this size belongs to a transfer. Heartbeats and pings are smaller, and a full packet is larger.
+const TRANSFER_BYTES_MIN: usize = 1 << 10;
+
+/// Time without progress is counted in these steps, because a process that was paused has not listened.
+const STEP: Duration = Duration::from_secs(1);
+
+/// Counts the bytes of transfers that have arrived. Clones share the count.
+#[derive(Clone, Debug, Default)]
+pub struct Meter(Arc<AtomicU64>);
+
+impl Meter {
+    /// The count.
+    pub fn bytes(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+
+    /// Counts bytes, which may also have arrived at the other side.
+    pub fn add(&self, bytes: u64) {
+        self.0.fetch_add(bytes, Relaxed);
+    }
+
+    /// Waits for `work` as long as bytes arrive.
+    ///
+    /// # Errors
+    /// None have arrived for `limit`, rounded up to seconds.
+    pub async fn while_flowing<T>(
+        &self,
+        limit: Duration,
+        work: impl Future<Output = T>,
+    ) -> Result<T, Elapsed> {
+        let (mut work, mut idle) = (pin!(work), Idle::new(self));
+        loop {
+            let result = clock::timeout(STEP, &mut work).await;
+            if result.is_ok() || idle.step(self) >= limit {
+                return result;
+            }
+        }
+    }
+}
+
+/// How long a meter has not moved.
+struct Idle {
+    bytes: u64,
+    time: Duration,
+}
+
+impl Idle {
+    fn new(meter: &Meter) -> Self {
+        Self {
+            bytes: meter.bytes(),
+            time: Duration::ZERO,
+        }
+    }
+
+    fn step(&mut self, meter: &Meter) -> Duration {
+        match meter.bytes() == self.bytes {
+            true => self.time += STEP,
+            false => *self = Self::new(meter),
+        }
+        self.time
+    }
+}
+
+/// A connection whose reads are counted, if it has a meter.
+pub(super) struct Metered<S> {
+    io: S,
+    meter: Option<Meter>,
+    watchdog: Option<Box<Watchdog>>,
+}
+
+struct Watchdog {
+    limit: Duration,
+    idle: Idle,
+    step: Pin<Box<Sleep>>,
+}
+
+impl<S> Metered<S> {
+    pub(super) fn new(io: S, meter: Option<Meter>) -> Self {
+        Self {
+            io,
+            meter,
+            watchdog: None,
+        }
+    }
+
+    /// Lets reads fail when nothing has arrived, and the meter has not moved, for `limit`.
+    pub(super) fn with_silence_max(self, limit: Duration) -> Self {
+        let watchdog = self.meter.as_ref().map(|meter| {
+            Box::new(Watchdog {
+                limit,
+                idle: Idle::new(meter),
+                step: Box::pin(clock::sleep(STEP)),
+            })
+        });
+        Self { watchdog, ..self }
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let (this, before) = (self.get_mut(), buf.filled().len());
+        let read = Pin::new(&mut this.io).poll_read(cx, buf);
+        let Some(meter) = &this.meter else {
+            return read;
+        };
+        if let bytes @ TRANSFER_BYTES_MIN.. = buf.filled().len() - before {
+            meter.add(bytes as u64);
+        }
+        let Some(watchdog) = &mut this.watchdog else {
+            return read;
+        };
+        if read.is_ready() {
+            watchdog.idle = Idle::new(meter);
+            return read;
+        }
+        while watchdog.idle.time < watchdog.limit {
+            ready!(watchdog.step.as_mut().poll(cx));
+            watchdog.step.set(clock::sleep(STEP));
+            watchdog.idle.step(meter);
+        }
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.io).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.io).poll_shutdown(cx)
+    }
+}

@@ -1,0 +1,31 @@
+//! Collects the facts.
+
+use super::{Condition, Facts};
+use crate::Node;
+
+impl Node {
+    /// Returns the condition of this member, without contacting other members.
+    pub fn condition(&self) -> Condition {
+        let (consensus, values) = (&self.consensus, self.values());
+        Condition::of(Facts {
+            election_timeout: self.election_timeout(),
+            has_leader: self.leader().is_some(),
+            is_cut_off: consensus.is_cut_off(),
+            unreachability: self.peers.unreachability(),
+            stalls: consensus.stalls(),
+            unapplied: consensus
+                .committed_index()
+                .get()
+                .saturating_sub(self.replica.applied_index.get().get()),
+            disk: consensus.disk_trouble(),
+            space: self.space.disk(),
+            missing_values: values.lacks_much().then(|| values.usage().damaged),
+            outgrows_memory: self.space.outgrows_memory(),
+            has_own_alarm: self.with_state(|state| {
+                state
+                    .alarms()
+                    .any(|it| it.member_id == self.member_id().get())
+            }),
+        })
+    }
+}

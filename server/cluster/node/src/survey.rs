@@ -1,0 +1,113 @@
+//! Finds out which voters reach each other, and how their disks are. Raft shows only the links of the leader.
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use quorate_ids::MemberId;
+use quorate_proto::{
+    insight::{ReportRequest, ReportResponse},
+    peer::{Neighbour, SurveyRequest},
+};
+use quorate_replication::{
+    peers::Peers,
+    raft::{Consensus, Links},
+    replica::Replica,
+};
+use quorate_runtime::clock;
+use tonic::Code;
+
+use crate::Setup;
+
+/// Plenty of space is this much beside that for a checkpoint. Half of it may be reserved for cleaning.
+const PLENTY_BYTES: u64 = 512 << 20;
+
+#[derive(Clone)]
+pub(crate) struct Survey {
+    replica: Arc<Replica>,
+    consensus: Consensus,
+    peers: Arc<Peers>,
+}
+
+impl Survey {
+    pub(crate) fn new(setup: &Setup) -> Self {
+        Self {
+            replica: setup.replica.clone(),
+            consensus: setup.consensus.clone(),
+            peers: setup.peers.clone(),
+        }
+    }
+
+    /// Returns the other voters, and whether this member is one, too.
+    pub(crate) fn voters(&self) -> (Vec<MemberId>, bool) {
+        let (own, others): (Vec<_>, _) = self.replica.with_state(|state| {
+            state
+                .members()
+                .voters()
+                .map(MemberId)
+                .partition(|id| *id == self.consensus.member_id())
+        });
+        (others, !own.is_empty())
+    }
+
+    /// Returns the report of a member, if it answers within half an election timeout.
+    pub(crate) async fn report_of(&self, id: MemberId) -> Option<ReportResponse> {
+        let mut rpc = self.peers.get(id)?.rpc();
+        let answer = rpc.report(ReportRequest { hash_revision: 0 });
+        match clock::timeout(self.consensus.election_timeout() / 2, answer)
+            .await
+            .ok()?
+        {
+            Ok(report) => Some(report.into_inner()),
+            Err(status) => (status.code() == Code::Unimplemented).then(ReportResponse::default),
+        }
+    }
+
+    /// Returns the other voters that answer this member.
+    pub(crate) async fn neighbours(&self) -> Vec<Neighbour> {
+        let ask = async |id: MemberId| Some(neighbour(id, &self.report_of(id).await?));
+        join_all(self.voters().0.into_iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// The same for another member. `None` if its release cannot tell.
+    pub(crate) async fn neighbours_of(&self, id: MemberId) -> Option<Vec<Neighbour>> {
+        let mut rpc = self.peers.get(id)?.rpc();
+        match clock::timeout(
+            self.consensus.election_timeout(),
+            rpc.survey(SurveyRequest {}),
+        )
+        .await
+        {
+            Ok(Ok(answer)) => Some(answer.into_inner().neighbours),
+            Ok(Err(status)) if status.code() == Code::Unimplemented => None,
+            _ => Some(Vec::new()),
+        }
+    }
+
+    /// The same for all other voters.
+    pub(crate) async fn links(&self) -> Links {
+        let ask = async |id: MemberId| Some((id, self.neighbours_of(id).await?));
+        join_all(self.voters().0.into_iter().map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+}
+
+pub(crate) fn neighbour(id: MemberId, report: &ReportResponse) -> Neighbour {
+    let sound = report
+        .details
+        .as_ref()
+        .filter(|it| !it.is_disk_full && !it.is_out_of_space && it.disk_trouble.is_empty());
+    Neighbour {
+        member_id: id.get(),
+        has_sound_disk: sound.is_some(),
+        has_room: sound.is_some_and(|it| {
+            it.disk_free_bytes >= Some(PLENTY_BYTES.saturating_add(it.memory_bytes))
+        }),
+    }
+}
