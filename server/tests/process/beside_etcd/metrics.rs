@@ -75,10 +75,11 @@ const LATER: [&str; 4] = [
     "etcd_server_request_duration_seconds",
 ];
 
-/// Shows that the server has noticed the end of the watch, and has removed the watch stream.
-const ENDED_WATCH: [&str; 2] = [
+/// Shows that the server has noticed the end of the watch, and has removed the stream and its watcher.
+const ENDED_WATCH: [&str; 3] = [
     r#"grpc_server_handled_total{grpc_code="Canceled",grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream"} 1"#,
     "\netcd_debugging_mvcc_watch_stream_total 0\n",
+    "\netcd_debugging_mvcc_watcher_total 0\n",
 ];
 
 /// Shows that the member's own proposals, such as its attributes, have been applied.
