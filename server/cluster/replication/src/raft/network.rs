@@ -38,6 +38,7 @@ use crate::{
 };
 
 mod append;
+mod lent;
 
 /// Pause between two attempts to reach a peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);

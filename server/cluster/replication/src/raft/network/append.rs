@@ -23,7 +23,7 @@ use quorate_storage::Progress;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-use super::{Link, Network, RpcError, malformed, timed_out, unreachable};
+use super::{Link, Network, RpcError, lent::lend, malformed, timed_out, unreachable};
 use crate::{
     peers::PeerMetrics,
     raft::{convert, types::TypeConfig},
@@ -144,7 +144,7 @@ impl NetStreamAppend<TypeConfig> for Link {
         let link = &*self;
         Box::pin(async move {
             let answers: BoxStream<'s, _> = match &link.heartbeats {
-                None => link.open(input),
+                None => Box::pin(lend(input, |input| link.open(input))),
                 Some(heartbeats) => {
                     // openraft sends no further heartbeat until this one has ended.
                     let limit = option.hard_ttl();
