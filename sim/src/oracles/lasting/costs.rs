@@ -1,7 +1,7 @@
 //! Checks that the files of each member with a working disk stay within the plan's bound, and that snapshots are
 //! repeated with growing pauses.
 
-use super::{bounds, polls_of};
+use super::{bounds, committed, latest, leader, polls_of};
 use crate::{
     history::{History, What},
     oracles::{
@@ -15,13 +15,17 @@ use crate::{
 const FIRST_SNAPSHOTS: u64 = 10;
 const SNAPSHOT_INTERVAL_NS: u64 = 5_000_000_000;
 
+/// Time for the two checkpoints after which a member frees the space of entries that it has applied.
+const FREEING_NS: u64 = 1_000_000_000;
+
 pub(in crate::oracles) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     let Some(bounds) = bounds(history) else {
         return Ok(());
     };
     let troubles = Troubles::of(history);
     for &member in history.members() {
-        for now in polls_of(history, member) {
+        let polls = polls_of(history, member);
+        for (at, now) in polls.iter().enumerate() {
             let mut faults = troubles.faults(now.at_ns..=now.at_ns);
             if faults.any(|it| {
                 it.scope == Scope::Member(member)
@@ -29,6 +33,13 @@ pub(in crate::oracles) fn check(history: &History, tally: &mut Tally) -> Result<
             }) {
                 tally.excuse("disk", 1);
             } else if now.poll.disk_bytes > bounds.disk_bytes {
+                let is_freed = polls
+                    .get(at + 1)
+                    .is_some_and(|it| it.poll.disk_bytes <= bounds.disk_bytes);
+                if is_freed && catches_up(history, member, now.at_ns) {
+                    tally.excuse("catch-up", 1);
+                    continue;
+                }
                 let text = format!(
                     "the files of n{member} have {} bytes, but the bound is {}",
                     now.poll.disk_bytes, bounds.disk_bytes
@@ -48,4 +59,18 @@ pub(in crate::oracles) fn check(history: &History, tally: &mut Tally) -> Result<
         ),
         None => Ok(()),
     }
+}
+
+/// Whether a follower has just applied a backlog, which arrives faster than the puts of the plan.
+fn catches_up(history: &History, own: u64, at_ns: u64) -> bool {
+    let applied = |at_ns| {
+        let index = latest(history, at_ns, |it| match *it {
+            What::Applied { member, index, .. } if member == own => Some(index),
+            _ => None,
+        });
+        index.unwrap_or(0)
+    };
+    let before = applied(at_ns.saturating_sub(FREEING_NS));
+    let backlog = committed(history, at_ns.saturating_sub(2 * FREEING_NS));
+    leader(history, at_ns) != Some(own) && before < backlog.min(applied(at_ns))
 }

@@ -4,7 +4,7 @@
 //! * If others have applied those entries, it also ends the streams.
 //! * A member without a trouble passes both pages. So does a leader whose links are merely slow.
 
-use super::{MS, Polled, bounds, is_throttled, latest, leader, polls_of};
+use super::{MS, Polled, bounds, committed, is_throttled, latest, leader, polls_of};
 use crate::{
     history::{History, What},
     oracles::{
@@ -43,14 +43,18 @@ pub(in crate::oracles) fn check(history: &History, tally: &mut Tally) -> Result<
                             .any(|it| it.at_ns > now.at_ns && it.poll.applied == now.poll.applied)
                 };
                 let passes = now.poll.is_ready || now.poll.is_healthy;
+                let mut frozen = behind.filter(is_due).filter(|_| now.poll.watched.is_some());
+                if frozen
+                    .take_if(|_| has_new_leader(history, same, now))
+                    .is_some()
+                {
+                    tally.excuse(Cause::Election.name(), 1);
+                }
                 let lie = (pending
                     .filter(is_due)
                     .filter(|_| passes)
                     .map(|it| (it, "passes a health check")))
-                .or(behind
-                    .filter(is_due)
-                    .filter(|_| now.poll.watched.is_some())
-                    .map(|it| (it, "keeps a watch open")));
+                .or(frozen.map(|it| (it, "keeps a watch open")));
                 if let Some((since, what)) = lie {
                     let text = format!(
                         "n{member} {what}, but has not applied its pending entries for {}",
@@ -95,11 +99,16 @@ fn check_readiness(
     }
 }
 
-/// The last index that any member has applied.
-fn committed(history: &History, at_ns: u64) -> u64 {
-    let index = latest(history, at_ns, |it| match it {
-        What::Committed { index, .. } => Some(*index),
-        _ => None,
-    });
-    index.unwrap_or(0)
+/// Whether a member has ended its streams during these polls, and a leader was then elected whose entries have not
+/// been pending for long.
+fn has_new_leader(history: &History, polls: &[Polled], now: &Polled) -> bool {
+    let term = |at_ns| {
+        latest(history, at_ns, |it| match it {
+            What::Leader { term, .. } => Some(*term),
+            _ => None,
+        })
+    };
+    let mut earlier = polls.iter().take_while(|it| it.at_ns < now.at_ns);
+    earlier.any(|it| it.poll.watched.is_none())
+        && term(now.at_ns.saturating_sub(STALL_NS)) != term(now.at_ns)
 }

@@ -100,3 +100,12 @@ fn is_throttled(troubles: &Troubles, period: &Period) -> bool {
         .faults(period.clone())
         .any(|it| it.cause == Cause::Throttle)
 }
+
+/// The last index that any member has applied.
+fn committed(history: &History, at_ns: u64) -> u64 {
+    let index = latest(history, at_ns, |it| match it {
+        What::Committed { index, .. } => Some(*index),
+        _ => None,
+    });
+    index.unwrap_or(0)
+}
