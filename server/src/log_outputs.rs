@@ -61,7 +61,7 @@ pub(crate) enum LogError {
     #[error("improperly formatted log rotation config: {0}")]
     Rotation(#[from] serde_json::Error),
     /// A log file cannot be opened.
-    #[error("cannot write to the log file {}: {error}", .path.display())]
+    #[error("cannot write to the log file {}: {error}; correct its path in --log-outputs or --audit-log", .path.display())]
     Open {
         /// The file.
         path: PathBuf,
@@ -132,6 +132,7 @@ impl LogOutputs {
     /// [`LogError::Open`].
     pub(crate) fn open_audit_log(&self) -> Result<Option<Writer>, LogError> {
         let follow = |path: &Path, rotation: Option<&Rotation>| {
+            rotation::create_parents(path)?;
             Ok(Box::new(FollowedFile::open(path, rotation, AUDIT_MODE)?) as Writer)
         };
         self.audit.as_ref().map(|it| it.open(follow)).transpose()

@@ -64,8 +64,14 @@ pub(super) fn open(path: &Path, mode: u32) -> io::Result<File> {
     options.create(true).append(true).mode(mode).open(path)
 }
 
+/// Creates the directories above a log file.
+pub(super) fn create_parents(path: &Path) -> io::Result<()> {
+    path.parent().map_or(Ok(()), fs::create_dir_all)
+}
+
 impl RotatingFile {
     pub(super) fn open(path: PathBuf, rotation: Rotation, mode: u32) -> io::Result<Self> {
+        create_parents(&path)?;
         let file = open(&path, mode)?;
         Ok(Self {
             bytes: file.metadata()?.len(),

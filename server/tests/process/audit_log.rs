@@ -177,3 +177,24 @@ fn a_file_that_hangs_or_is_full_stops_no_write() {
         assert!(cluster.members[0].log().contains("because its file hangs"));
     });
 }
+
+#[test]
+fn its_directory_is_created_and_so_is_that_of_a_rotated_log() {
+    run(async |directory| {
+        let (audit, log) = (directory.join("a/b/audit"), directory.join("c/d/log"));
+        drop(start(&directory, &audit, &[]).await);
+        assert!(audit.exists());
+
+        let output = format!("--log-outputs={}", log.display());
+        let _cluster = start(
+            &directory.join("a"),
+            &audit,
+            &["--enable-log-rotation", &output],
+        )
+        .await;
+        eventually("a line", LIMIT, async || {
+            fs::read_to_string(&log).ok().filter(|it| !it.is_empty())
+        })
+        .await;
+    });
+}
