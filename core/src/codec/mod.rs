@@ -64,8 +64,9 @@ pub enum DecodeError {
     /// The other members run a newer version of Quorate.
     #[error(
         "invalid downgrade; server version is lower than determined cluster version: the cluster has \
-         version {0}, but this server supports only {latest}; install the version of the other members",
-        latest = Version::LATEST
+         Quorate's level {level}, but this server supports only {latest}; install the version of the other members",
+        level = .0.patch,
+        latest = Version::LATEST.patch
     )]
     ClusterVersion(Version),
     /// The tag is unknown.

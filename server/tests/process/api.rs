@@ -54,6 +54,7 @@ fn data_survives_a_crash_after_defragmentation() {
         let member = &mut cluster.members[0];
         // If this entry is applied during the defragmentation, there may be a second checkpoint.
         member.wait_for_log("cluster version set").await;
+        assert!(member.log().contains("quorate_level") && !member.log().contains("3.5."));
         member.client().put("a", "1").await.expect("put");
         let checkpoints = |data_dir: PathBuf| {
             let files = fs::read_dir(data_dir).expect("readable").flatten();

@@ -94,7 +94,10 @@ fn command(command: &Command) -> String {
             it.name,
             it.client_urls.join(",")
         )),
-        Command::ClusterVersion { version } => format!("set the cluster version {version}"),
+        Command::ClusterVersion { version } => format!(
+            "set the cluster version to Quorate's level {}",
+            version.patch
+        ),
         Command::Downgrade {
             target: Some(version),
         } => format!("downgrade to {version}"),

@@ -33,7 +33,7 @@ pub(super) fn print(content: &Content) {
     facts.extend(
         state
             .cluster_version()
-            .map(|it| ("cluster version", it.to_string())),
+            .map(|it| ("cluster version", format!("Quorate's level {}", it.patch))),
     );
     facts.extend(
         state

@@ -170,9 +170,9 @@ fn versions(cluster: &Cluster<'_>) -> Option<Finding> {
             Some(it) => (
                 name,
                 format!(
-                    "Quorate {} with cluster version {}",
+                    "Quorate {} with the level {}",
                     crate::release(it),
-                    it.cluster_version
+                    it.cluster_version.trim_start_matches("3.5.")
                 ),
             ),
             None => (name, format!("a release with the API {}", report.version)),

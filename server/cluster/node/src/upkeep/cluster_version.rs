@@ -64,7 +64,7 @@ impl ClusterVersion {
         if let Some(version) = supported.filter(|version| Some(*version) > known) {
             let command = Command::ClusterVersion { version };
             if self.log.apply(term, &command).await.is_some() {
-                tracing::info!(%version, "cluster version set");
+                tracing::info!(quorate_level = version.patch, "cluster version set");
             }
         }
     }
