@@ -20,7 +20,7 @@ use std::sync::Arc;
 use quorate_config::{Config, cli::FeatureGates};
 use quorate_net::GrpcServices;
 use quorate_node::Node;
-use quorate_runtime::metrics::Page;
+use quorate_runtime::metrics::{Counter, Kind, Page, label};
 use quorate_storage::{Checkpoints, Log, Storage};
 use quorate_tls::Tls;
 
@@ -37,6 +37,8 @@ pub struct Metrics {
     /// The TLS configuration of each port that has one.
     certificates: Vec<(&'static str, Arc<Tls>)>,
     discovery: Servers,
+    /// Number of pages so far.
+    pages: Counter,
 }
 
 impl Metrics {
@@ -58,6 +60,7 @@ impl Metrics {
             checkpoints: storage.checkpoints.clone(),
             certificates,
             discovery,
+            pages: Counter::new(),
         })
     }
 
@@ -80,7 +83,22 @@ impl Metrics {
             let help = "Number of lines that the audit log has lost.";
             page.counter("quorate_audit_dropped_total", help, log.dropped());
         }
+        self.count_page(&mut page);
         unused::add(&mut page);
         page.render()
+    }
+
+    /// The metrics that Prometheus' library has about the page itself.
+    fn count_page(&self, page: &mut Page) {
+        let help = "Number of requests for this page, by HTTP status.";
+        let mut requests = page.family(
+            "promhttp_metric_handler_requests_total",
+            Kind::Counter,
+            help,
+        );
+        for (code, count) in [(200, self.pages.get()), (500, 0), (503, 0)] {
+            requests.sample(&label("code", code), count);
+        }
+        self.pages.increment();
     }
 }
