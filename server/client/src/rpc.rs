@@ -5,11 +5,15 @@ use std::{future::Future, time::Duration};
 use futures_util::{Stream, stream};
 use http::uri::PathAndQuery;
 use prost::Message;
-use quorate_net::Channel;
+use quorate_net::{Channel, EARLY_HEADERS_KEY};
 use quorate_proto::{
     MessageCodec, etcdserverpb::*, insight::*, unary, v3electionpb::*, v3lockpb::*,
 };
-use tonic::{Request, Response, Status, Streaming, client::Grpc, metadata::MetadataMap};
+use tonic::{
+    Request, Response, Status, Streaming,
+    client::Grpc,
+    metadata::{AsciiMetadataValue, MetadataMap},
+};
 
 use crate::{BidiStream, Repeat};
 
@@ -72,6 +76,8 @@ impl Wire {
         Q: Message + 'static,
         A: Message + Default + 'static,
     {
+        self.metadata
+            .insert(EARLY_HEADERS_KEY, AsciiMetadataValue::from_static("true"));
         let mut request = Request::new(messages);
         *request.metadata_mut() = self.metadata;
         let codec = MessageCodec::<Q, A>::default();

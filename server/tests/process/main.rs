@@ -70,4 +70,5 @@ mod tls;
 mod token_keys;
 mod tokens;
 mod upgrade;
+mod wire;
 mod wire_only;

@@ -174,7 +174,7 @@ fn metrics_are_compressed_on_request() {
         stream.read_to_end(&mut response).await.expect("a response");
         let end = response.windows(4).position(|it| it == b"\r\n\r\n");
         let (head, body) = response.split_at(end.expect("a head") + 4);
-        assert!(String::from_utf8_lossy(head).contains("content-encoding: gzip"));
+        assert!(String::from_utf8_lossy(head).contains("Content-Encoding: gzip"));
         let mut page = String::new();
         GzDecoder::new(body)
             .read_to_string(&mut page)

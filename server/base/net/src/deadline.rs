@@ -43,7 +43,11 @@ pub(super) async fn within<T>(
         None => Ok(call.await),
         Some(timeout) => Box::pin(clock::timeout(timeout, call)).await,
     };
-    answered.map_err(|_| Status::deadline_exceeded("context deadline exceeded"))
+    answered.map_err(|_| exceeded())
+}
+
+pub(super) fn exceeded() -> Status {
+    Status::deadline_exceeded("context deadline exceeded")
 }
 
 #[cfg(test)]

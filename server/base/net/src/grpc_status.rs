@@ -1,7 +1,27 @@
 //! Replaces tonic's own error codes and messages by those of grpc-go, which etcd's clients expect.
 
-use http::Response;
+use http::{HeaderMap, HeaderValue, Response};
+use percent_encoding::{AsciiSet, CONTROLS, percent_decode, percent_encode};
 use tonic::{Code, Status, body::Body};
+
+/// What grpc-go escapes in `grpc-message`, besides bytes outside ASCII. tonic also escapes spaces and punctuation.
+const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+
+/// Spells the status in these headers or trailers, if they have one, as grpc-go does. Some clients do not unescape
+/// its message, or need one even if it is empty.
+pub(super) fn respell(headers: &mut HeaderMap) {
+    if !headers.contains_key(Status::GRPC_STATUS) {
+        return;
+    }
+    let message = headers
+        .entry(Status::GRPC_MESSAGE)
+        .or_insert(HeaderValue::from_static(""));
+    if !message.is_empty() {
+        let text: Vec<u8> = percent_decode(message.as_bytes()).collect();
+        let escaped = percent_encode(&text, ESCAPED).to_string();
+        *message = escaped.try_into().expect("printable ASCII");
+    }
+}
 
 /// Rewrites a response if it is one of tonic's own errors; others pass unchanged. `path` is the
 /// request's.
@@ -45,6 +65,20 @@ fn too_large(status: &Status) -> Option<Status> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_what_go_escapes_is_escaped() {
+        for (text, sent) in [
+            ("", ""),
+            ("a \"b\" {%20}\n\u{e4}", "a \"b\" {%2520}%0A%C3%A4"),
+        ] {
+            let mut headers = HeaderMap::new();
+            Status::not_found(text).add_header(&mut headers).unwrap();
+            respell(&mut headers);
+            assert_eq!(headers["grpc-message"], sent);
+            assert_eq!(Status::from_header_map(&headers).unwrap().message(), text);
+        }
+    }
 
     fn rewritten(status: Status, path: &str) -> (Code, String) {
         let response = rewrite(status.into_http(), path);

@@ -47,6 +47,7 @@ mod simulated;
 mod socket;
 mod stepped_messages;
 mod steps;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -66,13 +67,14 @@ pub use observer::{CallObserver, EndedCall};
 use real as net;
 pub use security::{CommonName, Security};
 #[cfg(feature = "server")]
-pub use serve::{PortSignals, ServeOptions, serve};
+pub use serve::{CLIENT_STREAM_WINDOW_BYTES, Disconnect, PortSignals, ServeOptions, serve};
 #[cfg(feature = "server")]
 pub use services::{GRPC_REFUSED, GrpcServices, Origin, Services};
 #[cfg(madsim)]
 use simulated as net;
 pub use stepped_messages::SteppedMessages;
 pub use steps::{Steps, WeakSteps};
+pub use streams::EARLY_HEADERS_KEY;
 pub use upgrade::{Upgrade, UpgradedStream};
 
 #[cfg(madsim)]

@@ -23,6 +23,9 @@ const TOO_MANY_PINGS: &str = "too_many_pings";
 /// closed with unread data, the client might never see the reason.
 const LINGER: Duration = Duration::from_secs(1);
 
+/// Maximum size of a write that is gathered from several slices.
+const GATHERED_BYTES_MAX: usize = 64 << 10;
+
 /// A stream that is closed if the client pings too often.
 pub(super) struct PingLimiter<S> {
     io: S,
@@ -189,6 +192,20 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for PingLimiter<S> {
             State::Free | State::Lingering(_) => {}
         }
         Poll::Ready(Ok(written))
+    }
+
+    /// Used for HTTP/1. The streams below would write each slice by itself.
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let mut gathered = Vec::new();
+        for slice in slices {
+            let room = GATHERED_BYTES_MAX - gathered.len();
+            gathered.extend_from_slice(slice.get(..room).unwrap_or(slice));
+        }
+        self.poll_write(cx, &gathered)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

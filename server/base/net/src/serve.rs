@@ -4,7 +4,7 @@
 use std::{convert::Infallible, io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use futures_util::FutureExt as _;
-use http::Request;
+use http::{Request, Version};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{rt::TokioIo, server::conn::auto};
 use quorate_runtime::{BoxFuture, Signal, clock, task::Workers, turns::Turns};
@@ -39,11 +39,15 @@ const HANDSHAKE_TIME: Duration = Duration::from_millis(50);
 /// not sent any request yet.
 const TLS_HANDSHAKE_GRACE: Duration = Duration::from_secs(1);
 
-/// Flow control windows of a stream and of a connection. The connection's is larger, so that a
-/// handler that does not read for a while, such as one that stores a snapshot, does not block the
-/// leader's other calls.
+/// The default flow control window of a stream.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 4 << 20;
+
+/// The window for clients. Their messages may have as few as five bytes, and each has a frame of its own.
+pub const CLIENT_STREAM_WINDOW_BYTES: u32 = 256 << 10;
+
+/// h2 closes a connection when its unread frames, at 256 bytes each, exceed half of this window. So it allows
+/// 131,072 small frames: the full windows of seven streams of keep-alives, or of two with empty messages.
+const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
 
 /// Limit on streams that a client resets before the server has accepted them, or while their
 /// requests are still arriving. hyper allows 20 and 1024, and then treats the client as an
@@ -69,6 +73,8 @@ pub struct ServeOptions {
     pub keep_alive_min_time: Option<Duration>,
     /// Limit on the open streams of a connection.
     pub concurrent_streams_max: Option<u32>,
+    /// Flow control window of a stream in bytes.
+    pub stream_window_bytes: u32,
     /// Limit on the open connections.
     pub connections: ConnectionLimit,
     /// How long calls in progress may continue after the port is stopped.
@@ -87,6 +93,7 @@ impl Default for ServeOptions {
             keep_alive_timeout: Duration::from_secs(20),
             keep_alive_min_time: None,
             concurrent_streams_max: None,
+            stream_window_bytes: STREAM_WINDOW_BYTES,
             connections: ConnectionLimit::default(),
             grace: Duration::from_secs(5),
             meter: None,
@@ -103,6 +110,10 @@ pub struct PortSignals {
     /// Stop the port.
     pub stop: Signal,
 }
+
+/// Closes the connection of a request when it is raised. Requests with HTTP/1.1 have it as an extension.
+#[derive(Clone, Debug, Default)]
+pub struct Disconnect(pub Signal);
 
 /// Serves HTTP/2 and HTTP/1.1 on `listener` until the port is stopped. Then it accepts no more
 /// connections, asks clients to disconnect, lets calls in progress finish within the grace period,
@@ -192,18 +203,7 @@ impl Connection {
                 "cannot set up a connection"
             );
         })?;
-        let too_late = async {
-            self.phases.stop.raised().await;
-            clock::sleep(TLS_HANDSHAKE_GRACE).await;
-        };
-        let accepted = tokio::select! {
-            biased;
-            // Boxed, so that the memory of the handshake is freed before the connection is served.
-            accepted = Box::pin(self.secure(stream, remote)) => accepted,
-            () = too_late => None,
-            () = self.cut.raised() => None,
-        };
-        let Some((stream, common_name)) = accepted else {
+        let Some((stream, common_name)) = self.secure_in_time(stream, remote).await else {
             return Ok(());
         };
         let origin = Origin {
@@ -217,10 +217,13 @@ impl Connection {
         }
         let stream = AuthorityFix::new(Metered::new(stream, self.options.meter.clone()));
         let stream = PingLimiter::new(stream, self.options.keep_alive_min_time);
-        let builder = http_settings(&self.options);
+        let (builder, disconnect) = (http_settings(&self.options), Disconnect::default());
         let service = service_fn(|mut request: Request<Incoming>| {
             if let Some(name) = &common_name {
                 request.extensions_mut().insert(name.clone());
+            }
+            if request.version() == Version::HTTP_11 {
+                request.extensions_mut().insert(disconnect.clone());
             }
             Upgrade::offer(&mut request, &self.cut, &self.open);
             let answer = self.services.answer(request, origin, refuses_grpc);
@@ -239,11 +242,31 @@ impl Connection {
             biased;
             ended = connection.as_mut() => return ended,
             () = stopped => connection.as_mut().graceful_shutdown(),
+            () = disconnect.0.raised() => return Ok(()),
         }
         tokio::select! {
             biased;
             ended = connection => ended,
             () = self.cut.raised() => Ok(()),
+        }
+    }
+
+    /// Gives the handshake up if the port stops.
+    async fn secure_in_time<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+        &self,
+        stream: S,
+        remote: Option<SocketAddr>,
+    ) -> Option<(Transport<S>, Option<CommonName>)> {
+        let too_late = async {
+            self.phases.stop.raised().await;
+            clock::sleep(TLS_HANDSHAKE_GRACE).await;
+        };
+        tokio::select! {
+            biased;
+            // Boxed, so that the memory of the handshake is freed before the connection is served.
+            accepted = Box::pin(self.secure(stream, remote)) => accepted,
+            () = too_late => None,
+            () = self.cut.raised() => None,
         }
     }
 
@@ -292,8 +315,15 @@ impl Connection {
 
 fn http_settings(options: &ServeOptions) -> auto::Builder<Executor> {
     let mut builder = auto::Builder::new(Executor);
-    // Idle connections stay open, as in etcd.
-    builder.http1().timer(Timer).header_read_timeout(None);
+    builder
+        .http1()
+        .timer(Timer)
+        // Idle connections stay open, as in etcd.
+        .header_read_timeout(None)
+        // Go's spelling, which scripts search for.
+        .title_case_headers(true)
+        // Otherwise hyper copies each part of a body, however large, into a buffer that the connection keeps.
+        .writev(true);
     builder
         .http2()
         .timer(Timer)
@@ -301,7 +331,7 @@ fn http_settings(options: &ServeOptions) -> auto::Builder<Executor> {
         .auto_date_header(false)
         .keep_alive_interval(options.keep_alive_interval)
         .keep_alive_timeout(options.keep_alive_timeout)
-        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_stream_window_size(options.stream_window_bytes)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_concurrent_streams(options.concurrent_streams_max)
         .max_header_list_size(HEADERS_BYTES_MAX)

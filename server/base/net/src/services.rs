@@ -14,7 +14,7 @@ use std::{
 
 use axum::Router;
 use futures_util::future::Either;
-use http::{Request, Response, Version, header};
+use http::{HeaderValue, Request, Response, Version, header};
 use hyper::body::Incoming;
 use quorate_runtime::{clock, stages};
 use tonic::{Status, body::Body, codegen::BoxFuture, server::NamedService};
@@ -26,10 +26,14 @@ use super::{
     deadline, grpc_status,
     observer::{CallObserver, ObservedCall, Observers},
     stepped_messages::{has_steps, send_in_steps},
+    streams::{self, EARLY_HEADERS_KEY},
     unread,
 };
 
 const GRPC_CONTENT_TYPE: &[u8] = b"application/grpc";
+
+/// Means the same. grpc-go answers with the spelling of the request.
+static PROTO_CONTENT_TYPE: HeaderValue = HeaderValue::from_static("application/grpc+proto");
 
 /// The message for gRPC calls at a port that refuses them.
 pub const GRPC_REFUSED: &str = "this port serves no gRPC, because it cannot check client certificates; use \
@@ -145,7 +149,8 @@ impl Services {
 }
 
 impl GrpcServices {
-    /// Counts the calls of the methods that `metrics` knows.
+    /// Counts the calls of the methods that `metrics` knows. These are for clients, so their streams are sent as by
+    /// grpc-go.
     #[must_use]
     pub fn with_metrics(self, metrics: CallMetrics) -> Self {
         Self { metrics, ..self }
@@ -210,6 +215,9 @@ impl GrpcServices {
         }
         let mut observed = ObservedCall::begin(observers, &request, origin.remote);
         let timeout = deadline::timeout_of(request.headers());
+        let is_stream = counted.as_ref().is_some_and(|call| !call.is_unary);
+        let has_early_headers = is_stream && request.headers().contains_key(EARLY_HEADERS_KEY);
+        let has_subtype = request.headers().get(header::CONTENT_TYPE) == Some(&PROTO_CONTENT_TYPE);
         let answer = match self.services.get(service_name(request.uri().path())) {
             Some(service) => service.call(request),
             None => {
@@ -226,11 +234,20 @@ impl GrpcServices {
                 }
             };
             let call = stages::measure(&mut observed.stages, deadline::within(timeout, call));
-            let response = match call.await {
+            let mut response = match call.await {
                 Ok(response) => grpc_status::rewrite(response, observed.uri.path()),
                 Err(expired) => expired.into_http(),
             };
             observed.end(response.headers());
+            if is_stream {
+                response =
+                    Box::pin(streams::like_grpc_go(response, has_early_headers, timeout)).await;
+            }
+            if has_subtype {
+                response
+                    .headers_mut()
+                    .insert(header::CONTENT_TYPE, PROTO_CONTENT_TYPE.clone());
+            }
             ResponseBody::of(response, counted)
         }
     }

@@ -171,7 +171,7 @@ impl Memory {
     }
 
     /// The value of `--memory-limit`.
-    pub(crate) fn limit_bytes(&self) -> u64 {
+    pub fn limit_bytes(&self) -> u64 {
         self.0.limit_bytes
     }
 

@@ -34,6 +34,9 @@ use crate::{
     pages::{TEXT, text_error, text_headers},
 };
 
+/// The part of `--memory-limit` that the gateway may use, besides it, for large messages of streams (1/16).
+const CHUNKS_DIVISOR: u64 = 16;
+
 /// The pages of the client port, and the JSON gateway to its gRPC services.
 pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
     let (node, services) = (metrics.node.clone(), &metrics.calls);
@@ -42,7 +45,9 @@ pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
         .route("/debug/vars", get_only(debug::vars));
     if config.has_gateway {
         let bytes_max = quorate_api::received_bytes_max(&node);
-        let gateway = Arc::new(Gateway::new(services.clone(), bytes_max));
+        let chunks_max = node.memory().limit_bytes() / CHUNKS_DIVISOR;
+        let gateway =
+            Arc::new(Gateway::new(services.clone(), bytes_max).with_whole_chunks(chunks_max));
         for prefix in [quorate_gateway::PREFIX, quorate_gateway::OLD_PREFIX] {
             let gateway = gateway.clone();
             let call = move |State(node): State<Arc<Node>>, request: Request| {

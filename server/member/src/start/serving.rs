@@ -109,6 +109,7 @@ fn client_serve_options(config: &Config, tuning: &Tuning) -> ServeOptions {
         keep_alive_timeout: config.keep_alive.timeout,
         keep_alive_min_time: Some(config.keep_alive.min_time),
         concurrent_streams_max: config.concurrent_streams_max,
+        stream_window_bytes: quorate_net::CLIENT_STREAM_WINDOW_BYTES,
         connections: tuning.client_connections.clone(),
         grace: CALLS_TIMEOUT + REFUSALS_TIMEOUT,
         ..ServeOptions::default()

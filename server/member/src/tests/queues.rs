@@ -15,7 +15,7 @@ use quorate_runtime::{
 };
 use tonic::{Code, Status};
 
-use super::support::{Member, assert_refused, delete, get, put};
+use super::support::{Member, assert_refused, delete, get, put, with_early_headers};
 
 fn locks(member: &Member) -> LockClient<Channel> {
     LockClient::new(member.channel())
@@ -163,7 +163,7 @@ pub(super) async fn stopping_the_server_ends_waiting_calls(member: Member) {
         .expect("no error")
         .expect("the leader");
     let nobody = LeaderRequest { name: "x".into() };
-    let nobody = elections(&member).observe(nobody).await;
+    let nobody = elections(&member).observe(with_early_headers(nobody)).await;
     let mut nobody = nobody.expect("a stream").into_inner();
 
     let stopped = task::spawn(member.server.stop());

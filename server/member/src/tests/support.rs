@@ -279,3 +279,14 @@ pub(super) fn assert_refused<T>(result: Result<T, Status>, code: Code, text: &st
     let status = result.err().expect("an error");
     assert_eq!((status.code(), status.message()), (code, text));
 }
+
+/// A request for a stream that is open before its first response.
+pub(super) fn with_early_headers<T>(message: T) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    let metadata = request.metadata_mut();
+    metadata.insert(
+        quorate_net::EARLY_HEADERS_KEY,
+        "true".parse().expect("ASCII"),
+    );
+    request
+}

@@ -10,7 +10,7 @@ use quorate_runtime::{clock, task};
 use tokio::sync::mpsc;
 use tonic::{Code, Streaming};
 
-use super::support::{Member, delete, put, requests, revision};
+use super::support::{Member, delete, put, requests, revision, with_early_headers};
 
 /// A watch stream of a client.
 struct Stream {
@@ -23,7 +23,7 @@ impl Stream {
         let (requests, stream) = requests();
         let responses = member
             .watch()
-            .watch(stream)
+            .watch(with_early_headers(stream))
             .await
             .expect("a stream")
             .into_inner();

@@ -6,8 +6,9 @@ use quorate_node::{Node, NodeError};
 use quorate_proto::etcdserverpb::{
     DowngradeInfo, DowngradeRequest, downgrade_request::DowngradeAction,
 };
+use tonic::Request;
 
-use super::{caller::Caller, context::Context, errors::ApiError};
+use super::{caller::Caller, context::Context, errors::ApiError, metadata};
 
 /// The only target that etcd 3.7 accepts.
 const BEFORE_3_7: Version = Version {
@@ -21,8 +22,12 @@ const BEFORE_3_7: Version = Version {
 pub(super) async fn answer(
     context: &Context,
     caller: &Caller,
-    request: &DowngradeRequest,
+    request: &Request<DowngradeRequest>,
 ) -> Result<String, ApiError> {
+    let (changed_code, request) = (
+        metadata::changed_code(request.metadata()),
+        request.get_ref(),
+    );
     let action = DowngradeAction::try_from(request.action).map_err(|_| ApiError::UnknownMethod)?;
     let target = match action {
         DowngradeAction::Cancel => None,
@@ -48,7 +53,10 @@ pub(super) async fn answer(
             .ok_or(DowngradeError::NoClusterVersion)
     };
     let checked = context.node.with_state(check);
-    checked.map_err(|error| NodeError::Refused(error.into()))?;
+    checked.map_err(|error| match error {
+        DowngradeError::NoClusterVersion => ApiError::NoClusterVersion(changed_code),
+        _ => NodeError::Refused(error.into()).into(),
+    })?;
     if action != DowngradeAction::Validate {
         let command = Command::Downgrade { target };
         context.propose(caller, command).await?;

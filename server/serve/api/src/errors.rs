@@ -38,8 +38,10 @@ pub enum ApiError {
     RangeStreamFiltered,
     /// Invalid peer URLs for a member.
     BadMemberUrls,
-    /// A request to a learner that only voters answer.
-    NotSupportedForLearner,
+    /// A request to a learner that only voters answer. The code depends on the client.
+    NotSupportedForLearner(Code),
+    /// A downgrade before the cluster has a version. The code depends on the client.
+    NoClusterVersion(Code),
     /// A token that is invalid or has expired.
     InvalidAuthToken,
     /// A request to grant a permission, without the permission.
@@ -157,10 +159,12 @@ fn code_and_text(error: &ApiError) -> (Code, &'static str) {
             Code::InvalidArgument,
             "etcdserver: given member URLs are invalid",
         ),
-        ApiError::NotSupportedForLearner => (
-            Code::Unavailable,
-            "etcdserver: rpc not supported for learner",
-        ),
+        ApiError::NotSupportedForLearner(code) => {
+            (*code, "etcdserver: rpc not supported for learner")
+        }
+        ApiError::NoClusterVersion(code) => {
+            (*code, of_downgrade(DowngradeError::NoClusterVersion).1)
+        }
         ApiError::InvalidAuthToken => (Code::Unauthenticated, "etcdserver: invalid auth token"),
         ApiError::PermissionNotGiven => (Code::InvalidArgument, "etcdserver: permission not given"),
         ApiError::NameTooLong => (

@@ -167,7 +167,7 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<DowngradeResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
         permission::admin(&self.0, &caller).await?;
-        let version = downgrade::answer(&self.0, &caller, &request.into_inner()).await?;
+        let version = downgrade::answer(&self.0, &caller, &request).await?;
         Ok(Response::new(DowngradeResponse {
             header: Some(self.0.header_now()),
             version,

@@ -4,9 +4,12 @@ use std::{future::Future, pin::Pin, sync::Arc};
 
 use quorate_node::{Node, NodeError};
 use quorate_runtime::clock;
-use tonic::{Request, metadata::MetadataMap};
+use tonic::{Code, Request, metadata::MetadataMap};
 
 use super::{caller::Caller, context::Context, errors::ApiError};
+
+/// The release of a Go client, such as `3.7`.
+const VERSION_KEY: &str = "client-api-version";
 
 /// Number of election timeouts without a leader after which a stream that requires one ends.
 const LEADERLESS_PERIODS_MAX: u32 = 3;
@@ -18,7 +21,9 @@ const LEADERLESS_PERIODS_MAX: u32 = 3;
 /// a leader and there is none.
 pub(super) fn check<T>(context: &Context, request: &Request<T>) -> Result<Caller, ApiError> {
     if context.node.refuses_clients() {
-        return Err(ApiError::NotSupportedForLearner);
+        return Err(ApiError::NotSupportedForLearner(changed_code(
+            request.metadata(),
+        )));
     }
     check_at_learner(context, request)
 }
@@ -42,7 +47,9 @@ pub(super) fn check_at_learner<T>(
 pub(super) fn check_stream<T>(context: &Context, request: &Request<T>) -> Result<Caller, ApiError> {
     let node = &context.node;
     if node.refuses_clients() {
-        return Err(ApiError::NotSupportedForLearner);
+        return Err(ApiError::NotSupportedForLearner(changed_code(
+            request.metadata(),
+        )));
     }
     let has_leader = || {
         let condition = node.condition();
@@ -52,8 +59,21 @@ pub(super) fn check_stream<T>(context: &Context, request: &Request<T>) -> Result
     Ok(Caller::of(request))
 }
 
+/// Returns the code for the errors that have another one since etcd 3.6. A Go client recognizes them only with
+/// the code of its own release. Other clients get the earlier one, after which they try again.
+pub(super) fn changed_code(metadata: &MetadataMap) -> Code {
+    let release = || -> Option<(u32, u32)> {
+        let mut numbers = metadata.get(VERSION_KEY)?.to_str().ok()?.split('.');
+        Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+    };
+    match release() >= Some((3, 6)) {
+        true => Code::FailedPrecondition,
+        false => Code::Unavailable,
+    }
+}
+
 fn check_values(metadata: &MetadataMap, has_leader: impl FnOnce() -> bool) -> Result<(), ApiError> {
-    let version = metadata.get("client-api-version");
+    let version = metadata.get(VERSION_KEY);
     if version.is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
         return Err(ApiError::InvalidClientApiVersion);
     }
@@ -112,6 +132,21 @@ mod tests {
     use http::{HeaderMap, HeaderValue};
 
     use super::*;
+
+    #[test]
+    fn the_changed_code_is_that_of_the_release_of_the_client() {
+        assert_eq!(changed_code(&MetadataMap::new()), Code::Unavailable);
+        for (versions, code) in [
+            (["3.5", "3.4.23", "unknown"], Code::Unavailable),
+            (["3.6", "3.10", "4.0"], Code::FailedPrecondition),
+        ] {
+            for version in versions {
+                let mut metadata = MetadataMap::new();
+                metadata.insert(VERSION_KEY, version.parse().unwrap());
+                assert_eq!(changed_code(&metadata), code, "{version}");
+            }
+        }
+    }
 
     fn metadata(key: &'static str, value: &[u8]) -> MetadataMap {
         let mut headers = HeaderMap::new();

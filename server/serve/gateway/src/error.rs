@@ -43,7 +43,7 @@ pub(crate) fn not_found() -> Response {
 
 /// The response to a stream that has failed before its first message.
 pub(crate) fn stream_response(status: &Status) -> Response {
-    with_status(status, in_stream(status))
+    with_status(status, in_stream(status) + "\n")
 }
 
 /// The last line of a stream that has failed.

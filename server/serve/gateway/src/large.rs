@@ -46,6 +46,11 @@ impl LargeMessage {
         message
     }
 
+    /// Encoded size of what is not converted yet.
+    pub(crate) fn bytes_left(&self) -> usize {
+        self.open.iter().map(|object| object.left).sum()
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
         self.open.is_empty()
     }

@@ -11,6 +11,7 @@ use quorate_runtime::task;
 use tonic::{Code, Status};
 
 use super::{
+    chunks::Chunking,
     error,
     large::LargeMessage,
     message::{self, ConvertError, Form, LARGE_BYTES},
@@ -29,8 +30,9 @@ const SUCCESS: [(HeaderName, &str); 2] = [
 pub(crate) async fn to_http(
     response: http::Response<ResponseBody>,
     method: &MethodDescriptor,
+    chunking: Option<Chunking>,
 ) -> Response {
-    let mut messages = Messages::new(response, method);
+    let mut messages = Messages::new(response, method, chunking);
     match (messages.next().await, messages.form) {
         (Err(status), Form::Unary) => error::response(&status),
         (Err(status), Form::Line) => error::stream_response(&status),
@@ -55,13 +57,20 @@ struct Messages {
     received: BytesMut,
     /// The message that is partly converted.
     large: Option<LargeMessage>,
+    /// Set if large messages are to be sent whole.
+    chunking: Option<Chunking>,
+    has_warned: bool,
     /// Set if the response consists of headers only.
     failed: Option<Status>,
     has_ended: bool,
 }
 
 impl Messages {
-    fn new(response: http::Response<ResponseBody>, method: &MethodDescriptor) -> Self {
+    fn new(
+        response: http::Response<ResponseBody>,
+        method: &MethodDescriptor,
+        chunking: Option<Chunking>,
+    ) -> Self {
         let status = Status::from_header_map(response.headers());
         Self {
             failed: status.filter(|status| status.code() != Code::Ok),
@@ -73,7 +82,46 @@ impl Messages {
             },
             received: BytesMut::new(),
             large: None,
+            chunking: chunking.filter(|_| method.is_server_streaming()),
+            has_warned: false,
             has_ended: false,
+        }
+    }
+
+    /// Like [`Self::next_part`], but returns a whole message if that is wanted and possible.
+    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+        let is_begun = self.large.is_some();
+        let part = self.next_part().await?;
+        let (false, Some(first), Some(large), Some(chunking)) =
+            (is_begun, &part, &self.large, &self.chunking)
+        else {
+            return Ok(part);
+        };
+        let (chunks, client) = chunking.clone();
+        let Some(mut chunk) = chunks.begin(first.len() + large.bytes_left(), client).await else {
+            self.warn_of_split();
+            return Ok(part);
+        };
+        let mut fits = chunk.push(first);
+        while fits
+            && self.large.is_some()
+            && let Some(part) = self.next_part().await?
+        {
+            fits = chunk.push(&part);
+        }
+        if self.large.is_some() {
+            self.warn_of_split();
+        }
+        Ok(Some(chunks.finish(chunk)))
+    }
+
+    fn warn_of_split(&mut self) {
+        if !std::mem::replace(&mut self.has_warned, true) {
+            tracing::warn!(
+                code = "message-in-several-chunks",
+                "too little memory to send a message as one HTTP chunk, which clients such as etcd3gw need; \
+             raise --memory-limit"
+            );
         }
     }
 
@@ -81,7 +129,7 @@ impl Messages {
     ///
     /// # Errors
     /// The response has ended with this error.
-    async fn next(&mut self) -> Result<Option<Bytes>, Status> {
+    async fn next_part(&mut self) -> Result<Option<Bytes>, Status> {
         if let Some(status) = self.failed.take() {
             return Err(status);
         }

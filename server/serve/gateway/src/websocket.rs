@@ -104,7 +104,7 @@ async fn serve(gateway: &Gateway, stream: UpgradedStream, head: Parts) {
         let method = Gateway::method(head.uri.path());
         let has_many = method.is_some_and(MethodDescriptor::is_client_streaming);
         let request = Request::from_parts(head, body(received, has_many));
-        send(gateway.call(request).await.into_body(), &mut lines).await
+        send(gateway.call(request, None).await.into_body(), &mut lines).await
     };
     let code = tokio::select! {
         biased;

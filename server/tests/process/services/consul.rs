@@ -42,7 +42,7 @@ async fn answer(mut stream: TcpStream) -> Answer {
     let (head, body) = text.split_once("\r\n\r\n").expect("a response");
     let index = head
         .lines()
-        .find_map(|it| it.strip_prefix("x-consul-index: "));
+        .find_map(|it| it.strip_prefix("X-Consul-Index: "));
     Answer {
         status: head[9..12].parse().expect("a status"),
         index: index.map_or(0, |it| it.parse().expect("an index")),

@@ -209,9 +209,12 @@ impl Leases {
         }
         let mut client = LeaseClient::new(self.channel.clone());
         let answers = client.lease_keep_alive(stream::poll_fn(move |cx| queue.poll_recv(cx)));
-        let mut answers = answers.await?.into_inner();
+        let silent = |_| Status::deadline_exceeded("no answer within the time to live");
+        let mut answers = timeout(self.ttl, answers)
+            .await
+            .map_err(silent)??
+            .into_inner();
         while waiting > 0 {
-            let silent = |_| Status::deadline_exceeded("no answer within the time to live");
             let answer = timeout(self.ttl, answers.message())
                 .await
                 .map_err(silent)??;
