@@ -13,6 +13,8 @@ CERTS = os.environ["CERTS"]
 PATIENCE_SECONDS = 30
 # For leases that expire in a test. A key can be attached in this time even on a busy machine.
 SHORT_TTL_SECONDS = 4
+# Number of events of the key `burst`: one of the program, and those of the runner.
+BURST_EVENTS = 1202
 
 
 class Skipped(Exception):
@@ -89,6 +91,12 @@ def check_history(events, acknowledged):
     equal(revisions, sorted(set(revisions)), "revisions of the events")
     missing = set(acknowledged) - {(revision, value) for revision, _, value in events}
     equal(missing, set(), "acknowledged puts without an event")
+
+
+def check_burst(events):
+    """Checks the events of the key `burst`, given as (version, value)."""
+    equal([version for version, _ in events], list(range(1, BURST_EVENTS + 1)), "versions of the key in the events")
+    equal(len(events[1][1]), 200_000, "size of the large value")
 
 
 def one_line(error):

@@ -9,6 +9,7 @@ import subprocess
 import sys
 import threading
 
+import harness
 from harness import CERTS, ENDPOINTS, SHORT_TTL_SECONDS, TLS_ENDPOINTS, check_history, equal, kill, run, settle, until
 
 ETCDCTL = sys.argv[1]
@@ -149,6 +150,17 @@ def watch():
         equal((text(event["kv"]["value"]), text(event["prev_kv"]["value"])), ("3", "2"), "event after resuming the watch")
 
 
+def burst():
+    first = ask("put", "burst", "0")["header"]["revision"]
+    for is_live in (True, False):
+        with Background("watch", "-w", "json", "burst", f"--rev={first}") as watched:
+            events = events_of(watched, 1)
+            if is_live:
+                harness.ask("burst")
+            events += events_of(watched, harness.BURST_EVENTS - len(events))
+        harness.check_burst([(version, value) for _, _, value, _, version in events])
+
+
 def watch_kill():
     """Repeats puts that fail while a member is down. A value may therefore occur twice, but each
     version once."""
@@ -276,6 +288,7 @@ run(
         "kv": kv,
         "txn": txn,
         "watch": watch,
+        "burst": burst,
         "watch-kill": watch_kill,
         "lease": lease,
         "lease-kill": lease_kill,

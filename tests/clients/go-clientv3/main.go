@@ -39,6 +39,7 @@ func main() {
 		{"kv", kv},
 		{"txn", txn},
 		{"watch", watch},
+		{"burst", burst},
 		{"watch-kill", watchKill},
 		{"lease", lease},
 		{"lease-kill", leaseKill},

@@ -15,6 +15,7 @@ public final class Program {
     FEATURES.put("kv", Store::kv);
     FEATURES.put("txn", Store::txn);
     FEATURES.put("watch", Watching::watch);
+    FEATURES.put("burst", Watching::burst);
     FEATURES.put("watch-kill", Watching::watchKill);
     FEATURES.put("lease", Leases::lease);
     FEATURES.put("lease-kill", Leases::leaseKill);

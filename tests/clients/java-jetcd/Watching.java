@@ -49,6 +49,25 @@ final class Watching {
     }
   }
 
+  static void burst(Client client) throws Exception {
+    ByteSequence key = Check.bytes("burst");
+    long first = Check.get(client.getKVClient().put(key, Check.bytes("0"))).getHeader().getRevision();
+    WatchOption option = WatchOption.builder().withRevision(first).build();
+    for (boolean isLive : List.of(true, false)) {
+      Events watched = new Events();
+      try (Watch.Watcher ignored = client.getWatchClient().watch(key, option, watched)) {
+        if (isLive) {
+          Check.ask("burst");
+        }
+        List<WatchEvent> events = watched.next(1202);
+        for (int at = 0; at < events.size(); at++) {
+          Check.equal("version", events.get(at).getKeyValue().getVersion(), at + 1L);
+        }
+        Check.equal("size of the large value", events.get(1).getKeyValue().getValue().size(), 200_000);
+      }
+    }
+  }
+
   private static List<String> shown(List<WatchEvent> events) {
     List<String> lines = new ArrayList<>();
     for (WatchEvent event : events) {

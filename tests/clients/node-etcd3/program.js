@@ -124,6 +124,21 @@ async function watch() {
   await resumed.cancel();
 }
 
+async function burst() {
+  const versions = Array.from({ length: 1202 }, (_, at) => at + 1);
+  const first = (await client.put("burst").value("0")).header.revision;
+  for (const isLive of [true, false]) {
+    const watcher = client.watch().key("burst").startRevision(first).watcher();
+    const events = collect(watcher);
+    await until("the first event", () => events.length);
+    if (isLive) await ask("burst");
+    await until("all events", () => events.length >= versions.length);
+    assert.deepEqual(events.map((event) => event[4]), versions);
+    assert.equal(events[1][2].length, 200_000);
+    await watcher.cancel();
+  }
+}
+
 async function watchKill() {
   const put = async (value) => Number((await client.put("crash").value(value)).header.revision);
   const first = await put("0");
@@ -282,7 +297,7 @@ async function tls() {
 }
 
 async function main() {
-  const features = { kv, txn, watch, "watch-kill": watchKill, lease, "lease-kill": leaseKill, lock, election, auth, tls };
+  const features = { kv, txn, watch, burst, "watch-kill": watchKill, lease, "lease-kill": leaseKill, lock, election, auth, tls };
   let code = 0;
   for (const [name, run] of Object.entries(features)) {
     try {

@@ -11,6 +11,7 @@ import asyncio
 import aetcd
 from aetcd import rpc
 
+import harness
 from harness import ENDPOINTS, PATIENCE_SECONDS, SHORT_TTL_SECONDS, Skipped, ask, check_history, equal, run
 
 LEASE_TTL_SECONDS = 6
@@ -136,6 +137,16 @@ async def watch(etcd):
     [event] = await next_of(resumed)
     equal((event.kv.value, event.prev_kv.value), (b"3", b"2"), "event after resuming the watch")
     await resumed.cancel()
+
+
+async def burst(etcd):
+    first = (await etcd.put(b"burst", b"0")).header.revision
+    for is_live in (True, False):
+        events = await etcd.watch(b"burst", start_revision=first)
+        if is_live:
+            await asyncio.to_thread(ask, "burst")
+        harness.check_burst([(event.kv.version, event.kv.value) for event in await next_of(events, harness.BURST_EVENTS)])
+        await events.cancel()
 
 
 async def follow(etcd, key, behind, seen):
@@ -282,6 +293,7 @@ FEATURES = {
     "kv": kv,
     "txn": txn,
     "watch": watch,
+    "burst": burst,
     "watch-kill": watch_kill,
     "lease": lease,
     "lease-kill": lease_kill,

@@ -15,12 +15,15 @@ from etcd3 import etcdrpc
 from etcd3.etcdrpc import auth_pb2
 
 from harness import (
+    BURST_EVENTS,
     CERTS,
     ENDPOINTS,
     PATIENCE_SECONDS,
     SHORT_TTL_SECONDS,
     TLS_ENDPOINTS,
     Skipped,
+    ask,
+    check_burst,
     check_history,
     equal,
     kill,
@@ -133,6 +136,16 @@ def watch():
     event = next(resumed)
     equal((event.value, event.prev_value), (b"3", b"2"), "event after resuming the watch")
     cancel()
+
+
+def burst():
+    first = client.put("burst", "0").header.revision
+    for is_live in (True, False):
+        events, cancel = client.watch("burst", start_revision=first)
+        if is_live:
+            ask("burst")
+        check_burst([(event.version, event.value) for _, event in zip(range(BURST_EVENTS), events)])
+        cancel()
 
 
 def watch_kill():
@@ -294,6 +307,7 @@ FEATURES = {
     "kv": kv,
     "txn": txn,
     "watch": watch,
+    "burst": burst,
     "watch-kill": watch_kill,
     "lease": lease,
     "lease-kill": lease_kill,

@@ -8,10 +8,11 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from . import burst
 from .clients import Prepared
 from .cluster import Cluster
 
-FEATURES = ["kv", "txn", "watch", "watch-kill", "lease", "lease-kill", "lock", "election", "auth", "tls"]
+FEATURES = ["kv", "txn", "watch", "burst", "watch-kill", "lease", "lease-kill", "lock", "election", "auth", "tls"]
 PROGRAM_SECONDS = 240
 SAYS = re.compile(r"(?P<feature>[a-z-]+): (?P<result>ok|failed: .*|skipped: .*)")
 ASKS = re.compile(r"members: (?:(?P<wait>wait)|kill (?P<member>\d+))")
@@ -69,6 +70,10 @@ def converse(client: Prepared, cluster: Cluster, directory: Path, result: Run) -
         for line in process.stdout:
             if said := SAYS.fullmatch(line.strip()):
                 result.results[said["feature"]] = said["result"]
+            elif line.strip() == "members: burst":
+                burst.write(cluster)
+                process.stdin.write("done\n")
+                process.stdin.flush()
             elif asked := ASKS.fullmatch(line.strip()):
                 cluster.settle() if asked["wait"] else cluster.crash(int(asked["member"]) - 1)
                 process.stdin.write("done\n")

@@ -130,3 +130,23 @@ async fn follow(mut c: Client, mut behind: i64, to: mpsc::UnboundedSender<Seen>)
         time::sleep(Duration::from_millis(50)).await;
     }
 }
+
+pub(crate) async fn burst(mut c: Client, members: &mut Members) -> Result {
+    let first = there(c.put("burst", "0", None).await?.header())?.revision();
+    for is_live in [true, false] {
+        let options = WatchOptions::new().with_start_revision(first);
+        let mut stream = c.watch("burst", Some(options)).await?;
+        if is_live {
+            members.ask("burst").await?;
+        }
+        let seen = next(&mut stream, 1202).await?;
+        let versions: Vec<_> = seen.iter().map(|event| event.version).collect();
+        equal("versions", versions, (1..=1202).collect())?;
+        equal(
+            "size of the large value",
+            seen[1].pair.len() - "burst=".len(),
+            200_000,
+        )?;
+    }
+    Ok(())
+}
