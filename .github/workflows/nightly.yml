@@ -36,6 +36,32 @@ jobs:
             target/test.log
             target/sim-out
 
+  suites:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        server: [target/release/quorate, etcd]
+    # Debian has the source of Patroni. The tests create namespaces.
+    container:
+      image: rust:bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/etcd/go.mod
+      - run: apt-get update && apt-get install --yes iproute2 postgresql python3-venv
+      - if: matrix.server != 'etcd'
+        run: ci/workflows/setup && cargo build --release -p quorate-server
+      - run: ci/suites --server ${{ matrix.server }}
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: suites-${{ strategy.job-index }}
+          path: target/clients/suites/**/*.log
+
   new-seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 355
