@@ -45,7 +45,7 @@ pub(in crate::oracles) fn check(history: &History, tally: &mut Tally) -> Result<
                 let passes = now.poll.is_ready || now.poll.is_healthy;
                 let mut frozen = behind.filter(is_due).filter(|_| now.poll.watched.is_some());
                 if frozen
-                    .take_if(|_| has_new_leader(history, same, now))
+                    .take_if(|_| has_new_leader(history, &troubles, member, same, now))
                     .is_some()
                 {
                     tally.excuse(Cause::Election.name(), 1);
@@ -99,16 +99,27 @@ fn check_readiness(
     }
 }
 
-/// Whether a member has ended its streams during these polls, and a leader was then elected whose entries have not
-/// been pending for long.
-fn has_new_leader(history: &History, polls: &[Polled], now: &Polled) -> bool {
-    let term = |at_ns| {
-        latest(history, at_ns, |it| match it {
-            What::Leader { term, .. } => Some(*term),
+/// Whether a leader was just elected, before which the member was cut off from the last one, or had ended its streams
+/// during these polls. It has then not known of pending entries for long.
+fn has_new_leader(
+    history: &History,
+    troubles: &Troubles,
+    own: u64,
+    polls: &[Polled],
+    now: &Polled,
+) -> bool {
+    let before_ns = now.at_ns.saturating_sub(STALL_NS);
+    let [before, current] = [before_ns, now.at_ns].map(|at_ns| {
+        latest(history, at_ns, |it| match *it {
+            What::Leader { member, term } => Some((member, term)),
             _ => None,
         })
-    };
+    });
+    let was_cut_off = before.is_some_and(|(leader, _)| {
+        troubles
+            .faults(before_ns..=before_ns)
+            .any(|it| it.cause == Cause::Network && it.scope.separates(own, leader))
+    });
     let mut earlier = polls.iter().take_while(|it| it.at_ns < now.at_ns);
-    earlier.any(|it| it.poll.watched.is_none())
-        && term(now.at_ns.saturating_sub(STALL_NS)) != term(now.at_ns)
+    before != current && (was_cut_off || earlier.any(|it| it.poll.watched.is_none()))
 }

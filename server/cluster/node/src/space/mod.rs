@@ -4,7 +4,7 @@
 //! no alarm while the [`others`] can do without it, and a serving learner never does.
 //!
 //! [`room`] decides about the alarm. A member never clears one that a client has raised. The leader clears the
-//! alarm of a member that was removed.
+//! alarm of a member that was removed, or that the cluster does without.
 
 mod others;
 mod prefixes;
@@ -26,6 +26,7 @@ use quorate_core::{
     auth::Author,
     probe,
 };
+use quorate_ids::MemberId;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Changes, Signal, clock};
 use quorate_storage::Space;
@@ -44,6 +45,9 @@ use super::{NodeError, Setup, proposals::Proposer, reads::Reads, survey::Survey}
 
 /// How often the available space is checked.
 const SPACE_TICK: Duration = Duration::from_millis(100);
+
+/// The leader clears the alarm of a member that was absent at this many checks in a row.
+const ABSENT_TICKS: u32 = 50;
 
 /// The bytes of the state at the last check. `None` until the entries from before the start are applied.
 struct LastSize(Option<u64>);
@@ -118,7 +122,7 @@ impl SpaceGuard {
     pub(super) async fn run(self: Arc<Self>) {
         let (mut room, mut others) = (Room::Tight, Others::new(self.survey.clone()));
         let (mut last_size, mut lacked_memory) = (LastSize(None), false);
-        let was_raised = self.is_raised();
+        let (was_raised, mut absent) = (self.is_raised(), None);
         while !self.stopping.is_raised() {
             clock::sleep(SPACE_TICK).await;
             self.look_at_others(&mut others).await;
@@ -137,6 +141,7 @@ impl SpaceGuard {
             if self.consensus.leading_term().is_some() {
                 self.clear_alarm_of_removed().await;
             }
+            absent = self.clear_alarm_of_absent(room, absent).await;
         }
     }
 
@@ -223,12 +228,43 @@ impl SpaceGuard {
             return;
         };
         probe!(AlarmOfRemovedMember);
+        self.clear_alarm_of_other(alarm, "was removed").await;
+    }
+
+    /// Nor can a member that is down or cut off, and its alarm would stop a sound majority. Any other member that
+    /// lacks space raises its own. Takes and returns such a member, with the number of checks that have missed it.
+    async fn clear_alarm_of_absent(
+        &self,
+        room: Room,
+        before: Option<(u64, u32)>,
+    ) -> Option<(u64, u32)> {
+        self.consensus
+            .leading_term()
+            .filter(|_| matches!(room, Room::Enough { .. }))?;
+        let is_absent =
+            |id: &u64| *id != self.alarm.member_id && !self.consensus.is_reached_by(MemberId(*id));
+        let member_id = self.automatic_alarms().into_iter().find(is_absent)?;
+        let ticks = before
+            .filter(|it| it.0 == member_id)
+            .map_or(1, |it| it.1 + 1);
+        if ticks < ABSENT_TICKS {
+            return Some((member_id, ticks));
+        }
+        let alarm = Alarm {
+            member_id,
+            ..self.alarm
+        };
+        self.clear_alarm_of_other(alarm, "is down or cut off").await;
+        None
+    }
+
+    async fn clear_alarm_of_other(&self, alarm: Alarm, why: &str) {
         let action = AlarmAction::Deactivate;
         let command = Command::Alarm { action, alarm };
         let cleared = self.proposer.propose(&Author::Member, &command).await;
         if cleared.is_ok() {
             let member = format!("{:x}", alarm.member_id);
-            tracing::info!(member, "NOSPACE alarm cleared: the member was removed");
+            tracing::info!(member, "NOSPACE alarm cleared: the member {why}");
         }
     }
 

@@ -119,6 +119,11 @@ impl Consensus {
         self.reach.is_cut_off()
     }
 
+    /// Whether a follower answers this leader, and can call it.
+    pub fn is_reached_by(&self, member_id: MemberId) -> bool {
+        self.reach.is_reached_by(member_id, self.election_timeout())
+    }
+
     /// Tries the peer port of the leader until Raft stops.
     pub(super) async fn try_leader(self, peers: Arc<Peers>) {
         let timeout = self.election_timeout();
