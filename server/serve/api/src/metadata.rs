@@ -59,7 +59,7 @@ pub(super) fn check_stream<T>(context: &Context, request: &Request<T>) -> Result
     Ok(Caller::of(request))
 }
 
-/// Returns the code for the errors that have another one since etcd 3.6. A Go client recognizes them only with
+/// Returns the code for the errors whose code changed in etcd 3.6. A Go client recognizes them only with
 /// the code of its own release. Other clients get the earlier one, after which they try again.
 pub(super) fn changed_code(metadata: &MetadataMap) -> Code {
     let release = || -> Option<(u32, u32)> {

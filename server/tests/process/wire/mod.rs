@@ -1,4 +1,4 @@
-//! What is below the messages: headers, trailers, their moment, and how messages fall into frames and chunks
+//! Checks headers and trailers, when they are sent, and how messages are split into frames and chunks
 //! (docs/etcd/wire.md). etcd must pass the same checks if its version is 3.7.
 
 mod bursts;
