@@ -8,19 +8,28 @@
 //!
 //! Applies only to histories without any other faults.
 
-use super::{Finding, Tally, seconds};
+use super::{Finding, Tally, seconds, troubles::Troubles};
 use crate::history::{History, Incident, Outcome, ProcessEvent, Request, What, reason};
 
 /// Clients that gave up before this time are ignored. It is longer than a member takes to report a
 /// timeout.
 const PATIENCE_NS: u64 = 12_000_000_000;
 
+/// A new member answers no ping until its cluster has a leader. A client that has waited this long for that may have
+/// given its connection up.
+const PING_TIMEOUT_NS: u64 = 4_000_000_000;
+
+/// What a request that requires a leader gets during an election.
+const NO_LEADER: &str = "etcdserver: no leader";
+
 pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     let (Some(quiet), Some(losses)) = (history.quiet(), power_losses(history)) else {
         tally.excuse("other-faults", requests(history));
         return Ok(());
     };
-    let operations = history.operations();
+    let (operations, troubles) = (history.operations(), Troubles::of(history));
+    let mut records = history.records().iter();
+    let first_leader = records.find(|it| matches!(it.what, What::Leader { .. }));
     let owed = operations
         .iter()
         .filter(|operation| operation.invoke_ns < quiet.since_ns && is_owed(operation.request));
@@ -37,6 +46,10 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
             tally.excuse("client-gave-up", 1);
         } else if lost_power {
             tally.excuse("power-loss", 1);
+        } else if first_leader.is_some_and(|it| operation.invoke_ns + PING_TIMEOUT_NS <= it.at_ns.min(end_ns)) {
+            tally.excuse("start", 1);
+        } else if why == NO_LEADER && troubles.deposing(operation.invoke_ns..=end_ns).is_some() {
+            tally.excuse("election", 1);
         } else {
             let text = format!(
                 "n{} did not report the outcome of op{} within {}: {why}",

@@ -28,7 +28,7 @@ fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
         name: "alarm",
         cause: "The data has reached the quota, or a member lacks disk space or memory.",
         next_step: "Delete keys and compact, or give the member more room. `etcdctl alarm list` names it. \
-                    If that member is down, also run `etcdctl alarm disarm`.",
+                    If a client has raised the alarm, run `etcdctl alarm disarm`.",
     };
     const CORRUPT: Check = Check {
         cause: "The members have found that their keys differ.",
