@@ -1,9 +1,9 @@
 //! Quotas for prefixes of keys.
 //!
-//! A quota counts all stored versions of its keys, as [`View::size_bytes`](crate::View::size_bytes) does. That
-//! size differs between members, because each removes compacted versions at its own pace. So applying an
-//! entry never reads it. The leader compares its own [`Usage`] with the limit, and logs a
-//! [mark](QuotaChange::Mark). Only the mark decides whether a put is refused.
+//! A quota counts all stored versions of its keys, as [`View::size_bytes`](crate::View::size_bytes) does, except for
+//! the deletions that a compaction keeps for watchers. That size differs between members, because each removes
+//! compacted versions at its own pace. So applying an entry never reads it. The leader compares its own [`Usage`]
+//! with the limit, and logs a [mark](QuotaChange::Mark). Only the mark decides whether a put is refused.
 
 use bytes::Bytes;
 

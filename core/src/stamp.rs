@@ -86,11 +86,16 @@ impl View {
             None if self.revision() == 1 => {}
             None => return RevisionAt::Unknown,
         }
+        let mut settled = 0;
         for (revision, stamp) in stamps {
             if !(clock_ms.saturating_sub(CLOCK_JITTER_MS)..clock_ms).contains(&stamp.wall_ms) {
                 clock_ms = stamp.wall_ms;
             }
             if clock_ms <= wall_ms {
+                (reached, settled) = (Some(revision), candidates.len());
+            } else if stamp.wall_ms == wall_ms {
+                // It was overtaken, but its own time must not select a state before it.
+                candidates.truncate(settled);
                 reached = Some(revision);
             } else if let Some(last) = reached.take()
                 && candidates.len() < CANDIDATES_MAX

@@ -99,9 +99,9 @@ impl Store {
         probe!(KeyRemoved if remove == history.len());
         for version in history.from(0).take(remove) {
             self.size.remove(version);
-            self.quotas.remove(version);
             self.stamps.release(version.at().main);
         }
+        self.quotas.remove_oldest(history, remove);
         self.keys.drop_oldest(key, remove);
         (remove, remove == unreachable)
     }

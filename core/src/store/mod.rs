@@ -252,8 +252,8 @@ impl Store {
     pub(crate) fn restore_key(&mut self, history: History) {
         for version in history.from(0) {
             self.size.add(version);
-            self.quotas.add(version);
         }
+        self.quotas.add_history(&history);
         self.keys.append(history);
     }
 

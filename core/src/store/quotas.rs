@@ -4,7 +4,7 @@ use std::{iter::successors, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{Store, record::Record, size::version_bytes};
+use super::{Store, history::History, record::Record, size::version_bytes};
 use crate::{
     command::Command,
     kv::KeyRange,
@@ -48,6 +48,17 @@ fn covering<'a>(entries: &'a [Entry], key: &'a [u8]) -> impl Iterator<Item = usi
     let last = entries.partition_point(|it| &it.quota.prefix[..] <= key);
     successors(last.checked_sub(1), |at| entries[*at].outer)
         .filter(move |at| key.starts_with(&entries[*at].quota.prefix))
+}
+
+/// Returns the position of the first version that counts if a history begins at `start`. A deletion counts only as
+/// long as the version that it has ended: a compaction at its revision keeps it, but must make room.
+fn first_counted(history: &History, start: usize) -> usize {
+    let is_deletion = history.from(start).next().is_some_and(Record::is_tombstone);
+    start + usize::from(is_deletion)
+}
+
+fn counted(history: &History) -> impl Iterator<Item = &Record> {
+    history.from(first_counted(history, 0))
 }
 
 impl Quotas {
@@ -154,8 +165,19 @@ impl Quotas {
         self.change(record, |sum, part| *sum += part);
     }
 
-    pub(super) fn remove(&mut self, record: &Record) {
-        self.change(record, |sum, part| *sum -= part);
+    pub(super) fn add_history(&mut self, history: &History) {
+        counted(history).for_each(|it| self.add(it));
+    }
+
+    /// Called before the `count` oldest versions of a history are removed.
+    pub(super) fn remove_oldest(&mut self, history: &History, count: usize) {
+        if self.is_empty() {
+            return;
+        }
+        let removed = first_counted(history, count) - first_counted(history, 0);
+        for record in counted(history).take(removed) {
+            self.change(record, |sum, part| *sum -= part);
+        }
     }
 
     fn change(&mut self, record: &Record, change: impl Fn(&mut u64, u64)) {
@@ -183,7 +205,7 @@ impl Store {
                 next = Some(Bytes::copy_from_slice(history.newest().key()));
                 break;
             }
-            bytes += history.from(0).map(version_bytes).sum::<u64>();
+            bytes += counted(history).map(version_bytes).sum::<u64>();
             versions += history.len();
         }
         probe!(PrefixCountedInSteps if next.is_some());
@@ -199,8 +221,8 @@ impl Store {
         assert_eq!(entries.len(), counts.len());
         for (entry, count) in entries.iter().zip(counts.iter()) {
             let histories = self.histories(&KeyRange::with_prefix(&entry.quota.prefix));
-            let counted = histories.filter(|it| count.includes(it.newest().key()));
-            let bytes: u64 = counted.flat_map(|it| it.from(0)).map(version_bytes).sum();
+            let included = histories.filter(|it| count.includes(it.newest().key()));
+            let bytes: u64 = included.flat_map(counted).map(version_bytes).sum();
             assert_eq!(count.bytes, bytes, "{entry:?}");
         }
     }

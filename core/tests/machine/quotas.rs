@@ -129,3 +129,34 @@ fn the_number_of_quotas_and_their_prefixes_are_limited() {
     assert_eq!(refusal, Err(QuotaError::TooMany.into()));
     apply(&mut machine, set(&long[1..], 2)).expect("this one exists");
 }
+
+#[test]
+fn a_prefix_is_empty_after_a_compaction_at_the_deletion_of_its_keys() {
+    let mut machine = StateMachine::new();
+    let delete = quorate_core::request::DeleteRangeRequest {
+        range: quorate_core::kv::KeyRange::with_prefix(b"a/"),
+        prev_kv: false,
+    };
+    let txn = TxnRequest {
+        success: vec![Op::DeleteRange(delete)],
+        ..TxnRequest::default()
+    };
+    let delete = Command::Txn(Valid::<TxnRequest>::check(txn, 1).expect("valid"));
+    for command in [set("a/", 200), put("a/1"), put("a/2")] {
+        apply(&mut machine, command).expect("accepted");
+    }
+    mark(&mut machine);
+    for command in [delete, Command::Compact { revision: 4 }] {
+        apply(&mut machine, command).expect("accepted");
+    }
+    while machine.compact_step(1) {
+        machine.validate();
+    }
+    let restored = StateMachine::from_checkpoint(machine.checkpoint()).expect("valid");
+    for mut state in [machine, restored] {
+        assert_eq!(state.stored_changes(), 2, "watchers need them");
+        assert!(state.quotas().map(|(_, usage)| usage.bytes).eq([0]));
+        mark(&mut state);
+        apply(&mut state, put("a/1")).expect("there is room");
+    }
+}

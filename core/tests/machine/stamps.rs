@@ -147,7 +147,8 @@ fn entries_that_overtake_each_other_are_no_step_of_the_clock() {
     for (key, wall_ms) in [("a", 999), ("b", 1001), ("b", 1000), ("b", 1002)] {
         apply(&mut state, "al", Some(wall_ms), put(key, None));
     }
-    assert_eq!(state.revision_at(1000), RevisionAt::Known(2));
+    let found = [999, 1000, 1001, 1002].map(|it| state.revision_at(it));
+    assert_eq!(found, [2, 4, 4, 5].map(RevisionAt::Known));
     let since = |key: &'static str| state.unchanged_since(&KeyRange::Key(key.into()), 4);
     assert_eq!([since("a"), since("b"), since("c")], [2, 4, 1]);
 }
