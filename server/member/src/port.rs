@@ -17,6 +17,7 @@ pub(crate) struct Gate {
     options: ServeOptions,
     /// Whether calls are served before the member is ready.
     is_open_at_once: bool,
+    pub(crate) phases: PortSignals,
     /// The port if it has provisional services.
     port: Option<Port>,
 }
@@ -29,6 +30,7 @@ impl Gate {
             workers,
             options,
             is_open_at_once: true,
+            phases: PortSignals::default(),
             port: None,
         }
     }
@@ -56,7 +58,7 @@ impl Gate {
     }
 
     fn open(&mut self, services: Services) -> Port {
-        let (services, phases) = (Arc::new(services), PortSignals::default());
+        let (services, phases) = (Arc::new(services), self.phases.clone());
         if self.is_open_at_once {
             phases.ready.raise();
         }

@@ -198,3 +198,51 @@ fn its_directory_is_created_and_so_is_that_of_a_rotated_log() {
         .await;
     });
 }
+
+#[test]
+fn no_part_of_a_request_hides_another() {
+    run(async |directory| {
+        let (file, long) = (directory.join("audit.log"), "x".repeat(5000));
+        let mut cluster = start(&directory, &file, &[]).await;
+        let client = cluster.members[0].client().clone();
+        let keys = || {
+            (0..30)
+                .map(|it| format!("{it}{long}"))
+                .chain(["last".to_owned()])
+        };
+        client
+            .txn([], Vec::from_iter(keys().map(|it| txn::put(it, ""))))
+            .await
+            .expect("written");
+        client
+            .txn([], Vec::from_iter(keys().map(txn::delete)))
+            .await
+            .expect("deleted");
+        let setup = format!("user add {long} no_password\nuser grant-role {long} root");
+        crate::grpc::send(&client, &setup).await.expect("a user");
+        tokens::enable(&client).await;
+        client
+            .txn([], Vec::from_iter(keys().map(txn::delete)))
+            .await
+            .expect_err("no user");
+        client
+            .log_in(&long, "any")
+            .await
+            .expect_err("it has no password");
+        cluster.members[0].stop().await;
+
+        let lines: Vec<_> = lines(&fs::read_to_string(&file).expect("a file")).collect();
+        let [put, deleted, _, granted, .., denied, login] = &lines[..] else {
+            panic!("too few lines")
+        };
+        assert_eq!([&put["keys"][30], &denied["keys"][30]], ["last"; 2]);
+        assert!(deleted["subject"].as_str().unwrap().ends_with("; key last"));
+        assert!(
+            granted["subject"]
+                .as_str()
+                .unwrap()
+                .ends_with("…, role root")
+        );
+        assert_eq!([&denied["event"], &login["event"]], ["refusal"; 2]);
+    });
+}

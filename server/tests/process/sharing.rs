@@ -2,7 +2,7 @@
 
 use std::{path::Path, process::Command, time::Duration};
 
-use quorate_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest};
+use quorate_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use tonic::{Code, Status};
 
 use crate::{
@@ -264,5 +264,43 @@ fn a_learner_replaces_a_learner_but_no_voter() {
         assert_ne!(member.id().await, old_id);
         let read = async || member.client().get("k").await.ok().flatten();
         assert_eq!(eventually("it serves", LIMIT, read).await.value, "1");
+    });
+}
+
+#[test]
+fn kept_values_overshoot_a_quota_by_one_value_and_metrics_can_omit_its_name() {
+    run(async |directory| {
+        let cluster = Cluster::start(
+            &directory,
+            1,
+            &[FAST_ALONE, &["--metrics-names=false"]].concat(),
+        )
+        .await;
+        let client = cluster.members[0].client();
+        set_quota(&cluster.members[0], "secret/ 1MB").await;
+        client
+            .put("secret/a", vec![0; 300_000])
+            .await
+            .expect("it fits");
+        let size = async || {
+            client
+                .metric(r##"quorate_prefix_size_bytes{prefix="#1"}"##)
+                .await
+        };
+        eventually("it is counted", LIMIT, async || {
+            (size().await > 0.0).then_some(())
+        })
+        .await;
+        let keep = PutRequest {
+            key: "secret/a".into(),
+            ignore_value: true,
+            ..PutRequest::default()
+        };
+        let results =
+            futures_util::future::join_all((0..50).map(|_| client.call(keep.clone()))).await;
+        let refusals = results.into_iter().filter_map(|it| Some(it.err()?.code()));
+        assert_eq!(Vec::from_iter(refusals), [Code::ResourceExhausted; 47]);
+        assert_eq!(size().await, 4.0 * 300_136.0);
+        assert!(!client.http_get("/metrics").await.1.contains("secret/"));
     });
 }

@@ -51,11 +51,19 @@ def has_greeting(shell: Callable[[str], str], program: str) -> None:
     expect(running.split("\0")[0] == program, f"{running!r} runs in place of {program}")
 
 
+def has_audit_log(shell: Callable[[str], str]) -> None:
+    """Gives the unit the flags of docs/audit-log.md."""
+    flags = MANUAL.with_name("audit-log.md").read_text().split("```sh\nquorate ")[1].split("\n")[0]
+    shell(f"""echo 'DAEMON_ARGS="{flags}"' >>/etc/default/quorate; systemctl restart quorate; etcdctl put audited 1""")
+    until(lambda: "audited" in shell(f"cat {flags.split()[1]}"), "the audit log lacks the put")
+
+
 def debian_package(podman: Podman, root: Path, packages: Path, directory: Path) -> None:
     with machine(podman, root, packages, directory) as shell:
         shell(steps("Debian package")[0])
         shell("systemctl reload quorate; echo ETCD_LOG_LEVEL=warn >>/etc/default/quorate; systemctl restart quorate")
         has_greeting(shell, "/usr/bin/quorate")
+        has_audit_log(shell)
         shell("apt remove quorate; test -d /var/lib/quorate/default; apt purge quorate; test ! -e /var/lib/quorate")
 
         shell("apt install etcd-server; etcdctl put greeting hello")

@@ -9,7 +9,7 @@ use quorate_runtime::{
 };
 use tonic::{Code, Status};
 
-use super::bodies::RequestBody;
+use super::{bodies::RequestBody, security::CommonName};
 
 /// Name of the first stage of each call: its message arrives, and the handler begins.
 const RECEIVING: &str = "receiving";
@@ -43,6 +43,8 @@ pub struct EndedCall<'a> {
     pub path: &'a str,
     /// Address of the client, if it has one.
     pub remote: Option<SocketAddr>,
+    /// The name in the client's certificate.
+    pub common_name: Option<&'a CommonName>,
     /// When the headers of the request arrived.
     pub begun: Instant,
     /// When the response was complete.
@@ -81,6 +83,7 @@ pub(super) struct ObservedCall {
     /// `None` if the call is not observed, or was already reported.
     observers: Option<Observers>,
     remote: Option<SocketAddr>,
+    common_name: Option<CommonName>,
     trace_parent: Option<HeaderValue>,
     begun: Instant,
 }
@@ -102,6 +105,7 @@ impl ObservedCall {
             stages: Stages::new(RECEIVING, begun),
             observers,
             remote,
+            common_name: request.extensions().get().cloned(),
             trace_parent,
             begun,
         }
@@ -119,6 +123,7 @@ impl ObservedCall {
         let call = EndedCall {
             path: self.uri.path(),
             remote: self.remote,
+            common_name: self.common_name.as_ref(),
             begun: self.begun,
             ended: clock::now(),
             trace_parent: trace_parent.and_then(|value| value.to_str().ok()),

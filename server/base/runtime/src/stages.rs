@@ -34,7 +34,9 @@ thread_local! {
 pub struct Stages {
     begun: Vec<(&'static str, Instant)>,
     key: Option<Bytes>,
+    further_keys: Vec<Bytes>,
     is_read_only: bool,
+    is_refused: bool,
     user: Option<Box<str>>,
     subject: Option<Box<str>>,
 }
@@ -74,6 +76,20 @@ impl Stages {
         self.key.as_deref()
     }
 
+    /// The first key, and those of [`set_further_keys`].
+    pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
+        let further = self
+            .further_keys
+            .iter()
+            .filter(|it| Some(*it) != self.key.as_ref());
+        self.key.iter().chain(further).map(|it| &it[..])
+    }
+
+    /// See [`set_refused`].
+    pub fn is_refused(&self) -> bool {
+        self.is_refused
+    }
+
     /// Whether the request is a transaction that cannot write.
     pub fn is_read_only(&self) -> bool {
         self.is_read_only
@@ -84,7 +100,7 @@ impl Stages {
         self.user.as_deref()
     }
 
-    /// What an administrative request is about.
+    /// What the request is about, besides keys.
     pub fn subject(&self) -> Option<&str> {
         self.subject.as_deref()
     }
@@ -112,6 +128,16 @@ pub fn set_key(key: &Bytes) {
     change(|stages| stages.key = Some(key.clone()));
 }
 
+/// Records further keys of the request. They may repeat the first one.
+pub fn set_further_keys(keys: Vec<Bytes>) {
+    change(|stages| stages.further_keys = keys);
+}
+
+/// Records that the request is refused, although the code of its error does not show that.
+pub fn set_refused() {
+    change(|stages| stages.is_refused = true);
+}
+
 /// Records that the request is a transaction that cannot write.
 pub fn set_read_only() {
     change(|stages| stages.is_read_only = true);
@@ -122,7 +148,7 @@ pub fn set_user(name: &str) {
     change(|stages| stages.user = Some(name.into()));
 }
 
-/// Records what an administrative request is about.
+/// Records what the request is about, besides keys.
 pub fn set_subject(subject: String) {
     change(|stages| stages.subject = Some(subject.into()));
 }

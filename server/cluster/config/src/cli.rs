@@ -235,6 +235,11 @@ pub struct Options {
     /// Whether /metrics includes the time that calls take
     #[arg(long, value_name = "LEVEL", help_heading = HTTP, default_value = "basic")]
     pub metrics: MetricsLevel,
+    /// Show the prefixes of quotas, and the names and hosts of busy users, in /metrics; if false, they are numbered
+    #[arg(long, value_name = "BOOL", help_heading = HTTP, default_value_t = true,
+          action = ArgAction::Set, num_args = 0..=1, require_equals = true,
+          default_missing_value = "true", value_parser = BoolishValueParser::new())]
+    pub metrics_names: bool,
     /// Serve the JSON gateway at /v3/
     #[arg(long, value_name = "BOOL", help_heading = HTTP, default_value_t = true,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,

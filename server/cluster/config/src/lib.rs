@@ -122,6 +122,8 @@ pub struct Config {
     pub access: AccessConfig,
     /// Which metrics are measured.
     pub metrics_level: MetricsLevel,
+    /// Whether their labels have prefixes, users and hosts.
+    pub has_names_in_metrics: bool,
     /// Whether to remove all other members, because their majority is lost.
     pub force_new_cluster: bool,
     /// Which changes of the members are refused.
@@ -301,7 +303,7 @@ impl Config {
         let initial = initial(&options, &urls)?;
         check_join(&options, &initial)?;
         let join = join(&options);
-        let has_gateway = options.enable_grpc_gateway;
+        let (has_gateway, token_ttl) = (options.enable_grpc_gateway, options.auth_token_ttl);
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
         Ok(Self {
             keep_alive: KeepAlive::new(&options),
@@ -337,15 +339,12 @@ impl Config {
             memory_limit_bytes: memory_limit_bytes(options.memory_limit),
             concurrent_streams_max: streams_max(options.max_concurrent_streams),
             progress: ProgressInterval::new(options.watch_progress_notify_interval.0),
-            auth: AuthConfig::new(
-                &options.auth_token,
-                options.auth_token_ttl,
-                options.bcrypt_cost,
-            )?,
+            auth: AuthConfig::new(&options.auth_token, token_ttl, options.bcrypt_cost)?,
             root_password_file: path(options.root_password_file),
             access: AccessConfig::new(&options.cors, &options.host_whitelist)
                 .map_err(ConfigError::Cors)?,
             metrics_level: options.metrics,
+            has_names_in_metrics: options.metrics_names,
             force_new_cluster: options.force_new_cluster,
             member_rules: Rules {
                 is_strict: options.strict_reconfig_check,

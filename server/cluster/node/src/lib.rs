@@ -31,9 +31,9 @@ mod survey;
 mod types;
 mod upkeep;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use quorate_auth::Auth;
+use quorate_auth::{Auth, audit};
 use quorate_core::{Command, Response, StateMachine, View, auth::Author, kv::LeaseId};
 use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, Index, MemberId, Term};
@@ -57,7 +57,7 @@ pub use self::{
 use self::{
     leases::{LeaseUpkeep, Leases},
     members::Reconfiguration,
-    proposals::{Asked, HeavyCommands, LeaderLog, Proposer, check_values},
+    proposals::{Asked, HeavyCommands, LeaderLog, Proposer, check_values, kept_values},
     reads::{CatchUp, Reads},
     space::{PrefixQuotas, SpaceGuard},
     survey::Survey,
@@ -338,17 +338,21 @@ impl Node {
     /// As [`Self::propose`].
     pub async fn propose_for(
         &self,
-        client: Option<SocketAddr>,
+        client: Option<Arc<audit::Client>>,
         author: &Author,
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
         self.space.check(command).await?;
+        let mut kept_bytes = 0;
         if command.reads_values() {
             Box::pin(check_values(&self.replica, command)).await?;
+            kept_bytes = self.with_state(|state| kept_values::bytes(state, command));
         }
         let keys = self.heavy_commands.weigh(command);
+        let keys = keys.filter(|_| kept_bytes <= kept_values::LIGHT_BYTES_MAX);
         let asked = Asked {
-            address: client,
+            client,
+            kept_bytes,
             turn: turns::connection().zip(keys),
         };
         match keys {
@@ -365,6 +369,9 @@ impl Node {
         command: &Command,
     ) -> Result<(i64, Response), NodeError> {
         let turn = self.heavy_commands.turn().await?;
+        if asked.kept_bytes > kept_values::LIGHT_BYTES_MAX {
+            kept_values::check(&self.view(), command)?;
+        }
         let proposer = self.proposer.clone();
         let (author, command) = (author.clone(), command.clone());
         let proposed = task::spawn(async move {

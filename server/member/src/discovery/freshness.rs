@@ -6,7 +6,10 @@ use std::{
 };
 
 use quorate_node::Node;
-use quorate_runtime::clock::{self, Instant};
+use quorate_runtime::{
+    Signal,
+    clock::{self, Instant},
+};
 
 use super::keys::RETRY_PAUSE;
 
@@ -18,14 +21,17 @@ const STALENESS_USUAL_MAX: Duration = Duration::from_secs(5);
 
 pub(super) struct Freshness {
     node: Arc<Node>,
+    /// Raised when the member serves clients. Until then, authentication may be missing.
+    ready: Signal,
     /// The member had all acknowledged writes at this time. Initially the time of its start.
     confirmed_at: Mutex<Instant>,
 }
 
 impl Freshness {
-    pub(super) fn new(node: &Arc<Node>) -> Self {
+    pub(super) fn new(node: &Arc<Node>, ready: &Signal) -> Self {
         Self {
             node: node.clone(),
+            ready: ready.clone(),
             confirmed_at: Mutex::new(clock::now()),
         }
     }
@@ -54,6 +60,7 @@ impl Freshness {
         while !(self.node.leader().is_some() && self.confirm().await) {
             clock::sleep(RETRY_PAUSE).await;
         }
+        self.ready.raised().await;
     }
 
     /// Confirms regularly, while the server's copy of the keys `is_complete`.

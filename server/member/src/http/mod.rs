@@ -20,10 +20,12 @@ use axum::{
     routing::{MethodRouter, any},
 };
 use http::{Method, StatusCode, Uri, header};
+use quorate_auth::audit::{Call, Client, Event, Line, text};
 use quorate_config::Config;
 use quorate_gateway::Gateway;
-use quorate_net::CommonName;
+use quorate_net::{CommonName, Origin, PortSignals};
 use quorate_node::Node;
+use quorate_runtime::clock;
 
 pub(crate) use self::{
     peer_port::peer_pages,
@@ -38,7 +40,7 @@ use crate::{
 const CHUNKS_DIVISOR: u64 = 16;
 
 /// The pages of the client port, and the JSON gateway to its gRPC services.
-pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
+pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>, phases: &PortSignals) -> Router {
     let (node, services) = (metrics.node.clone(), &metrics.calls);
     let mut router = health_pages()
         .route("/version", get_only(version::version))
@@ -49,9 +51,9 @@ pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>) -> Router {
         let gateway =
             Arc::new(Gateway::new(services.clone(), bytes_max).with_whole_chunks(chunks_max));
         for prefix in [quorate_gateway::PREFIX, quorate_gateway::OLD_PREFIX] {
-            let gateway = gateway.clone();
+            let (gateway, phases) = (gateway.clone(), phases.clone());
             let call = move |State(node): State<Arc<Node>>, request: Request| {
-                call_gateway(node, gateway.clone(), request)
+                call_gateway(node, gateway.clone(), phases.clone(), request)
             };
             router = router.route(&format!("{prefix}{{*path}}"), any(call));
         }
@@ -78,12 +80,52 @@ fn health_pages() -> Router<Arc<Node>> {
 
 /// With `--client-cert-auth`, gRPC calls use the common name of the certificate as the user name.
 /// The gateway does not, so requests with a common name are refused, as in etcd.
-async fn call_gateway(node: Arc<Node>, gateway: Arc<Gateway>, request: Request) -> Response {
+async fn call_gateway(
+    node: Arc<Node>,
+    gateway: Arc<Gateway>,
+    phases: PortSignals,
+    request: Request,
+) -> Response {
+    // The port itself holds back only connections with HTTP/2.
+    if !phases.ready.is_raised() {
+        let ready = phases.stop.unless_raised(phases.ready.raised());
+        if !matches!(
+            clock::timeout(node.limits().request_timeout, ready).await,
+            Ok(Some(()))
+        ) {
+            return text_error(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "this member serves no clients yet; see its log",
+            );
+        }
+    }
     let name = request.extensions().get::<CommonName>();
     if name.is_some_and(|name| !name.0.is_empty()) && node.with_state(|state| state.auth_enabled())
     {
         let reason = "CommonName of client sending a request against gateway will be ignored and \
                       not used as expected";
+        if let Some(log) = &node.replica().audit_log {
+            let client = Client {
+                address: request
+                    .extensions()
+                    .get::<Origin>()
+                    .and_then(|it| it.remote),
+                certificate: name.map(|it| it.0.clone()),
+            };
+            let call = Call {
+                method: &text(request.uri().path().as_bytes()),
+                client: Some(&client),
+                error: Some(reason),
+                ..Call::default()
+            };
+            let revision = node.with_state(|state| state.revision());
+            log.record(&Line::call(
+                clock::wall_ms(),
+                Event::Refusal,
+                call,
+                revision,
+            ));
+        }
         return text_error(StatusCode::BAD_REQUEST, reason);
     }
     gateway.answer(request).await

@@ -32,6 +32,7 @@ pub struct Metrics {
     pub(crate) calls: Arc<GrpcServices>,
     times: Arc<RequestTimes>,
     feature_gates: FeatureGates,
+    has_names: bool,
     log: Log,
     checkpoints: Checkpoints,
     /// The TLS configuration of each port that has one.
@@ -56,6 +57,7 @@ impl Metrics {
             calls: Arc::new(calls),
             times,
             feature_gates: config.feature_gates.clone(),
+            has_names: config.has_names_in_metrics,
             log: storage.log.clone(),
             checkpoints: storage.checkpoints.clone(),
             certificates,
@@ -72,7 +74,7 @@ impl Metrics {
         raft::add(&mut page, &self.node);
         raft::add_feature_gates(&mut page, &self.feature_gates);
         state::add(&mut page, &self.node);
-        sharing::add(&mut page, &self.node);
+        sharing::add(&mut page, &self.node, self.has_names);
         peers::add(&mut page, &self.node);
         maintenance::add(&mut page, &self.node);
         backups::add(&mut page, &self.node);

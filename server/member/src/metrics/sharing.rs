@@ -5,7 +5,12 @@ use quorate_node::{Node, quotas_to_wire};
 use quorate_proto::insight::Quota;
 use quorate_runtime::metrics::{Kind, Page, label};
 
-pub(super) fn add(page: &mut Page, node: &Node) {
+/// Without names, series are told apart by their position in `quorate quota list` or among the busiest clients.
+pub(super) fn add(page: &mut Page, node: &Node, has_names: bool) {
+    let named = |kind, text: &[u8], position: usize| match has_names {
+        true => label(kind, escape(text)),
+        false => label(kind, format!("#{position}")),
+    };
     page.gauge(
         "quorate_leader_priority",
         "The value of --leader-priority.",
@@ -14,8 +19,8 @@ pub(super) fn add(page: &mut Page, node: &Node) {
     let quotas = node.with_state(|state| quotas_to_wire(state));
     let mut add = |name, help, value: fn(&Quota) -> u64| {
         let mut family = page.family(name, Kind::Gauge, help);
-        for quota in &quotas {
-            family.sample(&label("prefix", escape(&quota.prefix)), value(quota));
+        for (position, quota) in (1..).zip(&quotas) {
+            family.sample(&named("prefix", &quota.prefix, position), value(quota));
         }
     };
     add(
@@ -38,9 +43,9 @@ pub(super) fn add(page: &mut Page, node: &Node) {
         Kind::Gauge,
         "Number of writes that waited for their turn at a recent peak, for the few clients with most.",
     );
-    for flow in node.busiest_flows() {
-        let user = label("user", escape(flow.user.as_bytes()));
-        let labels = [label("host", flow.host), user];
+    for (position, flow) in (1..).zip(node.busiest_flows()) {
+        let user = named("user", flow.user.as_bytes(), position);
+        let labels = [named("host", flow.host.as_bytes(), position), user];
         waiting.sample(&labels.join(","), flow.waiting);
     }
 }

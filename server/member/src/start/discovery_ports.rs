@@ -3,12 +3,9 @@
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
 use quorate_config::Config;
-use quorate_net::{ServeOptions, Services, dns};
+use quorate_net::{PortSignals, ServeOptions, Services, dns};
 use quorate_node::Node;
-use quorate_runtime::{
-    Signal,
-    task::{self, Workers},
-};
+use quorate_runtime::task::{self, Workers};
 
 use super::{StartError, options::Tuning};
 use crate::{
@@ -63,21 +60,21 @@ impl DiscoveryPorts {
         Ok(Self { dns, consul })
     }
 
-    /// Serves the ports until `stop` is raised.
+    /// Serves the ports until the stop. They answer without data until the member is ready.
     pub(super) fn serve(
         self,
         config: &Config,
         tuning: &Tuning,
         node: &Arc<Node>,
-        stop: &Signal,
+        phases: &PortSignals,
     ) -> Result<Servers, StartError> {
-        let start = |it| NameServer::start(it, node, self.dns, &tuning.client_connections, stop);
+        let start = |it| NameServer::start(it, node, self.dns, &tuning.client_connections, phases);
         let dns = config.dns.as_ref().map(start).transpose();
         let dns = dns.map_err(StartError::System)?;
         let start = |((mut gate, thread), consul): ((Gate, Workers), _)| {
-            let server = ConsulServer::start(config, consul, node, &thread, stop);
+            let server = ConsulServer::start(config, consul, node, &thread, phases);
             let mut port = gate.serve(Services::new(Arc::default(), server.pages()));
-            let stop = stop.clone();
+            let stop = phases.stop.clone();
             task::spawn(async move {
                 stop.raised().await;
                 port.phases.stop.raise();

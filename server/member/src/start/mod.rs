@@ -23,7 +23,7 @@ use quorate_admission::{Admission, PendingPeers};
 use quorate_auth::Auth;
 use quorate_config::Config;
 use quorate_core::command::MemberAttributes;
-use quorate_net::url::ListenAddr;
+use quorate_net::{PortSignals, url::ListenAddr};
 use quorate_node::Node;
 use quorate_replication::raft::Consensus;
 use quorate_runtime::{BoxFuture, Signal, disk::Disk, task};
@@ -34,7 +34,7 @@ pub use error::StartError;
 pub use options::{Hooks, Tuning};
 pub(crate) use recovery::restore as restore_checkpoint;
 pub use restore::{RestoreError, RestoredMember};
-pub use root_password::RootPasswordError;
+pub use root_password::{RootPassword, RootPasswordError};
 pub use takeover::{Preview, TakeoverError, load_credentials, preview};
 
 use crate::{
@@ -47,7 +47,6 @@ use opening::Opened;
 use options::node_options;
 use readiness::{serve_when_ready, watch_for_failure};
 use recovery::Recovered;
-use root_password::RootPassword;
 use serving::{Gates, client_calls, client_services, monitoring_services, start_workers};
 
 /// How many election timeouts a starting member waits for the answers of its peers. No member
@@ -197,10 +196,17 @@ impl<'a> Starting<'a> {
         let end_streams = Signal::new();
         let times = Arc::new(RequestTimes::new(node.metrics().clone()));
         let calls = client_calls(config, &node, times.clone(), &end_streams);
-        let discovery = self.discovery.serve(config, &tuning, &node, &end_streams)?;
+        // All ports with data open together, when root has its password.
+        let phases = PortSignals {
+            ready: gates.clients.phases.ready.clone(),
+            stop: end_streams.clone(),
+        };
+        let discovery = self.discovery.serve(config, &tuning, &node, &phases)?;
         let tls = self.certificates.ports();
         let metrics = Metrics::new(config, node.clone(), calls, times, &storage, tls, discovery);
-        let clients = gates.clients.serve(client_services(config, &metrics));
+        let clients = gates
+            .clients
+            .serve(client_services(config, &metrics, &phases));
         let monitoring = gates.monitoring.serve(monitoring_services(metrics.clone()));
         task::spawn(watch_for_failure(node.clone(), self.hooks.on_fatal.clone()));
         serve_when_ready(

@@ -7,7 +7,10 @@ use std::{
     time::Duration,
 };
 
-use quorate_auth::PASSWORD_BYTES_MAX;
+use quorate_auth::{
+    PASSWORD_BYTES_MAX,
+    audit::{Call, Event, Line},
+};
 use quorate_core::{
     Command, Valid,
     auth::{AuthRequest, Author, Credential, UserContent},
@@ -26,7 +29,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const USUAL_FAILURES_MAX: u64 = 10;
 
 /// The content of the file.
-pub(super) struct RootPassword(String);
+pub struct RootPassword(String);
 
 /// Why the file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +60,10 @@ enum Progress {
 
 impl RootPassword {
     /// Reads the password, if there is a file. A line break at its end is not part of it.
-    pub(super) fn read(path: Option<&Path>) -> Result<Option<Self>, RootPasswordError> {
+    ///
+    /// # Errors
+    /// The file cannot be read, or has no valid password.
+    pub fn read(path: Option<&Path>) -> Result<Option<Self>, RootPasswordError> {
         let Some(path) = path else { return Ok(None) };
         let mut text = String::new();
         let limit = (PASSWORD_BYTES_MAX + "\r\n".len() + 1) as u64;
@@ -103,7 +109,9 @@ impl RootPassword {
             (state.auth_enabled(), root.map(|(_, user)| user))
         });
         let is_right = self.is_that_of(root.as_ref(), node).await?;
-        if is_enabled && is_right {
+        let has_role = node.with_state(|state| state.roles().any(|it| it == ROOT));
+        // Root has its rights without the role, too, so clients need not wait for a leader to add it.
+        if is_enabled && is_right && (has_role || node.leader().is_none()) {
             return Ok(Progress::Done);
         }
         if !is_current {
@@ -127,6 +135,7 @@ impl RootPassword {
                 };
                 (change, "password of root changed")
             }
+            Some(_) if !has_role => (AuthRequest::RoleAdd { name }, "role root added"),
             Some(root) if !root.roles.contains(&name) => {
                 let (user, role) = (name.clone(), name);
                 (
@@ -138,7 +147,15 @@ impl RootPassword {
         };
         let request = Valid::<AuthRequest>::check(request).map_err(|it| it.to_string())?;
         let proposed = node.propose(&Author::Member, &Command::Auth(request)).await;
-        proposed.map_err(|it| it.to_string())?;
+        let (revision, _) = proposed.map_err(|it| it.to_string())?;
+        if let Some(log) = &node.replica().audit_log {
+            let call = Call {
+                method: "--root-password-file",
+                subject: Some(done),
+                ..Call::default()
+            };
+            log.record(&Line::call(clock::wall_ms(), Event::Admin, call, revision));
+        }
         tracing::info!("--root-password-file: {done}");
         Ok(Progress::Changed)
     }

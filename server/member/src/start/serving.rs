@@ -7,7 +7,7 @@ use quorate_config::Config;
 use quorate_core::Version;
 use quorate_founding::takeover::EtcdLog;
 use quorate_ids::ClusterId;
-use quorate_net::{ConnectionLimit, GrpcServices, Meter, ServeOptions, Services};
+use quorate_net::{ConnectionLimit, GrpcServices, Meter, PortSignals, ServeOptions, Services};
 use quorate_node::{Node, slow_requests::SlowRequests};
 use quorate_runtime::{
     Signal, clock,
@@ -142,8 +142,12 @@ pub(super) fn client_calls(
     }
 }
 
-pub(super) fn client_services(config: &Config, metrics: &Arc<Metrics>) -> Services {
-    Services::new(metrics.calls.clone(), http::pages(config, metrics))
+pub(super) fn client_services(
+    config: &Config,
+    metrics: &Arc<Metrics>,
+    phases: &PortSignals,
+) -> Services {
+    Services::new(metrics.calls.clone(), http::pages(config, metrics, phases))
 }
 
 pub(super) fn monitoring_services(metrics: Arc<Metrics>) -> Services {

@@ -1,9 +1,16 @@
 //! Starts the member under test and provides clients.
 
-use std::{future::Future, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    io,
+    net::SocketAddr,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use futures_util::Stream;
+use quorate_auth::audit::{AuditLog, QUEUE_BYTES_MAX};
 use quorate_config::{Config, InitialMember};
 use quorate_core::{Import, StateMachine, members::Role};
 use quorate_ids::DirectoryId;
@@ -26,11 +33,29 @@ const SCENARIO_TIMEOUT: Duration = Duration::from_secs(60);
 /// The ID of the data directory.
 const DIRECTORY_ID: u64 = 1;
 
+/// With this flag, the member writes to [`Member::audit_file`].
+const AUDIT_FLAG: &str = "--audit-log=memory";
+
 /// The member under test.
 pub(super) struct Member {
     pub(super) server: RunningMember,
     pub(super) addr: SocketAddr,
     pub(super) disk: Arc<MemoryDisk>,
+    pub(super) audit_file: AuditFile,
+}
+
+/// An audit log in memory.
+#[derive(Clone, Default)]
+pub(super) struct AuditFile(pub(super) Arc<Mutex<Vec<u8>>>);
+
+impl io::Write for AuditFile {
+    fn write(&mut self, lines: &[u8]) -> io::Result<usize> {
+        self.0.lock().unwrap().write(lines)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl Member {
@@ -49,11 +74,13 @@ impl Member {
         let config = Config::from_flags(all).expect("valid flags");
         let disk = Arc::new(MemoryDisk::new(|_| 0));
         take_part(&config, disk.clone()).await;
+        let audit_file = AuditFile::default();
+        let start_log = || AuditLog::start(audit_file.clone(), QUEUE_BYTES_MAX).expect("a thread");
         let hooks = Hooks {
             observer: None,
             traffic: None,
             audit: None,
-            audit_log: None,
+            audit_log: flags.contains(&AUDIT_FLAG).then(start_log),
             on_fatal: Arc::new(|reason| panic!("the member has to stop: {reason}")),
         };
         let tuning = Tuning::production().expect("random numbers");
@@ -61,7 +88,12 @@ impl Member {
             .await
             .expect("the member starts");
         let addr = server.client_addrs()[0].tcp().expect("not a Unix socket");
-        Self { server, addr, disk }
+        Self {
+            server,
+            addr,
+            disk,
+            audit_file,
+        }
     }
 
     pub(super) fn channel(&self) -> Channel {
@@ -148,7 +180,7 @@ where
     );
 }
 
-/// The same, with fast password hashing and a quota of one megabyte.
+/// The same, with fast password hashing, an audit log and a quota of one megabyte.
 pub(super) fn run_with_cheap_passwords<F>(scenario: impl FnOnce(Member) -> F + Send + 'static)
 where
     F: Future<Output = ()> + Send + 'static,
@@ -157,6 +189,7 @@ where
         &[
             "--initial-cluster=default=http://one:2380",
             "--bcrypt-cost=4",
+            AUDIT_FLAG,
             "--quota-backend-bytes=1000000",
         ],
         |member| async move {

@@ -18,7 +18,11 @@ pub(super) async fn answer(
     caller: &Caller,
     request: AlarmRequest,
 ) -> Result<Vec<AlarmMember>, ApiError> {
-    let kind = kind(request.alarm());
+    let (kind, member_id) = (kind(request.alarm()), request.member_id);
+    if let action @ (Asked::Activate | Asked::Deactivate) = request.action() {
+        let name = request.alarm().as_str_name();
+        stages::set_subject(format!("{action:?} {name} of member {member_id:x}"));
+    }
     let may = |state: &View, author: &Author| match request.action() {
         Asked::Get => Ok(state.authorize_anyone(author)?),
         Asked::Activate | Asked::Deactivate => Ok(state.authorize_admin(author)?),
@@ -37,9 +41,6 @@ pub(super) async fn answer(
     let Some(kind) = kind else {
         return Ok(Vec::new());
     };
-    let member_id = request.member_id;
-    let name = kind_name(kind);
-    stages::set_subject(format!("{action:?} {name} of member {member_id:x}"));
     let alarm = Alarm { kind, member_id };
     let command = Command::Alarm { action, alarm };
     let (_, outcome) = context.propose(caller, command).await?;

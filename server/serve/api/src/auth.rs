@@ -11,7 +11,6 @@ use quorate_proto::{
     authpb, core_requests, core_responses,
     etcdserverpb::{auth_server::Auth, *},
 };
-use quorate_runtime::stages;
 use quorate_snapshot::NAME_BYTES_MAX;
 use tonic::{Request, Response, Status};
 
@@ -81,6 +80,7 @@ impl Auth for AuthService {
         request: Request<AuthUserGetRequest>,
     ) -> Result<Response<AuthUserGetResponse>, Status> {
         let (caller, AuthUserGetRequest { name }) = self.open(request)?;
+        audit::about("user", &name);
         let user = |state: &Reading<'_>| {
             state.view.authorize_user(state.author, &name)?;
             Ok(state.view.user(&name)?)
@@ -164,6 +164,7 @@ impl Auth for AuthService {
         request: Request<AuthRoleGetRequest>,
     ) -> Result<Response<AuthRoleGetResponse>, Status> {
         let (caller, AuthRoleGetRequest { role }) = self.open(request)?;
+        audit::about("role", &role);
         let permissions = |state: &Reading<'_>| {
             state.view.authorize_role(state.author, &role)?;
             Ok(state.view.role(&role)?)
@@ -270,7 +271,7 @@ impl AuthService {
         caller: &Caller,
         request: AuthRequest,
     ) -> Result<Option<ResponseHeader>, ApiError> {
-        stages::set_subject(audit::auth_subject(&request));
+        audit::about_auth(&request);
         self.permit(caller).await?;
         // The core accepts longer names, because existing logs may contain them.
         if let AuthRequest::UserAdd { name, .. } | AuthRequest::RoleAdd { name } = &request
@@ -289,6 +290,7 @@ impl AuthService {
         caller: &Caller,
         request: AuthUserAddRequest,
     ) -> Result<Option<ResponseHeader>, ApiError> {
+        audit::about("user", &request.name);
         self.permit(caller).await?;
         let has_no_password = request.options.is_some_and(|options| options.no_password);
         let credential = match has_no_password {
@@ -306,6 +308,7 @@ impl AuthService {
         caller: &Caller,
         request: AuthUserChangePasswordRequest,
     ) -> Result<Option<ResponseHeader>, ApiError> {
+        audit::about("user", &request.name);
         self.permit(caller).await?;
         let password_hash = match request.password.is_empty() {
             true => String::new(),
@@ -327,11 +330,15 @@ impl AuthService {
         caller: &Caller,
         request: AuthRoleGrantPermissionRequest,
     ) -> Result<Option<ResponseHeader>, ApiError> {
-        self.permit(caller).await?;
-        let permission = request.perm.ok_or(ApiError::PermissionNotGiven)?;
+        let given = request.perm.ok_or(ApiError::PermissionNotGiven);
+        let permission = given.and_then(permission_from_wire);
+        if permission.is_err() {
+            audit::about("role", &request.name);
+            self.permit(caller).await?;
+        }
         let change = AuthRequest::RoleGrantPermission {
             role: request.name,
-            permission: permission_from_wire(permission)?,
+            permission: permission?,
         };
         self.change(caller, change).await
     }

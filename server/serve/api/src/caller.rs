@@ -1,7 +1,8 @@
 //! The credentials that come with a call, before they are verified.
 
-use std::{fmt, net::SocketAddr};
+use std::{fmt, sync::Arc};
 
+use quorate_auth::audit::Client;
 use quorate_net::{CommonName, Origin};
 use tonic::Request;
 
@@ -18,7 +19,7 @@ pub(super) struct Caller {
     token: Option<String>,
     common_name: Option<CommonName>,
     /// Known only if there is an audit log.
-    pub(super) address: Option<SocketAddr>,
+    pub(super) client: Option<Arc<Client>>,
 }
 
 impl Caller {
@@ -33,13 +34,17 @@ impl Caller {
         // A value that is not text is handled as an invalid token.
         let token = value.map(|value| value.to_str().unwrap_or_default());
         let token = token.map(|token| token.strip_prefix(SCHEME).unwrap_or(token).to_owned());
+        let common_name = request.extensions().get::<CommonName>();
+        let client = request.extensions().get().map(|origin: &Origin| Client {
+            address: origin.remote,
+            certificate: common_name.map(|it| it.0.clone()),
+        });
         // A gateway's certificate does not identify the clients whose calls it forwards.
-        let common_name = request.extensions().get();
         let common_name = common_name.filter(|_| !metadata.contains_key(GATEWAY_KEY));
         Self {
             token,
             common_name: common_name.cloned(),
-            address: (request.extensions().get::<Origin>()).and_then(|it| it.remote),
+            client: client.map(Arc::new),
         }
     }
 

@@ -11,8 +11,6 @@ use quorate_proto::etcdserverpb::{
 };
 use tonic::{Request, Response, Status};
 
-use quorate_runtime::stages;
-
 use super::{audit, context::Context, convert, errors::ApiError, metadata, permission};
 
 const FIXED_MEMBERS: &str =
@@ -47,11 +45,16 @@ impl Cluster for ClusterService {
         request: Request<MemberAddRequest>,
     ) -> Result<Response<MemberAddResponse>, Status> {
         let caller = metadata::check(&self.context, &request)?;
+        audit::about_member(None, &request.get_ref().peer_ur_ls);
         // Checked before the permission (corner case 153).
         let peer_urls = check_urls(&request.get_ref().peer_ur_ls)?;
         permission::admin(&self.context, &caller).await?;
-        let MemberAddRequest { is_learner, .. } = request.into_inner();
+        let MemberAddRequest {
+            is_learner,
+            peer_ur_ls,
+        } = request.into_inner();
         let id = self.new_member_id(&peer_urls).get();
+        audit::about_member(Some(id), &peer_ur_ls);
         let change = MemberChange::Add {
             id,
             peer_urls: peer_urls.iter().map(ToString::to_string).collect(),
@@ -70,8 +73,9 @@ impl Cluster for ClusterService {
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
         let caller = metadata::check(&self.context, &request)?;
-        permission::admin(&self.context, &caller).await?;
         let id = request.into_inner().id;
+        audit::about_member(Some(id), &[]);
+        permission::admin(&self.context, &caller).await?;
         let members = self.change(&MemberChange::Remove { id }).await?;
         Ok(Response::new(MemberRemoveResponse {
             header: self.header(),
@@ -84,8 +88,9 @@ impl Cluster for ClusterService {
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let caller = metadata::check(&self.context, &request)?;
-        permission::admin(&self.context, &caller).await?;
         let MemberUpdateRequest { id, peer_ur_ls } = request.into_inner();
+        audit::about_member(Some(id), &peer_ur_ls);
+        permission::admin(&self.context, &caller).await?;
         // etcd does not check them, and panics later (corner case 157).
         let peer_urls = check_urls(&peer_ur_ls)?;
         let peer_urls = peer_urls.iter().map(ToString::to_string).collect();
@@ -101,8 +106,9 @@ impl Cluster for ClusterService {
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
         let caller = metadata::check(&self.context, &request)?;
-        permission::admin(&self.context, &caller).await?;
         let id = request.into_inner().id;
+        audit::about_member(Some(id), &[]);
+        permission::admin(&self.context, &caller).await?;
         let promotions = &self.context.node.metrics().promotions;
         let promoted = self.change(&MemberChange::Promote { id }).await;
         let members = promoted.inspect_err(|status| promotions.failed(status.message()))?;
@@ -120,7 +126,6 @@ impl ClusterService {
     }
 
     async fn change(&self, change: &MemberChange) -> Result<Members, Status> {
-        stages::set_subject(audit::member_subject(change));
         let rules = self
             .rules
             .ok_or_else(|| Status::failed_precondition(FIXED_MEMBERS))?;

@@ -2,7 +2,7 @@
 
 use std::{borrow::Borrow, ops::Deref, sync::Arc};
 
-use bytes::Bytes;
+use futures_util::TryFutureExt as _;
 use quorate_auth::{SimpleToken, SimpleTokens, Tokens};
 use quorate_core::{
     Command, Error, Response as Outcome, Valid, View,
@@ -158,25 +158,27 @@ impl Context {
         answer
     }
 
-    /// Like [`Self::permit`], for a request in a stream of `method`. The audit log gets a refusal.
-    pub(super) async fn permit_in_stream(
+    /// Runs a request in a stream of `method`. The audit log gets a refusal, whose key or subject `describe` sets.
+    pub(super) async fn in_stream<T>(
         &self,
         method: &str,
         caller: &Caller,
-        key: Option<&Bytes>,
-        may: impl Fn(&View, &Author) -> Result<(), Error>,
-    ) -> Result<Author, ApiError> {
+        describe: impl FnOnce(),
+        request: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<T, ApiError> {
         let mut stages = Stages::default();
-        let permit = async {
-            key.into_iter().for_each(stages::set_key);
-            self.permit(caller, may).await
-        };
-        let permitted = stages::measure(&mut stages, permit).await;
-        if let Err(error) = &permitted {
+        let result = stages::measure(&mut stages, request.inspect_err(|_| describe())).await;
+        if let Err(error) = &result {
             let refusal = Some(&error.clone().into());
-            audit::record(&self.node, method, caller.address, &stages, refusal);
+            audit::record(
+                &self.node,
+                method,
+                caller.client.as_deref(),
+                &stages,
+                refusal,
+            );
         }
-        permitted
+        result
     }
 
     async fn permit_here(
@@ -215,7 +217,7 @@ impl Context {
         loop {
             let refusal = match self
                 .node
-                .propose_for(caller.address, &author, &command)
+                .propose_for(caller.client.clone(), &author, &command)
                 .await
             {
                 Err(NodeError::Refused(Error::Auth(

@@ -13,6 +13,7 @@ use quorate_proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse, election_server::Election,
 };
+use quorate_runtime::stages;
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -45,6 +46,7 @@ impl Election for ElectionService {
         let caller = metadata::check(&self.0, &request)?;
         let ProclaimRequest { leader, value } = request.into_inner();
         let leader = leader.ok_or(QueueError::LeaderMissing)?;
+        stages::set_key(&leader.key);
         let lease = queue::lease(&self.0, &caller, leader.lease).await?;
         let put = PutRequest {
             lease: Some(lease),
@@ -60,6 +62,7 @@ impl Election for ElectionService {
         request: Request<LeaderRequest>,
     ) -> Result<Response<LeaderResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
+        stages::set_key(&request.get_ref().name);
         let first = queue::first_of(queue::below(&request.get_ref().name));
         let read = queue::read(&self.0, &caller, first).await;
         let read = read.map_err(QueueError::from)?;
@@ -85,6 +88,7 @@ impl Election for ElectionService {
             .into_inner()
             .leader
             .ok_or(QueueError::LeaderMissing)?;
+        stages::set_key(&leader.key);
         let left = queue::leave(&self.0, &caller, leader.key, leader.rev).await;
         let left = left.map_err(QueueError::from)?;
         let header = Some(self.0.header(left.revision));
@@ -104,6 +108,7 @@ impl ElectionService {
         request: CampaignRequest,
     ) -> Result<CampaignResponse, QueueError> {
         let CampaignRequest { name, lease, value } = request;
+        stages::set_key(&name);
         let context = &self.0;
         let lease = queue::lease(context, caller, lease).await?;
         let (key, range) = (queue::key(&name, lease), queue::below(&name));

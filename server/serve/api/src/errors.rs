@@ -14,8 +14,8 @@ pub(super) const LOST_VALUE_REMEDY: &str =
     "if no member has it, overwrite or delete the key, and then compact at the current revision";
 
 /// What to do if a prefix is full.
-const FULL_PREFIX_REMEDY: &str = "delete keys there and compact the history, and puts work again by \
-                                  themselves; or raise it with quorate quota set";
+const FULL_PREFIX_REMEDY: &str = "raise it with `quorate quota set PREFIX SIZE`; or delete keys there and compact the \
+                                  history, after which no earlier change can be undone";
 
 /// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -256,7 +256,7 @@ fn of_quota(error: QuotaError) -> (Code, &'static str) {
         ),
         QuotaError::NotFound => (
             Code::NotFound,
-            "quorate: this prefix has no quota; see quorate quota list",
+            "quorate: this prefix has no quota; see `quorate quota list`",
         ),
         QuotaError::Full(_) => FULL_PREFIX,
     }

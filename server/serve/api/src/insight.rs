@@ -14,10 +14,10 @@ use quorate_proto::{
     core_requests,
     insight::{insight_server::Insight, *},
 };
-use quorate_runtime::{clock, task};
+use quorate_runtime::{clock, stages, task};
 use tonic::{Request, Response, Status};
 
-use super::{caller::Caller, context::Context, errors::ApiError, metadata, permission};
+use super::{audit, caller::Caller, context::Context, errors::ApiError, metadata, permission};
 use crate::browse::{self, Room, Scope, items};
 
 /// Maximum number of leases or queues in a response. A follower asks the leader about each.
@@ -51,6 +51,7 @@ impl Insight for InsightService {
 
     async fn history(&self, request: Request<HistoryRequest>) -> Answer<HistoryResponse> {
         let (caller, request) = self.accept(request)?;
+        stages::set_key(&request.key);
         let key = Range::Key(request.key.clone());
         let view = self
             .permitted(&caller, |state, author| {
@@ -103,6 +104,15 @@ impl Insight for InsightService {
 
     async fn access(&self, request: Request<AccessRequest>) -> Answer<AccessResponse> {
         let (caller, request) = self.accept(request)?;
+        let asked = [("user", &request.user), ("role", &request.role)];
+        let asked = asked
+            .iter()
+            .filter(|it| !it.1.is_empty())
+            .map(|(kind, name)| audit::named(kind, name));
+        asked
+            .reduce(|user, role| format!("{user}, {role}"))
+            .into_iter()
+            .for_each(stages::set_subject);
         let (author, node) = (self.0.author(&caller).await?, &self.0.node);
         let found = node.with_state(|state| access(state, &author, &request));
         Ok(Response::new(AccessResponse {
@@ -131,6 +141,9 @@ impl Insight for InsightService {
 
     async fn leases(&self, request: Request<LeasesRequest>) -> Answer<LeasesResponse> {
         let (caller, request) = self.accept(request)?;
+        if request.id != 0 {
+            audit::about_lease(request.id);
+        }
         let may = |state: &View, author: &Author| match LeaseId::new(request.id) {
             // The other checks visit all keys of the leases.
             _ if state.authorize_admin(author).is_ok() => Ok(()),
@@ -220,6 +233,7 @@ impl InsightService {
     }
 
     async fn readable(&self, caller: &Caller, scope: &Scope) -> Result<View, ApiError> {
+        stages::set_further_keys(scope.ranges().map(|it| it.start().clone()).collect());
         let may = |state: &View, author: &Author| {
             // The scope may be empty.
             state.authorize_anyone(author)?;

@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status};
 use super::{
     INLINE_KEYS_MAX, ResponseStream,
     answer::{self, Effort},
+    audit,
     caller::Caller,
     context::Context,
     convert,
@@ -55,6 +56,7 @@ impl Kv for KvService {
         request: Request<RangeRequest>,
     ) -> Result<Response<Self::RangeStreamStream>, Status> {
         let caller = metadata::check(&self.0, &request)?;
+        stages::set_key(&request.get_ref().key);
         let stream = range_stream::open(&self.0, &caller, request.into_inner()).await?;
         Ok(Response::new(stream))
     }
@@ -180,6 +182,9 @@ impl KvService {
         let serializable = convert::is_serializable(&request);
         let limits = self.0.node.limits();
         let request = convert::txn(request, limits.max_txn_ops)?;
+        if caller.client.is_some() {
+            audit::about_txn(&request);
+        }
         if !request.is_read_only() {
             return self.write(caller, request).await;
         }

@@ -1,5 +1,7 @@
 //! The Lease service.
 
+use std::pin::pin;
+
 use futures_util::{StreamExt, stream};
 use quorate_core::{
     Command, Error, Response as Outcome, View,
@@ -15,7 +17,7 @@ use quorate_proto::etcdserverpb::{
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    ResponseStream,
+    ResponseStream, audit,
     caller::Caller,
     context::Context,
     errors::ApiError,
@@ -67,6 +69,7 @@ impl Lease for LeaseService {
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
+        audit::about_lease(request.get_ref().id);
         let id = LeaseId::new(request.into_inner().id);
         let id = id.ok_or(ApiError::from(Error::LeaseNotFound))?;
         let (revision, _) = self.0.propose(&caller, Command::LeaseRevoke { id }).await?;
@@ -155,6 +158,7 @@ impl LeaseService {
         caller: &Caller,
         request: LeaseTimeToLiveRequest,
     ) -> Result<LeaseTimeToLiveResponse, ApiError> {
+        audit::about_lease(request.id);
         let id = LeaseId::new(request.id);
         let may = |state: &View, author: &Author| match id.filter(|_| request.keys) {
             Some(id) => Ok(state.authorize_lease_keys(author, id, PermissionKind::Read)?),
@@ -212,11 +216,12 @@ impl KeepAlives {
             Some(id) => Ok(state.authorize_lease_keys(author, id, PermissionKind::Write)?),
             None => Ok(state.authorize_anyone(author)?),
         };
-        let method = "Lease/LeaseKeepAlive";
-        (self
-            .context
-            .permit_in_stream(method, &self.caller, None, may))
-        .await?;
+        let (context, describe) = (&self.context, || audit::about_lease(id));
+        // Pinned here, so that the future of each keep-alive does not have room for it twice.
+        let permit = pin!(context.permit(&self.caller, may));
+        context
+            .in_stream("Lease/LeaseKeepAlive", &self.caller, describe, permit)
+            .await?;
         // As in etcd, the header has the revision before the renewal.
         let header = Some(self.context.header_now());
         let renewed = match LeaseId::new(id) {

@@ -12,6 +12,7 @@ use quorate_proto::{
     etcdserverpb::DeleteRangeRequest,
     v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse, lock_server::Lock},
 };
+use quorate_runtime::stages;
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -55,6 +56,7 @@ impl LockService {
         request: LockRequest,
     ) -> Result<LockResponse, QueueError> {
         let LockRequest { name, lease } = request;
+        stages::set_key(&name);
         let context = &self.0;
         let lease = queue::lease(context, caller, lease).await?;
         let (key, range) = (queue::key(&name, lease), queue::below(&name));
@@ -100,6 +102,7 @@ impl LockService {
         caller: &Caller,
         request: UnlockRequest,
     ) -> Result<UnlockResponse, QueueError> {
+        stages::set_key(&request.key);
         let delete = convert::delete_range(DeleteRangeRequest {
             key: request.key,
             ..Default::default()

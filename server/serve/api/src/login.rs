@@ -111,6 +111,7 @@ fn note_refusal(user: &str, error: &ApiError) {
         reason @ (AuthError::AuthFailed | AuthError::NoPasswordUser),
     ))) = error
     {
+        stages::set_refused();
         tracing::warn!(
             code = "login-failed",
             user,

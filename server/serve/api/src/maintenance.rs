@@ -12,8 +12,8 @@ use quorate_runtime::{clock, stages, task};
 use tonic::{Request, Response, Status};
 
 use super::{
-    ResponseStream, alarm, context::Context, downgrade, errors::ApiError, metadata, permission,
-    snapshot,
+    ResponseStream, alarm, audit, context::Context, downgrade, errors::ApiError, metadata,
+    permission, snapshot,
 };
 
 /// `db_size_quota` in the status of a member without a quota.
@@ -80,9 +80,9 @@ impl Maintenance for MaintenanceService {
         request: Request<MoveLeaderRequest>,
     ) -> Result<Response<MoveLeaderResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
-        permission::admin(&self.0, &caller).await?;
         let target = request.into_inner().target_id;
-        stages::set_subject(format!("member {target:x}"));
+        audit::about_member(Some(target), &[]);
+        permission::admin(&self.0, &caller).await?;
         stages::begin("transferring leadership");
         self.0
             .node
@@ -166,6 +166,8 @@ impl Maintenance for MaintenanceService {
         request: Request<DowngradeRequest>,
     ) -> Result<Response<DowngradeResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
+        let asked = request.get_ref();
+        audit::about(&format!("{:?} version", asked.action()), &asked.version);
         permission::admin(&self.0, &caller).await?;
         let version = downgrade::answer(&self.0, &caller, &request).await?;
         Ok(Response::new(DowngradeResponse {

@@ -1,6 +1,7 @@
 //! The Quotas service, with which administrators limit the size of prefixes.
 
-use quorate_core::{Command, escape, quota::QuotaChange};
+use quorate_auth::audit::text;
+use quorate_core::{Command, quota::QuotaChange};
 use quorate_node::quotas_to_wire;
 use quorate_proto::{
     etcdserverpb::ResponseHeader,
@@ -27,7 +28,7 @@ impl Quotas for QuotasService {
             prefix,
             limit_bytes,
         } = request.into_inner();
-        stages::set_subject(format!("prefix {}, {limit_bytes} bytes", escape(&prefix)));
+        stages::set_subject(format!("prefix {}, {limit_bytes} bytes", text(&prefix)));
         let change = QuotaChange::Set {
             prefix,
             limit_bytes,
@@ -42,7 +43,7 @@ impl Quotas for QuotasService {
     ) -> Result<Response<DeleteQuotaResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
         let prefix = request.into_inner().prefix;
-        stages::set_subject(format!("prefix {}", escape(&prefix)));
+        stages::set_subject(format!("prefix {}", text(&prefix)));
         let header = Some(self.change(&caller, QuotaChange::Delete { prefix }).await?);
         Ok(Response::new(DeleteQuotaResponse { header }))
     }

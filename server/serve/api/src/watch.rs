@@ -248,9 +248,13 @@ impl Session {
             }
             Ok(())
         };
-        let key = Some(request.range.start());
-        let permit = (self.context).permit_in_stream("Watch/Watch", &self.caller, key, may);
-        match permit.await {
+        let describe = || quorate_runtime::stages::set_key(request.range.start());
+        let permit = self.context.permit(&self.caller, may);
+        match self
+            .context
+            .in_stream("Watch/Watch", &self.caller, describe, permit)
+            .await
+        {
             Ok(_) => self.watch.create(request),
             Err(error) => self.watch.refuse(format_like_go(&error.into())),
         }

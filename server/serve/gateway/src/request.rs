@@ -9,7 +9,7 @@ use http::{
 use http_body::Frame;
 use http_body_util::{BodyExt as _, Full, LengthLimitError, Limited, StreamBody};
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
-use quorate_net::RequestBody;
+use quorate_net::{CommonName, RequestBody};
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
 use tonic::Status;
@@ -89,6 +89,10 @@ pub(crate) async fn to_grpc(
     *call.version_mut() = Version::HTTP_2;
     *call.uri_mut() = Uri::try_from(path).expect("names of methods are valid in paths");
     *call.headers_mut() = metadata(&head);
+    // For the audit log. With `GATEWAY_KEY`, it gives no rights.
+    if let Some(name) = head.extensions.get::<CommonName>() {
+        call.extensions_mut().insert(name.clone());
+    }
     Ok(call)
 }
 

@@ -192,3 +192,71 @@ fn responses_that_are_not_read_give_way() {
         assert_eq!(answers(member, all, 200).await.json()[7]["Key"], "7");
     });
 }
+
+#[test]
+fn no_port_has_data_before_root_has_its_password() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 1, &[FAST, FLAGS, &[LISTEN]].concat()).await;
+        let member = &mut cluster.members[0];
+        let puts = [
+            ("/kv/a", "1"),
+            ("/services/web/1", r#"{"Addr":"10.0.0.7:80"}"#),
+        ];
+        for (key, value) in puts {
+            member.client().put(key, value).await.expect("written");
+        }
+        let gateway = async |member: &Member| {
+            let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, member.client_port()))
+                .await
+                .expect("connected");
+            let request =
+                "POST /v3/kv/range HTTP/1.0\r\nContent-Length: 18\r\n\r\n{\"key\":\"L2t2L2E=\"}";
+            stream.write_all(request.as_bytes()).await.expect("sent");
+            answer(stream).await.status
+        };
+        let (name, address) = ("web.service.quorate.", "10.0.0.7");
+        resolves(member, name, address).await;
+        answers(member, "GET /v1/kv/a", 200).await;
+        assert_eq!(gateway(member).await, 200);
+        member.stop().await;
+
+        let (password, audit) = (directory.join("password"), directory.join("audit.log"));
+        std::fs::write(&password, "secret").expect("written");
+        member.add_flags(&[
+            &format!("--root-password-file={}", password.display()),
+            &format!("--audit-log={}", audit.display()),
+        ]);
+        member.start();
+        eventually("the ports are bound", LIMIT, async || {
+            (member.log().matches("serving DNS").count() == 2).then_some(())
+        })
+        .await;
+        let is_denied = async || {
+            assert_ne!(resolve(member, name).await.as_deref(), Some(address));
+            let status = get(member, "GET /v1/kv/a").await.status;
+            assert_ne!(status, 200);
+            (status == 403).then_some(())
+        };
+        let (status, ()) = tokio::join!(gateway(member), eventually("a denial", LIMIT, is_denied));
+        assert_ne!(status, 200);
+        member
+            .wait_for_log("--metrics-names=false omits them")
+            .await;
+        member.stop().await;
+        let text = std::fs::read_to_string(audit).expect("a file");
+        let lines = text.lines().map(|it| it.parse::<Value>().expect(it));
+        let steps: Value = lines
+            .filter(|it| it["call"] == "--root-password-file")
+            .map(|it| it["subject"].clone())
+            .collect();
+        assert_eq!(
+            steps,
+            json!([
+                "user root added",
+                "role root added",
+                "role root granted",
+                "authentication enabled"
+            ])
+        );
+    });
+}

@@ -15,11 +15,22 @@ use super::{
 };
 use crate::{
     grpc::send,
-    harness::{Client, programs, run},
+    harness::{Client, Member, QUORATE, programs, run},
 };
 
 const FLAGS: &str = "--listen-client-urls=https://CLIENT --cert-file=server.pem \
                      --key-file=server.key --trusted-ca-file=ca.pem";
+
+fn client_with(member: &Member, certs: &Certs, name: &str) -> Client {
+    let options = TlsOptions {
+        cert_file: Some(certs.path(&format!("{name}.pem"))),
+        key_file: Some(certs.path(&format!("{name}.key"))),
+        trusted_ca_file: Some(certs.path("ca.pem")),
+        ..TlsOptions::default()
+    };
+    let tls = Arc::new(Tls::load(options).expect("load the certificate"));
+    Client::secure(member.client_port(), &tls)
+}
 
 /// Puts keys with different client certificates on a member with authentication. Returns the
 /// results.
@@ -27,16 +38,7 @@ async fn session(program: &Path, certs: &Certs, name: &str, flags: &str) -> Vec<
     let mut member = single_member(program, &certs.directory, name, flags);
     member.start();
     member.wait_for_log("ready to serve client requests").await;
-    let client = |name: &str| {
-        let options = TlsOptions {
-            cert_file: Some(certs.path(&format!("{name}.pem"))),
-            key_file: Some(certs.path(&format!("{name}.key"))),
-            trusted_ca_file: Some(certs.path("ca.pem")),
-            ..TlsOptions::default()
-        };
-        let tls = Arc::new(Tls::load(options).expect("load the certificate"));
-        Client::secure(member.client_port(), &tls)
-    };
+    let client = |name: &str| client_with(&member, certs, name);
     let root = client("root");
     let sent = send(&root, SET_UP).await;
     sent.expect("authentication is still disabled");
@@ -112,5 +114,34 @@ fn common_name_is_the_user_with_client_cert_auth() {
             let refused = said.iter().filter(|line| line.ends_with(empty));
             assert_eq!(refused.count(), 8, "{said:#?}");
         }
+    });
+}
+
+#[test]
+fn the_audit_log_has_the_common_name_without_authentication() {
+    run(async |directory| {
+        let (certs, file) = (Certs::new(&directory), directory.join("audit.log"));
+        certs.issue(
+            "al",
+            &Holder {
+                common_name: Some("al"),
+                hosts: &[],
+            },
+        );
+        let flags = format!("{FLAGS} --client-cert-auth --audit-log={}", file.display());
+        let mut member = single_member(QUORATE.as_ref(), &certs.directory, "one", &flags);
+        member.start();
+        member.wait_for_log("ready to serve client requests").await;
+        let client = client_with(&member, &certs, "al");
+        send(&client, "put a 1\nrole add r").await.expect("allowed");
+        let request = Request::post("/v3/kv/put").body(Body::new(r#"{"key":"YQ=="}"#.to_owned()));
+        client
+            .channel()
+            .oneshot(request.unwrap())
+            .await
+            .expect("an answer");
+        member.stop().await;
+        let text = std::fs::read_to_string(file).expect("a file");
+        assert_eq!(text.matches(r#""certificate":"al""#).count(), 3, "{text}");
     });
 }

@@ -14,7 +14,7 @@ use std::{
 
 use quorate_runtime::{Signal, clock, task};
 
-pub use self::line::{Call, Event, Line};
+pub use self::line::{Call, Client, Event, Line, range_text, text, texts};
 
 /// The usual limit of the lines that wait, in bytes.
 pub const QUEUE_BYTES_MAX: usize = 16 << 20;

@@ -25,7 +25,7 @@ impl Write for SmallFile {
 fn refusal(key: &[u8]) -> Line<'_> {
     let call = Call {
         method: "KV/Put",
-        key: Some(key),
+        keys: vec![key],
         ..Call::default()
     };
     Line::call(1500, Event::Refusal, call, 7)

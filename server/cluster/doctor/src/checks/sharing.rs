@@ -22,7 +22,8 @@ fn prefixes(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "prefix-quota",
         cause: "Keys and their history count towards the quota of their prefix. At the quota, puts there are refused.",
-        next_step: "Delete keys there and compact the history, or raise the limit with `quorate quota set`.",
+        next_step: "Raise the limit with `quorate quota set PREFIX SIZE`. Or delete keys there and compact the history, \
+                    after which no earlier change can be undone.",
     };
     let reports = cluster.reports().map(|(_, report)| report);
     let newest = reports.max_by_key(|it| it.applied_index)?;

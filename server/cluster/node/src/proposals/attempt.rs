@@ -1,12 +1,12 @@
 //! One attempt to get a command into the log of a leader. It is sent at once, or when its turn comes.
 
 use std::{
-    net::SocketAddr,
     sync::{Arc, OnceLock},
     time::Duration,
 };
 
 use futures_util::future::join;
+use quorate_auth::audit::Client;
 use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
 use quorate_proto::peer;
@@ -36,7 +36,7 @@ pub(super) struct Attempt {
     leader: MemberId,
     proposal: peer::Proposal,
     deadline: Instant,
-    address: Option<SocketAddr>,
+    client: Option<Arc<Client>>,
     /// Shared with the request, so that the turn lasts until both have ended.
     turn: Arc<OnceLock<Turn<Self>>>,
     result: oneshot::Sender<WaitResult>,
@@ -48,14 +48,14 @@ impl Attempt {
         leader: MemberId,
         proposal: peer::Proposal,
         deadline: Instant,
-        address: Option<SocketAddr>,
+        client: Option<Arc<Client>>,
     ) -> (Self, impl Future<Output = Result<WaitResult, RecvError>>) {
         let ((result, heard), turn) = (oneshot::channel(), Arc::new(OnceLock::new()));
         let attempt = Self {
             leader,
             proposal,
             deadline,
-            address,
+            client,
             turn: turn.clone(),
             result,
         };
@@ -164,7 +164,7 @@ impl Proposer {
             attempt.turn.get_or_init(|| turn);
         }
         let requester = Requester {
-            address: attempt.address,
+            client: attempt.client,
             turn: Some(attempt.turn),
         };
         let (id, term) = (attempt.proposal.request_id, Term(attempt.proposal.term));

@@ -3,13 +3,15 @@
 mod attempt;
 mod forward;
 mod heavy_commands;
+pub(crate) mod kept_values;
 mod leader_log;
 mod turns;
 mod value_reads;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use quorate_auth::audit::Client;
 use quorate_core::{
     Command, Error, Response, auth::Author, codec::encode_command, probe, probe::ProposalStep,
     quota::QuotaError,
@@ -53,10 +55,12 @@ const SAME_LEADER_PAUSE_MIN: Duration = Duration::from_millis(10);
 const SAME_LEADER_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// The request of a client for which a command is proposed.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub(super) struct Asked {
     /// For the audit log.
-    pub(super) address: Option<SocketAddr>,
+    pub(super) client: Option<Arc<Client>>,
+    /// See [`kept_values::bytes`].
+    pub(super) kept_bytes: usize,
     /// The connection whose turn the command needs, and how many keys it may visit. A heavy command needs
     /// none, because all others wait for it. Nor does the cleanup after a cancelled request.
     pub(super) turn: Option<(ConnectionId, usize)>,
@@ -64,7 +68,7 @@ pub(super) struct Asked {
 
 impl Asked {
     /// Returns `None` if the command needs no turn.
-    fn write(self, author: &Author, encoded_bytes: usize) -> Option<Write<'_>> {
+    fn write<'a>(&self, author: &'a Author, encoded_bytes: usize) -> Option<Write<'a>> {
         let (connection, keys) = self.turn?;
         let user = match author {
             Author::Anonymous => None,
@@ -74,7 +78,7 @@ impl Asked {
         Some(Write {
             user,
             connection,
-            cost: turns::cost(encoded_bytes, keys),
+            cost: turns::cost(encoded_bytes + self.kept_bytes, keys),
         })
     }
 }
@@ -147,7 +151,7 @@ impl Proposer {
             return Err(NodeError::TooLarge);
         }
         let write = asked.write(author, encoded.len());
-        let outcome = (self.propose_encoded(asked.address, write, encoded.into())).await;
+        let outcome = (self.propose_encoded(asked.client, write, encoded.into())).await;
         if !matches!(outcome, Ok(_) | Err(NodeError::TooManyRequests)) {
             self.metrics.proposals_failed.increment();
         }
@@ -170,7 +174,7 @@ impl Proposer {
 
     async fn propose_encoded(
         &self,
-        address: Option<SocketAddr>,
+        client: Option<Arc<Client>>,
         write: Option<Write<'_>>,
         command: Bytes,
     ) -> Result<Outcome, NodeError> {
@@ -203,7 +207,7 @@ impl Proposer {
                 command: command.clone(),
                 term: term.get(),
             };
-            let (attempt, heard) = Attempt::new(leader, proposal, deadline, address);
+            let (attempt, heard) = Attempt::new(leader, proposal, deadline, client.clone());
             if let Some(proposal) = self.admit(attempt, write) {
                 self.send(leader, proposal).await;
             }

@@ -102,8 +102,8 @@ impl PrefixQuotas {
                 code = "prefix-full",
                 prefix,
                 limit_bytes = quota.limit_bytes,
-                "a prefix has reached its quota, so puts there are refused; delete keys and compact, \
-                 or raise it with `quorate quota set`"
+                "a prefix has reached its quota, so puts there are refused; raise it with `quorate quota set`, or \
+                 delete keys and compact, after which no earlier change can be undone"
             ),
             false => tracing::info!(prefix, "a prefix has room again"),
         }

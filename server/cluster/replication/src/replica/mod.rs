@@ -269,7 +269,12 @@ impl Replica {
         {
             let wall_ms = proposal.wall_ms.unwrap_or_else(clock::wall_ms);
             let client = self.proposals.client(proposal.request_id);
-            log.record(&Line::change(wall_ms, &proposal.entry, applied, client));
+            log.record(&Line::change(
+                wall_ms,
+                &proposal.entry,
+                applied,
+                client.as_deref(),
+            ));
         }
     }
 

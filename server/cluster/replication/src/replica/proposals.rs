@@ -20,13 +20,13 @@
 
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
     sync::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 
+use quorate_auth::audit::Client;
 use quorate_core::{Error, Response};
 use quorate_ids::Term;
 use quorate_runtime::clock::Instant;
@@ -62,8 +62,8 @@ pub enum Lost {
 /// What is kept of a client's request until its proposal ends, even if the client is gone.
 #[derive(Clone, Default)]
 pub struct Requester {
-    /// The address of the client, for the audit log.
-    pub address: Option<SocketAddr>,
+    /// For the audit log.
+    pub client: Option<Arc<Client>>,
     /// The request's share of the log. Dropping it must not call into [`Proposals`].
     pub turn: Option<Arc<dyn Send + Sync>>,
 }
@@ -130,8 +130,13 @@ impl Proposals {
     }
 
     /// The client of a request that waits.
-    pub(super) fn client(&self, request_id: u64) -> Option<SocketAddr> {
-        self.inner().waiting.get(&request_id)?.requester.address
+    pub(super) fn client(&self, request_id: u64) -> Option<Arc<Client>> {
+        self.inner()
+            .waiting
+            .get(&request_id)?
+            .requester
+            .client
+            .clone()
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {

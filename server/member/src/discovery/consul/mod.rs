@@ -20,7 +20,7 @@ use quorate_config::{AccessConfig, Config, ConsulConfig};
 use quorate_consul::{Agent, AgentCall, Call, Refusal, Request};
 use quorate_core::members::Member;
 use quorate_dns::Prefix;
-use quorate_net::url::Url;
+use quorate_net::{PortSignals, url::Url};
 use quorate_node::Node;
 use quorate_runtime::{Signal, clock, task::Workers};
 
@@ -64,14 +64,14 @@ impl ConsulServer {
         config: &ConsulConfig,
         node: &Arc<Node>,
         thread: &Workers,
-        stop: &Signal,
+        PortSignals { ready, stop }: &PortSignals,
     ) -> Arc<Self> {
         let server = Arc::new(Self {
             node: node.clone(),
             name: member.name.clone(),
             config: config.clone(),
             access: member.access.clone(),
-            freshness: Freshness::new(node),
+            freshness: Freshness::new(node, ready),
             mirror: Mirror::new(node, config),
             stop: stop.clone(),
             responses: Mutex::default(),

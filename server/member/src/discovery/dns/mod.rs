@@ -15,13 +15,12 @@ use futures_util::future::{join, join_all};
 use quorate_config::DnsConfig;
 use quorate_dns::{Access, Catalog, Code, Context, Transport};
 use quorate_net::{
-    ConnectionLimit,
+    ConnectionLimit, PortSignals,
     dns::{Port, Responder},
     url::Url,
 };
 use quorate_node::Node;
 use quorate_runtime::{
-    Signal,
     clock::{self, Instant},
     task::{self, Workers},
 };
@@ -93,7 +92,7 @@ impl NameServer {
         node: &Arc<Node>,
         ports: Vec<Port>,
         connections: &ConnectionLimit,
-        stop: &Signal,
+        PortSignals { ready, stop }: &PortSignals,
     ) -> io::Result<Arc<Self>> {
         let state = State {
             catalog: Catalog::new(config.settings.clone()),
@@ -106,7 +105,7 @@ impl NameServer {
         let server = Arc::new(Self {
             node: node.clone(),
             config: config.clone(),
-            freshness: Freshness::new(node),
+            freshness: Freshness::new(node, ready),
             state: Mutex::new(state),
         });
         let serving = join_all(ports.into_iter().map(|port| {

@@ -8,6 +8,7 @@
 
 mod administration;
 mod asker;
+mod audit;
 mod calls;
 mod insight;
 mod needs;
@@ -45,7 +46,7 @@ pub(super) async fn permissions_match_the_table(member: Member) {
     ];
     let mut table = heading();
     let mut wrong = Vec::new();
-    let mut prepared = None;
+    let (mut prepared, mut audited) = (None, audit::Expected::default());
     for call in calls.iter().flatten() {
         let _ = write!(table, "{:<46}", call.path);
         for (user, asker) in &askers {
@@ -53,7 +54,9 @@ pub(super) async fn permissions_match_the_table(member: Member) {
                 prepare(&root).await;
                 prepared = Some(observe(&member));
             }
+            let before = audit::mark(&member);
             let verdict = verdict(&member, call, asker).await;
+            audited.add(call.path, user, verdict, before != audit::mark(&member));
             let expected = call.needs.verdict(user);
             if verdict != expected {
                 let (path, name) = (call.path, user.name);
@@ -66,6 +69,7 @@ pub(super) async fn permissions_match_the_table(member: Member) {
     }
     assert!(wrong.is_empty(), "\n{}", wrong.join("\n"));
     compare(&table);
+    audited.check(&member).await;
 }
 
 /// Makes a call and returns the result. A rejected call must not change anything.

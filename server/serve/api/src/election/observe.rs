@@ -7,6 +7,7 @@ use quorate_core::{
 };
 use quorate_node::NodeError;
 use quorate_proto::v3electionpb::{LeaderRequest, LeaderResponse};
+use quorate_runtime::stages;
 use tonic::{Request, Status};
 
 use super::leader_response;
@@ -100,7 +101,12 @@ impl View {
     /// put one. The read also checks the permission that the watch needs.
     async fn next_leader(&self) -> Result<(KeyValue, i64), ApiError> {
         let first: RangeRequest = queue::first_of(self.range.clone());
-        let read = queue::read(&self.context, &self.caller, first).await?;
+        let read = queue::read(&self.context, &self.caller, first);
+        let describe = || stages::set_key(self.range.start());
+        let read = self
+            .context
+            .in_stream("Election/Observe", &self.caller, describe, read)
+            .await?;
         if let Some(kv) = read.kvs.into_iter().next() {
             return Ok((kv, read.revision));
         }

@@ -294,8 +294,7 @@ fn errors_of_quotas_name_the_prefix_or_the_limit() {
 
     let full = status(NodeError::PrefixFull(b"/a\n/"[..].into()));
     assert_eq!(full.code(), Code::ResourceExhausted);
-    let expected =
-        r"quorate: a prefix has reached its quota: /a\x0a/; delete keys there and compact";
+    let expected = r"quorate: a prefix has reached its quota: /a\x0a/; raise it with";
     assert!(full.message().starts_with(expected), "{full}");
     for (error, limit) in [
         (QuotaError::TooMany, QUOTAS_MAX),

@@ -2,9 +2,10 @@
 
 use quorate_core::Error;
 use quorate_node::NodeError;
+use quorate_runtime::stages;
 use tonic::Status;
 
-use crate::errors::ApiError;
+use crate::{audit, errors::ApiError};
 
 /// An error of a lock or an election.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +41,13 @@ impl From<QueueError> for Status {
         let text = match failure {
             // Keeps the code UNAVAILABLE, so that clients try another member.
             QueueError::Api(error @ ApiError::Node(NodeError::Stopped)) => return error.into(),
-            QueueError::Api(error) => return Self::unknown(Self::from(error).message()),
+            QueueError::Api(error) => {
+                let status = Self::from(error);
+                if audit::is_refusal(status.code()) {
+                    stages::set_refused();
+                }
+                return Self::unknown(status.message());
+            }
             QueueError::NoLeaseId => "no random lease id",
             QueueError::SessionExpired => "mutex: session is expired",
             QueueError::NotLeader => "election: not leader",
