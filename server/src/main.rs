@@ -22,10 +22,12 @@ use quorate_config::{
     cli::{self, Invocation, Sources},
     version,
 };
+use quorate_member::RootPassword;
 use quorate_tools::{
     self as tools,
     cli::{ConfigCommand, DoctorCommand, MemberCommand, Subcommand, completions, help, manual},
     commands,
+    output::{self, print},
 };
 
 use log_outputs::LogOutputs;
@@ -38,11 +40,16 @@ const NOT_OPTIMIZED: &str =
 
 fn main() -> ExitCode {
     let arguments: Vec<_> = env::args_os().collect();
-    match Subcommand::select(&arguments) {
+    let code = match Subcommand::select(&arguments) {
         Ok(None) => run_member(arguments.into_iter().skip(1)),
         Ok(Some(subcommand)) => run_subcommand(subcommand),
-        Err(error) => error.exit(),
-    }
+        Err(error) if error.use_stderr() => error.exit(),
+        Err(help) => {
+            output::note(help.print());
+            ExitCode::SUCCESS
+        }
+    };
+    exit(output::check().map(|()| code))
 }
 
 fn run_subcommand(subcommand: Subcommand) -> ExitCode {
@@ -165,8 +172,15 @@ fn configuration(command: ConfigCommand) -> ExitCode {
             Err(error) => refuse(&error, error.exit_code()),
         },
         ConfigCommand::Check(given) => {
-            let config = |options| Config::new(options).map_err(|error| error.to_string());
-            let checked = cli::check(given.flags, sources).and_then(config);
+            let config = |options| -> tools::Result<Config> {
+                LogOutputs::new(&options)?;
+                let config = Config::new(options)?;
+                RootPassword::read(config.root_password_file.as_deref())?;
+                Ok(config)
+            };
+            let checked = cli::check(given.flags, sources)
+                .map_err(Into::into)
+                .and_then(config);
             finish(checked.map(|config| {
                 for warning in &config.warnings {
                     let _ = writeln!(io::stderr(), "warning: {warning}");
@@ -193,11 +207,6 @@ fn with_sources<T>(parse: impl FnOnce(&Sources<'_>) -> T) -> T {
         has_data: &tools::has_data,
         similar_subcommand: tools::cli::similar,
     })
-}
-
-/// Prints to stdout. Errors are ignored, for example a closed pipe after `--help`.
-fn print(text: impl AsRef<str>) {
-    let _ = io::stdout().write_all(text.as_ref().as_bytes());
 }
 
 fn success(output: String) -> ExitCode {

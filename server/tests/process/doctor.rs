@@ -540,7 +540,7 @@ fn the_advice_for_etcd_works_on_etcd() {
             .await
             .expect_err("a failure");
         assert!(
-            !said.contains("--join") && said.contains("`etcdctl member add`"),
+            !said.contains("--join") && said.contains(" etcdctl member add`"),
             "{said}"
         );
         compact(first).await;

@@ -90,6 +90,16 @@ fn a_password_that_cannot_be_set_stops_the_member() {
         member.add_flags(&[&format!("--root-password-file={}", file.display())]);
         let refused = member.fails_to_start().await;
         assert!(refused.contains("cannot read"), "{refused}");
+        let mut check = std::process::Command::new(crate::harness::QUORATE);
+        check
+            .args(["config", "check", "--root-password-file"])
+            .arg(&file);
+        assert!(
+            crate::snapshots::execute(check)
+                .await
+                .unwrap_err()
+                .contains("cannot read")
+        );
         for (content, reason) in [
             ("\n", "no valid password"),
             ("two\nlines", "no valid password"),

@@ -15,7 +15,7 @@ use quorate_tls::{Tls, TlsOptions};
 use rustix::termios::{self, LocalModes, OptionalActions};
 use tonic::Status;
 
-use super::{Result, cli::ConnectionFlags};
+use super::{Result, advice::Advice, cli::ConnectionFlags};
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
 
@@ -26,6 +26,7 @@ pub(super) struct Connection {
     pub(super) client: Client,
     /// The name in `--user`, or in the certificate.
     pub(super) user: Option<String>,
+    pub(super) advice: Advice,
     tls: Arc<Tls>,
     channel: ChannelOptions,
     calls: CallOptions,
@@ -65,6 +66,7 @@ impl Connection {
             client: Client::new(all, channel, calls.clone()),
             user: user.or_else(|| tls.common_name()),
             endpoints,
+            advice: Advice::of(flags),
             tls,
             channel,
             calls,
@@ -108,21 +110,26 @@ impl Connection {
     }
 }
 
-fn given_endpoints(flags: &ConnectionFlags) -> Result<Vec<Url>> {
-    let has_files = flags.cacert.is_some() || flags.cert.is_some();
-    let is_tls = has_files || !flags.insecure_transport || flags.insecure_skip_tls_verify;
+/// The values of `--endpoints`, or its default.
+pub(super) fn endpoint_texts(flags: &ConnectionFlags) -> Vec<&str> {
     let given = flags.endpoints.iter().map(|it| it.trim());
     let mut given: Vec<&str> = given.filter(|it| !it.is_empty()).collect();
     if given.is_empty() {
         given.push(DEFAULT_ENDPOINT);
     }
+    given
+}
+
+fn given_endpoints(flags: &ConnectionFlags) -> Result<Vec<Url>> {
+    let has_files = flags.cacert.is_some() || flags.cert.is_some();
+    let is_tls = has_files || !flags.insecure_transport || flags.insecure_skip_tls_verify;
     let parse = |text: &str| {
         let url = Url::parse_endpoint(text, if is_tls { "https" } else { "http" });
         url.map_err(|error| {
             format!("--endpoints: {error}; give HOST:PORT or http(s)://HOST:PORT").into()
         })
     };
-    given.into_iter().map(parse).collect()
+    endpoint_texts(flags).into_iter().map(parse).collect()
 }
 
 async fn discover(domain: &str, flags: &ConnectionFlags) -> Result<Vec<Url>> {
@@ -156,6 +163,10 @@ async fn discover(domain: &str, flags: &ConnectionFlags) -> Result<Vec<Url>> {
 }
 
 fn credentials(flags: &ConnectionFlags) -> Result<(Option<String>, Credentials)> {
+    // clap cannot check this if one is a variable, and the other a flag of another level of subcommands.
+    if flags.password.is_some() && flags.user.is_none() && flags.auth_jwt_token.is_none() {
+        return Err("there is a password, but no --user".into());
+    }
     if let Some(token) = &flags.auth_jwt_token {
         let token = token
             .trim()

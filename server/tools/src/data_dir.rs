@@ -20,7 +20,7 @@ use quorate_storage::{
     REPLACES_FILE, SEGMENT_BYTES,
 };
 
-use super::{Result, at, cli::NewMemberFlags, progress::Step, say};
+use super::{Result, advice::word, at, cli::NewMemberFlags, progress::Step, say};
 
 /// Directory in the data directory for files while they are written.
 const PARTIAL: &str = ".restoring";
@@ -121,7 +121,7 @@ pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result 
 
 /// Prints how to start the member.
 pub(super) fn say_start(config: &Config) {
-    let (name, directory) = (&config.name, config.data_dir.display());
+    let (name, directory) = (word(&config.name), word(config.data_dir.display()));
     say(format!(
         "Start the member with its usual URLs: quorate --name {name} --data-dir {directory} …"
     ));

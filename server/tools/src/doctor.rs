@@ -26,13 +26,16 @@ pub(crate) async fn run(command: DoctorCommand) -> Result<ExitCode> {
     let step = Step::begin("examining");
     let examined = examine(&connection, None, !command.skip_hashes).await;
     drop(step);
-    let overview = examined.unwrap_or_else(|status| OverviewResponse {
+    let mut overview = examined.unwrap_or_else(|status| OverviewResponse {
         members: Vec::new(),
         findings: vec![
             quorate_doctor::expired(&connection.explain(&status))
                 .unwrap_or_else(|| not_examined(&status)),
         ],
     });
+    for finding in &mut overview.findings {
+        finding.next_step = connection.advice.complete(&finding.next_step);
+    }
     Ok(report(&command, &overview))
 }
 

@@ -1,5 +1,6 @@
 //! Subcommands that run or examine a cluster, work with its keys, register services, or move data into a new one or out of a stopped one.
 
+mod advice;
 mod backup;
 pub mod backup_store;
 pub mod cli;
@@ -15,6 +16,7 @@ mod export;
 mod inspect;
 mod kv;
 mod migrate;
+pub mod output;
 pub mod placement;
 mod progress;
 mod quota;
@@ -28,16 +30,12 @@ mod stopped;
 pub mod tcp_proxy;
 mod text;
 
-use std::{
-    fmt::Display,
-    io::{self, Write as _},
-    path::Path,
-    pin::Pin,
-};
+use std::{fmt::Display, path::Path, pin::Pin};
 
 use quorate_runtime::task;
 
 pub use data_dir::has_data;
+pub use output::say;
 pub use signals::StopSignals;
 
 /// Errors are only shown to the operator.
@@ -50,11 +48,6 @@ pub fn run<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
     let ended = runtime.block_on(command);
     runtime.shutdown_background();
     ended
-}
-
-/// Prints a line. A closed pipe does not interrupt the work.
-pub fn say(line: impl Display) {
-    let _ = writeln!(io::stdout(), "{line}");
 }
 
 /// Adds the name of a file to an error.

@@ -14,6 +14,7 @@ use quorate_runtime::{clock, disk::RealDisk, task};
 
 use super::{
     Result,
+    advice::{Advice, word},
     cli::MigrateCommand,
     data_dir,
     progress::Progress,
@@ -43,9 +44,10 @@ struct Migration {
 
 pub(crate) async fn run(command: MigrateCommand) -> Result {
     let config = data_dir::configuration(&command.member)?;
+    let advice = Advice::of_migration(&command);
     let source = Source::connect(&command).await?;
     if source.alarm(AlarmAction::Get).await? {
-        return Err(ALARM_RAISED.into());
+        return Err(advice.complete(ALARM_RAISED).into());
     }
     let migration = Migration {
         command,
@@ -73,7 +75,7 @@ pub(crate) async fn run(command: MigrateCommand) -> Result {
         Ok(_) => "etcd accepts writes again".to_owned(),
         Err(other) => format!("cannot allow writes again ({other}); run `etcdctl alarm disarm`"),
     };
-    Err(format!("{error}; {state}").into())
+    Err(advice.complete(format!("{error}; {state}")).into())
 }
 
 impl Migration {
@@ -218,11 +220,14 @@ impl Migration {
         if has_others {
             say(format!(
                 "Create the other members with their own flags: quorate restore {} --bump-revision 0 …",
-                self.command.snapshot.display()
+                word(self.command.snapshot.display())
             ));
         }
-        say("\nThe way back, until Quorate has accepted a write:\n  etcdctl alarm disarm");
-        say("Later:\n  etcdctl snapshot save back.db");
+        let disarm = Advice::of_migration(&self.command).command("etcdctl alarm disarm");
+        say(format!(
+            "\nThe way back, until Quorate has accepted a write:\n  {disarm}"
+        ));
+        say("Later:\n  ETCDCTL_ENDPOINTS=URL_OF_QUORATE etcdctl snapshot save back.db");
         let flags = self.config.initial.to_flags();
         say(format!(
             "  etcdutl snapshot restore back.db --data-dir back.etcd {flags}"

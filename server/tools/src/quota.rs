@@ -27,44 +27,51 @@ const COUNT_POLL: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(command: QuotaCommand) -> Result {
     let connection = &Connection::new(&command.connection).await?;
+    let is_text = command.output == Output::Text;
     match command.action {
         QuotaAction::Set {
             prefix,
             limit_bytes,
-        } => set(connection, unescape(&prefix)?, limit_bytes).await?,
+        } => {
+            let request = SetQuotaRequest {
+                prefix: unescape(&prefix)?,
+                limit_bytes,
+            };
+            call(connection, request.clone()).await?;
+            if is_text {
+                say_usage(connection, request.prefix, limit_bytes).await;
+                return Ok(());
+            }
+        }
         QuotaAction::Del { prefix } => {
             let prefix = unescape(&prefix)?;
             let shown = escape(&prefix);
             call(connection, DeleteQuotaRequest { prefix }).await?;
-            say(format!("{shown} has no quota any more."));
-        }
-        QuotaAction::List { output } => {
-            let quotas = call(connection, ListQuotasRequest {}).await?.quotas;
-            match output {
-                Output::Json => {
-                    let quotas: Value = quotas.iter().map(to_json).collect();
-                    say(format!("{:#}", json!({ "quotas": quotas })));
-                }
-                Output::Text if quotas.is_empty() => {
-                    say("No prefix has a quota. Add one with: quorate quota set PREFIX SIZE");
-                }
-                Output::Text => table(
-                    ["PREFIX", "USED", "LIMIT", "SHARE", "STATE"],
-                    quotas.iter().map(|it| cells(it, &quotas)),
-                ),
+            if is_text {
+                say(format!("{shown} has no quota any more."));
+                return Ok(());
             }
         }
+        QuotaAction::List => {}
+    }
+    let quotas = call(connection, ListQuotasRequest {}).await?.quotas;
+    if !is_text {
+        let quotas: Value = quotas.iter().map(to_json).collect();
+        say(format!("{:#}", json!({ "quotas": quotas })));
+    } else if quotas.is_empty() {
+        let set = connection.advice.command("quorate quota set PREFIX SIZE");
+        say(format!("No prefix has a quota. Add one with: {set}"));
+    } else {
+        table(
+            ["PREFIX", "USED", "LIMIT", "SHARE", "STATE"],
+            quotas.iter().map(|it| cells(it, &quotas)),
+        );
     }
     Ok(())
 }
 
-/// Also shows how much is used, so that a wrong prefix or unit is noticed.
-async fn set(connection: &Connection, prefix: Bytes, limit_bytes: u64) -> Result {
-    let request = SetQuotaRequest {
-        prefix: prefix.clone(),
-        limit_bytes,
-    };
-    call(connection, request).await?;
+/// Shows how much of a new quota is used, so that a wrong prefix or unit is noticed.
+async fn say_usage(connection: &Connection, prefix: Bytes, limit_bytes: u64) {
     let counted = async {
         loop {
             let listed = connection.client.call(ListQuotasRequest {}).await.ok()?;
@@ -82,7 +89,9 @@ async fn set(connection: &Connection, prefix: Bytes, limit_bytes: u64) -> Result
             bytes(quota.used_bytes)
         ),
         Ok(Some(quota)) => format!("It uses {}.", bytes(quota.used_bytes)),
-        _ => "`quorate quota list` shows its size when its keys are counted.".to_owned(),
+        _ => connection
+            .advice
+            .complete("`quorate quota list` shows its size when its keys are counted."),
     };
     let (prefix, limit) = (escape(&prefix), bytes(limit_bytes));
     say(format!("{prefix} has a quota of {limit}. {state}"));
@@ -96,7 +105,6 @@ async fn set(connection: &Connection, prefix: Bytes, limit_bytes: u64) -> Result
             bytes(store_bytes)
         ));
     }
-    Ok(())
 }
 
 async fn call<R: Rpc>(connection: &Connection, request: R) -> Result<R::Response> {
@@ -104,7 +112,7 @@ async fn call<R: Rpc>(connection: &Connection, request: R) -> Result<R::Response
         let text = escape(connection.explain(&status).as_bytes());
         let next_step = match status.code() {
             // These name the next step themselves.
-            _ if text.starts_with("quorate: ") => return text.into(),
+            _ if text.starts_with("quorate: ") => return connection.advice.complete(text).into(),
             Code::Unimplemented => "this is etcd or an earlier release, which have no quotas",
             Code::FailedPrecondition => "upgrade and start the members that `quorate doctor` names",
             Code::PermissionDenied | Code::InvalidArgument | Code::Unauthenticated => {
@@ -112,7 +120,10 @@ async fn call<R: Rpc>(connection: &Connection, request: R) -> Result<R::Response
             }
             _ => "check --endpoints or run `quorate doctor`, and try again",
         };
-        format!("{text}; {next_step}").into()
+        connection
+            .advice
+            .complete(format!("{text}; {next_step}"))
+            .into()
     })
 }
 

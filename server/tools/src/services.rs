@@ -8,6 +8,7 @@ use tonic::{Code, Status};
 
 use super::{
     Result,
+    advice::word,
     cli::{Output, ServicesCommand},
     connection::Connection,
     say,
@@ -29,6 +30,7 @@ pub(crate) async fn run(command: ServicesCommand) -> Result {
             }
             _ => "check --endpoints and --user, or run `quorate doctor`",
         };
+        let next_step = connection.advice.complete(next_step);
         format!(
             "cannot read {}: {}; {next_step}",
             command.prefix,
@@ -56,9 +58,13 @@ pub(crate) async fn run(command: ServicesCommand) -> Result {
         return Ok(());
     }
     match rows.is_empty() {
-        true => say(
-            "No instance is registered. Add one with: quorate register NAME --address HOST:PORT",
-        ),
+        true => say(format!(
+            "No instance is registered. Add one with: {}",
+            connection.advice.command(&format!(
+                "quorate register NAME --address HOST:PORT --prefix {}",
+                word(&command.prefix)
+            ))
+        )),
         false => table(
             ["SERVICE", "INSTANCE", "ADDRESS", "TAGS", "WEIGHT", "HEALTH"],
             rows.iter().map(Row::cells),

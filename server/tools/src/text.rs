@@ -6,6 +6,9 @@ use bytes::Bytes;
 
 use super::{Result, say};
 
+/// A longer cell does not widen its column.
+const COLUMN_CHARS_MAX: usize = 120;
+
 /// Returns bytes as one line, from which [`unescape`] restores them.
 pub(super) fn escape(bytes: &[u8]) -> String {
     quorate_core::escape(bytes).into_owned()
@@ -50,13 +53,18 @@ pub(super) fn table<const N: usize>(
         .into_iter()
         .chain(rows)
         .collect();
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let width = |column: usize| {
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .filter(|it| *it <= COLUMN_CHARS_MAX)
+            .max()
+    };
     let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
     for row in &rows {
         let mut line = String::new();
         for (cell, width) in row[..N - 1].iter().zip(widths) {
             line.push_str(cell);
-            line.push_str(&" ".repeat(width + 2 - cell.chars().count()));
+            line.push_str(&" ".repeat(width.saturating_sub(cell.chars().count()) + 2));
         }
         say((line + &row[N - 1]).trim_end());
     }

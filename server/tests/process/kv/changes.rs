@@ -190,7 +190,7 @@ fn a_change_during_the_question_is_a_conflict() {
                 &[
                     "somebody else",
                     "nothing was changed",
-                    "`quorate kv log p/`",
+                    "`quorate kv log p/ --endpoints=",
                 ],
             );
             assert_eq!(kv.ok("get p/0").await, "old");
@@ -209,5 +209,47 @@ fn a_change_during_the_question_is_a_conflict() {
         let elsewhere = kv.ok("put q 1");
         let said = terminal::answer(kv.command("del p/"), "y\n", elsewhere).await;
         assert!(!said.expect("no conflict").contains("meanwhile"));
+    });
+}
+
+#[test]
+fn a_busy_key_between_many_others_does_not_stop_their_revert() {
+    with_both(async |kv, member| {
+        for value in ["good", "bad"] {
+            kv.write(
+                "all.yaml",
+                &String::from_iter((0..3000).map(|it| format!("{it}: {value}\n"))),
+            );
+            kv.ok("import p/ all.yaml --brief").await;
+        }
+        member.client().grant(7, 600).await.expect("a lease");
+        let beat = async {
+            for _ in 0..100_000 {
+                let put = txn::put_with_lease("p/5/heartbeat", "", 7);
+                member.client().txn([], [put]).await.expect("written");
+            }
+        };
+        let done = tokio::select! {
+            biased;
+            done = kv.json("revert p/ --to 2") => done,
+            () = beat => panic!("the revert does not end"),
+        };
+        assert_eq!(
+            (&done["transactions"], &done["left"]),
+            (&1.into(), &serde_json::json!([]))
+        );
+        kv.says("diff p/ --since 2", &["1 key: 1 created."]).await;
+    });
+}
+
+#[test]
+fn a_move_names_what_was_added_to_its_source_meanwhile() {
+    with_both(async |kv, _| {
+        kv.ok("put a/1 x").await;
+        let said = terminal::answer(kv.command("mv a/ b/"), "y\n", kv.ok("put a/2 y")).await;
+        assert_has(
+            &said.expect("no conflict"),
+            &["Left as it is", "beginning with a/2"],
+        );
     });
 }

@@ -1,6 +1,8 @@
 //! `quorate kv`, and the times and authors of revisions.
 
+mod advice;
 mod changes;
+mod files;
 mod history;
 mod terminal;
 

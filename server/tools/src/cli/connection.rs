@@ -30,12 +30,7 @@ pub struct ConnectionFlags {
     #[arg(long, env = "ETCDCTL_USER", hide_env_values = true)]
     pub user: Option<String>,
     /// Password of --user, which is then only a name
-    #[arg(
-        long,
-        env = "ETCDCTL_PASSWORD",
-        hide_env_values = true,
-        requires = "user"
-    )]
+    #[arg(long, env = "ETCDCTL_PASSWORD", hide_env_values = true)]
     pub password: Option<String>,
     /// A JSON web token, in place of --user
     #[arg(

@@ -10,6 +10,10 @@ const NOTES: &str = "\
 In keys, \\xNN stands for a byte, and \\\\ for a backslash. WHEN is a revision (57), a local time (14:05,
 \"2026-01-31 14:05:30\"), one with a zone (2026-01-31T13:05:00Z), or an age (10m).";
 
+/// The default limits of a member.
+const TXN_OPS_USUAL: u32 = 128;
+const REQUEST_BYTES_USUAL: usize = 1_572_864;
+
 /// Arguments of `quorate kv`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = NOTES, mut_args(|flag| flag.global(true)))]
@@ -127,20 +131,7 @@ pub enum KvAction {
     Mv(CopyKeys),
     /// Make a key, or all keys of a prefix, as they were at a time or a revision
     #[command(after_help = NOTES)]
-    Revert {
-        /// A key, or a prefix that ends with /
-        #[arg(value_name = "PREFIX")]
-        name: OsString,
-        /// The state to go back to
-        #[arg(long, value_name = "WHEN")]
-        to: String,
-        /// Also change keys that have or had a lease
-        #[arg(long)]
-        leased: bool,
-        /// How to change keys
-        #[command(flatten)]
-        flags: ChangeFlags,
-    },
+    Revert(RevertKeys),
     /// Find the keys whose name or value contains a text
     Find(FindCommand),
 }
@@ -161,11 +152,21 @@ pub struct ChangeFlags {
     #[arg(long)]
     pub brief: bool,
     /// The value of this flag on the members
-    #[arg(long, value_name = "COUNT", default_value_t = 128, value_parser = clap::value_parser!(u32).range(2..))]
+    #[arg(long, value_name = "COUNT", default_value_t = TXN_OPS_USUAL, value_parser = clap::value_parser!(u32).range(2..))]
     pub max_txn_ops: u32,
     /// The value of this flag on the members
-    #[arg(long, value_name = "BYTES", default_value_t = 1_572_864)]
+    #[arg(long, value_name = "BYTES", default_value_t = REQUEST_BYTES_USUAL)]
     pub max_request_bytes: usize,
+}
+
+impl ChangeFlags {
+    /// The limits that differ from their defaults, as arguments that each begin with a space.
+    pub(crate) fn limit_arguments(self) -> String {
+        let (ops, bytes) = (self.max_txn_ops, self.max_request_bytes);
+        let ops = (ops != TXN_OPS_USUAL).then(|| format!(" --max-txn-ops {ops}"));
+        let bytes = (bytes != REQUEST_BYTES_USUAL).then(|| format!(" --max-request-bytes {bytes}"));
+        ops.into_iter().chain(bytes).collect()
+    }
 }
 
 /// Arguments of `quorate kv log`.
@@ -245,12 +246,12 @@ pub struct ImportKeys {
     /// What is put before each name
     #[arg(value_name = "PREFIX")]
     pub name: OsString,
-    /// A file in JSON or YAML, one of consul kv export, a directory, or - for standard input
+    /// A file in JSON or YAML, a dump of etcdctl or Consul, a directory, or - for standard input
     pub path: PathBuf,
     /// Delete the other keys of the prefix
     #[arg(long)]
     pub prune: bool,
-    /// Also change and prune keys with a lease
+    /// Also import, change and prune keys with a lease
     #[arg(long)]
     pub leased: bool,
     /// Accept keys of Consul that have flags, and drop these
@@ -269,6 +270,26 @@ pub struct CopyKeys {
     /// The new key or prefix
     pub to: OsString,
     /// Also take and overwrite keys with a lease; a new key gets the lease of its source
+    #[arg(long)]
+    pub leased: bool,
+    /// How to change keys
+    #[command(flatten)]
+    pub flags: ChangeFlags,
+}
+
+/// Arguments of `quorate kv revert`.
+#[derive(Clone, Debug, Args)]
+pub struct RevertKeys {
+    /// A key, or a prefix that ends with /
+    #[arg(value_name = "PREFIX")]
+    pub name: OsString,
+    /// The state to go back to
+    #[arg(long, value_name = "WHEN")]
+    pub to: String,
+    /// Undo only the changes until then, and keep later ones [default: now]
+    #[arg(long, value_name = "WHEN")]
+    pub until: Option<String>,
+    /// Also change keys that have or had a lease
     #[arg(long)]
     pub leased: bool,
     /// How to change keys

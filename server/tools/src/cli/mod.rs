@@ -25,7 +25,7 @@ pub use inspect::{InspectCommand, Inspection};
 pub use installed::{completions, manual};
 pub use kv::{
     ChangeFlags, CopyKeys, ExportKeys, FindCommand, ImportKeys, KeysFormat, KvAction, KvCommand,
-    LogCommand,
+    LogCommand, RevertKeys,
 };
 pub use migrate::MigrateCommand;
 pub use quota::{QuotaAction, QuotaCommand};

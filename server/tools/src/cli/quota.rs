@@ -17,6 +17,15 @@ pub struct QuotaCommand {
     /// What to do
     #[command(subcommand)]
     pub action: QuotaAction,
+    /// Format of the output; in JSON, each command prints all quotas
+    #[arg(
+        long,
+        short = 'w',
+        alias = "write-out",
+        value_name = "FORMAT",
+        default_value = "text"
+    )]
+    pub output: Output,
     /// The cluster
     #[command(flatten)]
     pub connection: ConnectionFlags,
@@ -35,17 +44,7 @@ pub enum QuotaAction {
     },
     /// Show the quotas, and how much of each is used
     #[command(alias = "ls")]
-    List {
-        /// Format of the list
-        #[arg(
-            long,
-            short = 'w',
-            alias = "write-out",
-            value_name = "FORMAT",
-            default_value = "text"
-        )]
-        output: Output,
-    },
+    List,
     /// Remove the quota of a prefix; its keys stay
     #[command(aliases = ["delete", "rm"])]
     Del {

@@ -146,6 +146,7 @@ impl Subcommand {
     /// # Errors
     /// The arguments of the subcommand are invalid, or ask for its help.
     pub fn select(arguments: &[OsString]) -> Result<Option<Self>, clap::Error> {
+        let arguments = with_subcommand_first(arguments);
         let first = arguments.get(1).and_then(|first| first.to_str());
         let is_known = |name| name == "help" || <Self as clap::Subcommand>::has_subcommand(name);
         if !first.is_some_and(is_known) {
@@ -157,9 +158,28 @@ impl Subcommand {
         } else {
             Self::command()
         };
-        let matches = command.try_get_matches_from(arguments)?;
+        let matches = command.try_get_matches_from(&arguments)?;
         Self::from_arg_matches(&matches).map(Some)
     }
+}
+
+/// As with `etcdctl`, the format of the output may precede the subcommand.
+fn with_subcommand_first(arguments: &[OsString]) -> Vec<OsString> {
+    const OUTPUT_FLAGS: [&str; 3] = ["-w", "--write-out", "--output"];
+    let first = arguments
+        .get(1)
+        .and_then(|it| it.to_str())
+        .unwrap_or_default();
+    let flag_words = match OUTPUT_FLAGS.iter().find_map(|it| first.strip_prefix(it)) {
+        Some("") => 2,
+        Some("json" | "text" | "=json" | "=text") => 1,
+        _ => 0,
+    };
+    let mut arguments = arguments.to_vec();
+    if let Some(beginning) = arguments.get_mut(1..=1 + flag_words) {
+        beginning.rotate_right(1);
+    }
+    arguments
 }
 
 /// The subcommands and the flags of a member.
@@ -271,6 +291,24 @@ mod tests {
             panic!("not a check");
         };
         assert_eq!(flags.flags, expected);
+    }
+
+    #[test]
+    fn the_format_of_the_output_may_stand_anywhere() {
+        for command in ["kv ls", "quota list", "quota del a", "doctor", "services"] {
+            for flag in ["-w json", "-wjson", "--write-out=json", "--output json"] {
+                let words: Vec<_> = command.split(' ').collect();
+                for at in 0..=words.len() {
+                    let line = [&["quorate"], &words[..at], &[flag], &words[at..]]
+                        .concat()
+                        .join(" ");
+                    assert!(
+                        format!("{:?}", select(&line)).contains("output: Json"),
+                        "{line}"
+                    );
+                }
+            }
+        }
     }
 
     #[test]

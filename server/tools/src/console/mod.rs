@@ -41,7 +41,8 @@ pub(crate) async fn run(command: ConsoleCommand) -> Result {
         .ok_or("the listener has no port")?;
     let guard = Arc::new(Guard::new()?);
 
-    let session = json!({"user": connection.user}).to_string();
+    let session =
+        json!({"user": connection.user, "variables": connection.advice.variables()}).to_string();
     let session = ([(header::CONTENT_TYPE, "application/json")], session);
     let gateway = Arc::new(Gateway::new(
         Arc::new(forward::services(&connection)),

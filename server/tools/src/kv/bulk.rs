@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     Result,
-    cli::{ChangeFlags, CopyKeys},
+    cli::{ChangeFlags, CopyKeys, RevertKeys},
     text::unescape,
 };
 
@@ -63,18 +63,14 @@ impl Kv {
         });
         let steps: Vec<Step> = steps.collect();
         flags.yes |= matches!(to, Selection::Key(_)) && !moves && target.keys.is_empty();
-        let plan = Plan::new(steps, (to, target), command.leased);
+        let mut plan = Plan::new(steps, (to, target), command.leased);
+        plan.source = Some((from, source));
         self.carry_out(&plan, flags).await
     }
 
-    pub(super) async fn revert(
-        &self,
-        name: Bytes,
-        to: String,
-        leased: bool,
-        flags: ChangeFlags,
-    ) -> Result {
-        let selection = explicit(name, flags)?;
+    pub(super) async fn revert(&self, command: RevertKeys) -> Result {
+        let RevertKeys { to, flags, .. } = command;
+        let selection = explicit(unescape(&command.name)?, flags)?;
         let revision = self.store.resolve(&selection, Some(&to)).await?;
         let then = self.store.read(&selection, revision).await?;
         let now = self.store.read(&selection, 0).await?;
@@ -86,8 +82,24 @@ impl Kv {
                 "Going back to revision {revision}. To repeat this exactly, give --to {revision}."
             ));
         }
-        let steps = difference(&now, &then).into_iter().map(|it| vec![it]);
-        let mut plan = Plan::new(steps, (selection, now), leased);
+        let (mut changes, mut overtaken) = (difference(&now, &then), Vec::new());
+        if let Some(until) = command.until {
+            let until = self.store.resolve(&selection, Some(&until)).await?;
+            if until < revision {
+                return Err("--until is before --to; swap them".into());
+            }
+            let last = self.store.read(&selection, until).await?;
+            let at_last = |it: &Change| last.keys.get(&it.key).map(Content::of);
+            changes.retain(|it| it.has_effect() && it.after != at_last(it));
+            overtaken.extend(
+                changes
+                    .extract_if(.., |it| it.before != at_last(it))
+                    .map(|it| it.key),
+            );
+        }
+        let steps = changes.into_iter().map(|it| vec![it]);
+        let mut plan = Plan::new(steps, (selection, now), command.leased);
+        (plan.restored, plan.overtaken) = (revision, overtaken);
         for id in plan.new_leases() {
             let request = LeaseTimeToLiveRequest { id, keys: false };
             if self.store.client.call(request).await?.ttl < 0 {

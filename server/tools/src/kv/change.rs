@@ -1,14 +1,17 @@
 //! A change of a key, and the transactions that make several without overwriting those of others.
 
+use std::{cmp::Reverse, ops::Bound::Excluded};
+
 use bytes::Bytes;
 use quorate_client::txn;
 use quorate_proto::{
     etcdserverpb::{
         Compare, PutRequest, RequestOp, TxnRequest, compare::CompareResult, request_op::Request,
     },
-    insight::KeyRange,
     mvccpb::KeyValue,
 };
+
+use super::store::State;
 
 /// Bytes that are counted for each change and for each request, beside keys and values.
 const CHANGE_OVERHEAD_BYTES: usize = 64;
@@ -77,7 +80,8 @@ impl Change {
         self.is_update() && before == after
     }
 
-    fn bytes(&self) -> usize {
+    /// Its part of a request.
+    pub(super) fn bytes(&self) -> usize {
         let value_bytes = self.after.as_ref().map_or(0, |it| it.value.len());
         2 * self.key.len() + value_bytes + CHANGE_OVERHEAD_BYTES
     }
@@ -143,17 +147,73 @@ impl Limits {
         Ok(batches)
     }
 
-    /// Returns the size of the parts with which [`nested`] makes all steps at once, if that is possible.
-    pub(super) fn part_size(self, steps: &[Step]) -> Option<usize> {
+    /// The operations or comparisons of an outer transaction count towards the limit of each inner one.
+    fn outer_and_inner(self) -> (usize, usize) {
+        (self.operations / 2, self.operations.div_ceil(2))
+    }
+
+    /// Whether [`Self::nested`] can make all steps at once.
+    pub(super) fn can_nest(self, steps: &[Step]) -> bool {
         // A comparison of a range does not notice deletions, so nothing else may depend on them.
         let is_safe =
             |step: &Step| matches!(&step[..], [only] if only.keeps_lease() || !only.is_update());
         let bytes: usize = steps.iter().flatten().map(Change::bytes).sum();
-        // The operations of the outer transaction count towards the limit of each inner one.
-        let parts =
-            (1..=self.operations / 2).find(|it| it * (self.operations - it) >= steps.len())?;
-        (steps.iter().all(is_safe) && bytes <= self.room_bytes()).then(|| self.operations - parts)
+        let (outer, inner) = self.outer_and_inner();
+        steps.iter().all(is_safe)
+            && bytes <= self.room_bytes()
+            && steps.len() <= outer.saturating_mul(inner)
     }
+
+    /// Returns a transaction with more changes than [`guarded`] allows. It has no effect if one of their keys was put
+    /// after `now`, and fails if one that it updates was deleted.
+    pub(super) fn nested(self, steps: &[Step], now: &State) -> TxnRequest {
+        let part = |steps: &[Step]| {
+            operation(Request::RequestTxn(TxnRequest {
+                success: steps.iter().flatten().map(Change::operation).collect(),
+                ..TxnRequest::default()
+            }))
+        };
+        let is_not_newer = |(first, last): (&Bytes, &Bytes)| Compare {
+            result: CompareResult::Less.into(),
+            range_end: if first == last {
+                Bytes::new()
+            } else {
+                [last, &b"\0"[..]].concat().into()
+            },
+            ..txn::is_modified_at(first, now.revision + 1)
+        };
+        let (outer, inner) = self.outer_and_inner();
+        TxnRequest {
+            compare: covering(steps, now, outer)
+                .into_iter()
+                .map(is_not_newer)
+                .collect(),
+            success: steps.chunks(inner).map(part).collect(),
+            failure: Vec::new(),
+        }
+    }
+}
+
+/// Returns the first and the last key of at most `count` ranges that contain all steps. They leave out the other keys
+/// that were written most recently, which are likely to be written again.
+fn covering<'a>(steps: &'a [Step], now: &State, count: usize) -> Vec<(&'a Bytes, &'a Bytes)> {
+    let mut keys: Vec<&Bytes> = steps.iter().flatten().map(|it| &it.key).collect();
+    keys.sort_unstable();
+    let newest_before = |at: &usize| {
+        let between = now
+            .keys
+            .range::<Bytes, _>((Excluded(keys[at - 1]), Excluded(keys[*at])));
+        Reverse(between.map(|(_, it)| it.mod_revision).max())
+    };
+    let mut starts: Vec<usize> = (1..keys.len()).collect();
+    starts.sort_by_cached_key(newest_before);
+    starts.truncate(count - 1);
+    starts.extend([0, keys.len()]);
+    starts.sort_unstable();
+    starts
+        .windows(2)
+        .map(|it| (keys[it[0]], keys[it[1] - 1]))
+        .collect()
 }
 
 /// Returns a transaction that compares each key.
@@ -165,32 +225,6 @@ pub(super) fn guarded(steps: &[Step]) -> TxnRequest {
             .filter(|it| it.has_effect())
             .map(Change::operation))
         .collect(),
-        failure: Vec::new(),
-    }
-}
-
-/// Returns a transaction with more changes than [`guarded`] allows. It has no effect if a key in the range was put
-/// after `revision`, and fails if one that it updates was deleted.
-pub(super) fn nested(
-    steps: &[Step],
-    part_size: usize,
-    range: KeyRange,
-    revision: i64,
-) -> TxnRequest {
-    let part = |steps: &[Step]| {
-        operation(Request::RequestTxn(TxnRequest {
-            success: steps.iter().flatten().map(Change::operation).collect(),
-            ..TxnRequest::default()
-        }))
-    };
-    let is_not_newer = Compare {
-        result: CompareResult::Less.into(),
-        range_end: range.range_end,
-        ..txn::is_modified_at(range.key, revision + 1)
-    };
-    TxnRequest {
-        compare: vec![is_not_newer],
-        success: steps.chunks(part_size).map(part).collect(),
         failure: Vec::new(),
     }
 }

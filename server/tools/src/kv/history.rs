@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{
     Result,
+    advice::quoted,
     cli::LogCommand,
     etcd_insight::{self, or_else},
     text::unescape,
@@ -33,6 +34,7 @@ const CHANGES_MAX: u32 = 1000;
 impl Kv {
     pub(super) async fn log(&self, command: LogCommand) -> Result {
         let mut request = self.log_request(&command).await?;
+        let prefix = quoted(&unescape(&command.name)?);
         let is_wanted = |it: &Revision| {
             let user = it.stamp.as_ref().map(|it| &it.user);
             command
@@ -58,16 +60,16 @@ impl Kv {
                 shown += 1;
                 match self.screen.is_json() {
                     true => documents.push(self.revision_json(revision, command.patch).await?),
-                    false => print(self.revision_text(revision, command.patch).await?)?,
+                    false => print(self.revision_text(&prefix, revision, command.patch).await?)?,
                 }
             }
             request.before = page.next;
             if page.next == 0 {
                 let compacted = page.compact_revision;
                 let text = format!(
-                    "The history before revision {compacted} is compacted; `quorate kv ls PREFIX` shows the last change of each key."
+                    "The history before revision {compacted} is compacted; `quorate kv ls {prefix}` shows the last change of each key."
                 );
-                break (compacted > request.after + 1).then_some(text);
+                break (compacted > request.after + 1).then(|| self.advice.complete(text));
             }
         };
         match self.screen.is_json() {
@@ -124,7 +126,12 @@ impl Kv {
         })
     }
 
-    async fn revision_text(&self, revision: &Revision, has_patch: bool) -> Result<String> {
+    async fn revision_text(
+        &self,
+        prefix: &str,
+        revision: &Revision,
+        has_patch: bool,
+    ) -> Result<String> {
         let mut text = self
             .screen
             .heading(revision.revision, revision.stamp.as_ref());
@@ -139,9 +146,10 @@ impl Kv {
         let rest = revision.count.saturating_sub(revision.changes.len() as u64);
         if rest > 0 {
             let (since, until) = (revision.revision - 1, revision.revision);
-            text.push_str(&format!(
-                "and {rest} more, which `diff --since {since} --until {until}` shows\n"
+            let diff = self.advice.command(&format!(
+                "quorate kv diff {prefix} --since {since} --until {until}"
             ));
+            text.push_str(&format!("and {rest} more, which `{diff}` shows\n"));
         }
         Ok(text + "\n")
     }

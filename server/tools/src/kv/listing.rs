@@ -50,7 +50,10 @@ impl Kv {
             ));
         }
         match entries.is_empty() {
-            true => remark("There are no such keys. Add one with: quorate kv put KEY VALUE"),
+            true => remark(format!(
+                "There are no such keys. Add one with: {}",
+                self.advice.command("quorate kv put KEY VALUE")
+            )),
             false => table(
                 ["KEY", "SIZE", "REVISION", "TIME", "AUTHOR"],
                 entries.iter().map(row),

@@ -2,15 +2,19 @@
 
 mod bulk;
 mod change;
+mod execution;
+mod export;
+mod failure;
 mod files;
 mod history;
+mod import;
 mod listing;
 mod moment;
 mod plan;
+mod question;
 mod show;
 mod single;
 mod store;
-mod transfer;
 
 use std::{io, process::ExitCode};
 
@@ -19,6 +23,7 @@ use tonic::Status;
 use self::{show::Screen, store::Store};
 use super::{
     Result,
+    advice::Advice,
     connection::Connection,
     examination::is_silence,
     text::{escape, unescape},
@@ -29,6 +34,7 @@ use crate::cli::{KvAction, KvCommand};
 struct Kv {
     store: Store,
     screen: Screen,
+    advice: Advice,
 }
 
 pub(crate) async fn run(command: KvCommand) -> Result<ExitCode> {
@@ -36,13 +42,17 @@ pub(crate) async fn run(command: KvCommand) -> Result<ExitCode> {
     let kv = Kv {
         store: Store::new(connection.client.clone(), command.serializable),
         screen: Screen::new(command.output, command.show_secrets),
+        advice: connection.advice.clone(),
     };
     match kv.act(command.action).await {
         Err(error) if error.is::<show::Unread>() => Ok(ExitCode::SUCCESS),
-        Err(error) => Err(match error.downcast_ref::<Status>() {
-            Some(status) => explain(&Status::new(status.code(), connection.explain(status))).into(),
-            None => error,
-        }),
+        Err(error) => {
+            let text = match error.downcast_ref::<Status>() {
+                Some(status) => explain(&Status::new(status.code(), connection.explain(status))),
+                None => error.to_string(),
+            };
+            Err(kv.advice.complete(text).into())
+        }
         ended => ended,
     }
 }
@@ -71,12 +81,7 @@ impl Kv {
             KvAction::Import(command) => self.import(command).await,
             KvAction::Cp(command) => self.copy(command, false).await,
             KvAction::Mv(command) => self.copy(command, true).await,
-            KvAction::Revert {
-                name,
-                to,
-                leased,
-                flags,
-            } => self.revert(unescape(&name)?, to, leased, flags).await,
+            KvAction::Revert(command) => self.revert(command).await,
             KvAction::Find(command) => return self.find(command).await,
         }?;
         Ok(ExitCode::SUCCESS)
@@ -107,8 +112,8 @@ fn explain(status: &Status) -> String {
         }
         _ if reason.contains("space exceeded") => "run `quorate doctor`",
         _ if is_silence(status) => {
-            "check --endpoints, or run `quorate doctor`. Without a leader, only reads with --serializable work, \
-             and no login with a password"
+            "check --endpoints, and for TLS --cacert, or run `quorate doctor`. Without a leader, only reads with \
+             --serializable work, and no login with a password"
         }
         _ => return escape(reason.as_bytes()),
     };

@@ -46,7 +46,9 @@ pub(super) fn print(output: impl AsRef<[u8]>) -> Result {
     let mut out = io::stdout();
     match out.write_all(output.as_ref()).and_then(|()| out.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Unread.into()),
-        written => Ok(written?),
+        written => {
+            Ok(written.map_err(|error| format!("cannot write to standard output: {error}"))?)
+        }
     }
 }
 
@@ -232,26 +234,10 @@ pub(super) fn line(text: &[u8]) -> String {
     line
 }
 
-/// Returns a key as an argument for a shell.
-pub(super) fn quoted(key: &[u8]) -> String {
-    let text = match key {
-        [b'-', rest @ ..] => format!("\\x2d{}", escape(rest)),
-        _ => escape(key),
-    };
-    match !text.is_empty()
-        && text
-            .chars()
-            .all(|it| it.is_alphanumeric() || "/._-:@".contains(it))
-    {
-        true => text,
-        false => format!("'{}'", text.replace('\'', "\\x27")),
-    }
-}
-
 pub(super) fn time(stamp: Option<&Stamp>) -> String {
     let time = stamp.and_then(|it| local(it.time_ms));
     time.map_or(UNKNOWN.to_owned(), |it| {
-        it.format("%Y-%m-%d %H:%M:%S %z").to_string()
+        it.format("%Y-%m-%d %H:%M:%S%.3f %z").to_string()
     })
 }
 

@@ -17,12 +17,12 @@ use tokio::process::Command;
 use super::{
     Kv,
     change::{Change, Content},
-    plan::{confirm, has_terminal},
+    question::{confirm, has_terminal},
     remark,
     show::{self, print},
     store::Selection,
 };
-use crate::{Result, at, say, text::escape};
+use crate::{Result, advice::quoted, at, say, text::escape};
 
 /// No member accepts a value that is longer than this.
 const VALUE_BYTES_MAX: u64 = 1 << 30;
@@ -33,10 +33,7 @@ impl Kv {
         let revision = self.store.resolve(&selection, at.as_deref()).await?;
         let Some(kv) = self.store.get(&key, revision).await? else {
             return Err(match at {
-                Some(_) => format!(
-                    "there was no key {} at revision {revision}",
-                    show::quoted(&key)
-                ),
+                Some(_) => format!("there was no key {} at revision {revision}", quoted(&key)),
                 None => self.store.missing(&selection).await,
             }
             .into());
@@ -75,7 +72,11 @@ impl Kv {
         let value = match value {
             Some(value) => value.into_vec(),
             None if io::stdin().is_terminal() => {
-                return Err("give a value, pipe it in, or use `quorate kv edit`".into());
+                return Err(format!(
+                    "give a value, pipe it in, or use `quorate kv edit {}`",
+                    quoted(&key)
+                )
+                .into());
             }
             None => {
                 let mut value = Vec::new();

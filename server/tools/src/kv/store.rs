@@ -6,16 +6,19 @@ use bytes::Bytes;
 use quorate_client::{Client, prefix_range};
 use quorate_proto::{
     etcdserverpb::RangeRequest,
-    insight::{KeyRange, RevisionAtRequest},
+    insight::{KeyRange, LogRequest, RevisionAtRequest},
     mvccpb::KeyValue,
 };
 use tonic::{Code, Status};
 
-use super::{moment::Moment, show::quoted};
-use crate::Result;
+use super::{moment::Moment, remark};
+use crate::{Result, advice::quoted};
 
 /// Number of keys that one call reads.
 const PAGE_KEYS: i64 = 500;
+
+/// Number of revisions with the same time that are named.
+const SHARING_MAX: u32 = 20;
 
 /// The keys that a command is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,9 +36,28 @@ impl Selection {
         }
     }
 
+    /// Refuses a key. Without a slash, a prefix would run into the names of a file, and match those of its neighbours.
+    pub(super) fn prefix(name: Bytes, is_prefix: bool) -> Result<Self> {
+        match Self::new(name, is_prefix) {
+            Self::Key(name) => Err(format!(
+                "{} does not end with /; add that, or --prefix",
+                quoted(&name)
+            )
+            .into()),
+            prefix => Ok(prefix),
+        }
+    }
+
     pub(super) fn name(&self) -> &Bytes {
         let (Self::Key(name) | Self::Prefix(name)) = self;
         name
+    }
+
+    pub(super) fn contains(&self, key: &Bytes) -> bool {
+        match self {
+            Self::Key(own) => own == key,
+            Self::Prefix(prefix) => key.starts_with(prefix),
+        }
     }
 
     pub(super) fn range(&self) -> KeyRange {
@@ -155,8 +177,34 @@ impl Store {
         };
         match self.client.call(request).await {
             Err(status) if status.code() == Code::Unimplemented => Err(NO_TIMES.into()),
-            answer => Ok(answer?.revision),
+            answer => {
+                let revision = answer?.revision;
+                self.name_shared_time(selection, time_ms, revision).await?;
+                Ok(revision)
+            }
         }
+    }
+
+    /// A time selects the last of the revisions that have it, but the user may have meant an earlier one.
+    async fn name_shared_time(&self, selection: &Selection, time_ms: u64, last: i64) -> Result {
+        let request = LogRequest {
+            ranges: vec![selection.range()],
+            before: last + 1,
+            limit: SHARING_MAX,
+            changes_limit: 1,
+            ..LogRequest::default()
+        };
+        let revisions = self.client.call(request).await?.revisions.into_iter().rev();
+        let sharing =
+            revisions.filter(|it| it.stamp.as_ref().is_some_and(|it| it.time_ms >= time_ms));
+        let sharing: Vec<String> = sharing.map(|it| it.revision.to_string()).collect();
+        if sharing.len() > 1 {
+            let all = sharing.join(", ");
+            remark(format!(
+                "The revisions {all} share this time, which selects {last}. For another one, give its number."
+            ));
+        }
+        Ok(())
     }
 
     /// Returns the error for a selection without keys. It may be a prefix that lacks its slash.

@@ -5,11 +5,14 @@
 //! and follows that of a file which is also a directory.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     ffi::OsStr,
-    fs::{self, File},
-    io::Write as _,
-    os::unix::ffi::OsStrExt as _,
+    fs::{self, DirBuilder, File},
+    io::{self, Write as _},
+    os::unix::{
+        ffi::OsStrExt as _,
+        fs::{DirBuilderExt as _, OpenOptionsExt as _},
+    },
     path::{Path, PathBuf},
 };
 
@@ -18,7 +21,8 @@ use bytes::Bytes;
 use super::{Entries, IMPORT_BYTES_MAX, insert, read_within, replace};
 use crate::{
     Result,
-    kv::show::{line, quoted},
+    advice::quoted,
+    kv::show::line,
     text::{escape, unescape},
 };
 
@@ -27,6 +31,10 @@ const NOTHING: &str = "\\-";
 /// Limits of common file systems, in bytes.
 const NAME_BYTES_MAX: usize = 255;
 const PATH_BYTES_MAX: usize = 4000;
+
+/// Modes of what an export creates. Values may be secrets.
+const FILE_MODE: u32 = 0o600;
+const FOLDER_MODE: u32 = 0o700;
 
 /// What a directory has.
 #[derive(Default)]
@@ -106,7 +114,7 @@ impl Directory {
             // This ends at the first one that is not empty.
             let _ = folders.try_for_each(fs::remove_dir);
         }
-        fs::create_dir_all(&self.root).map_err(at(&self.root))?;
+        create_folders(&self.root).map_err(at(&self.root))?;
         for (path, key) in wanted
             .iter()
             .filter(|(path, _)| !self.files.contains_key(*path))
@@ -117,11 +125,16 @@ impl Directory {
                 );
             }
             path.parent()
-                .map(fs::create_dir_all)
+                .map(create_folders)
                 .transpose()
                 .map_err(at(path))?;
             // Some file systems take two names for the same.
-            let mut file = File::create_new(path).map_err(at(path))?;
+            let mut file = File::options()
+                .write(true)
+                .create_new(true)
+                .mode(FILE_MODE)
+                .open(path)
+                .map_err(at(path))?;
             file.write_all(&entries[*key]).map_err(at(path))?;
         }
         Ok(())
@@ -129,32 +142,35 @@ impl Directory {
 
     /// Returns the key for each path.
     fn paths<'a>(&self, entries: &'a Entries) -> Result<BTreeMap<PathBuf, &'a Bytes>> {
-        let plain = |key: &Bytes| {
-            self.root
-                .join(PathBuf::from_iter(key.split(|it| *it == b'/').map(name_of)))
+        let fitting = |path: PathBuf, key: &'a Bytes| match path.as_os_str().len() > PATH_BYTES_MAX
+            || path.iter().any(|it| it.len() > NAME_BYTES_MAX)
+        {
+            true => Err(format!(
+                "the key that begins with {} is too long for the name of a file; export to JSON or YAML",
+                quoted(&key[..key.len().min(NAME_BYTES_MAX)])
+            )),
+            false => Ok((path, key)),
         };
-        let plain: Vec<(PathBuf, &Bytes)> = entries.keys().map(|key| (plain(key), key)).collect();
-        let folders: BTreeSet<&Path> = plain
-            .iter()
-            .flat_map(|(path, _)| path.ancestors().skip(1))
-            .collect();
-        let path = |(plain, key): &(PathBuf, &'a Bytes)| {
-            let mut path = plain.clone();
-            if folders.contains(plain.as_path()) {
+        let path = |key: &'a Bytes| {
+            let mut path = self
+                .root
+                .join(PathBuf::from_iter(key.split(|it| *it == b'/').map(name_of)));
+            let folder = Bytes::from([key, &b"/"[..]].concat());
+            let next = entries.range(folder.clone()..).next();
+            if next.is_some_and(|(it, _)| it.starts_with(&folder)) {
                 path.as_mut_os_string().push(NOTHING);
             }
-            match path.as_os_str().len() > PATH_BYTES_MAX
-                || path.iter().any(|it| it.len() > NAME_BYTES_MAX)
-            {
-                true => Err(format!(
-                    "the key {} is too long for the name of a file; export to JSON or YAML",
-                    quoted(key)
-                )),
-                false => Ok((path, *key)),
-            }
+            fitting(path, key)
         };
-        Ok(plain.iter().map(path).collect::<Result<_, _>>()?)
+        Ok(entries.keys().map(path).collect::<Result<_, _>>()?)
     }
+}
+
+fn create_folders(path: &Path) -> io::Result<()> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(FOLDER_MODE)
+        .create(path)
 }
 
 fn name_of(part: &[u8]) -> String {

@@ -1,12 +1,14 @@
-//! Keys as one file: JSON, YAML, or the format of Consul.
+//! Keys as one file: JSON, YAML, or a dump of etcdctl or Consul. A file may have passwords, so errors give a position
+//! and quote nothing.
 
 pub(super) mod directory;
+mod json;
 #[cfg(test)]
 mod tests;
+mod yaml;
 
 use std::{
-    collections::BTreeMap,
-    fmt,
+    collections::{BTreeMap, BTreeSet},
     fs::{self, File},
     io::{self, Read, Write as _},
     path::Path,
@@ -14,24 +16,94 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use serde::{
-    Deserialize, Deserializer,
-    de::{self, MapAccess, Visitor},
-};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
-use super::show::{line, quoted};
+use super::show::line;
 use crate::{
     Result,
+    advice::quoted,
     cli::KeysFormat,
     text::{escape, unescape},
 };
+
+const NO_MAP: &str =
+    "expected a map from keys to values; `quorate kv put KEY <FILE` stores a whole file";
+const NO_VALUE: &str = "the key has no value; write \"\" for an empty one, and null in quotes";
+const NESTED: &str = "values cannot be nested; write \"a/b\" as the key, or the value as a text";
+const NO_BASE64: &str = "the value is not in Base64";
+const ASSIGNMENTS: &str = "it has lines NAME=VALUE as in a .env file, which cannot be imported, because programs \
+                           disagree about its quotes and $; write NAME: \"VALUE\" instead. If it is YAML, begin it \
+                           with a line ---";
 
 /// Maximum size of all that is imported at once, in bytes.
 const IMPORT_BYTES_MAX: u64 = 2 << 30;
 
 /// Values by their keys, without the prefix.
 pub(super) type Entries = BTreeMap<Bytes, Bytes>;
+
+/// The keys of a file or a directory.
+#[derive(Debug)]
+pub(super) struct Imported {
+    pub(super) source: Source,
+    pub(super) entries: Entries,
+    /// The names of the entries that had a lease or a session.
+    pub(super) leased: BTreeSet<Bytes>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// A map from names to values.
+    Export,
+    Directory,
+    /// The format of `consul kv export`.
+    Consul,
+    /// An answer of etcd or of Consul's API, which has whole keys.
+    Dump,
+}
+
+impl Imported {
+    pub(super) fn new(source: Source) -> Self {
+        Self {
+            source,
+            entries: Entries::new(),
+            leased: BTreeSet::new(),
+        }
+    }
+
+    /// Removes the prefix from the keys of a dump of that prefix, so that they return to their place.
+    pub(super) fn strip(&mut self, prefix: &Bytes) -> Result<(), &'static str> {
+        let within = self
+            .entries
+            .keys()
+            .filter(|it| it.starts_with(prefix))
+            .count();
+        if self.source == Source::Dump && within > 0 {
+            if within < self.entries.len() {
+                return Err(
+                    "only some keys of the dump begin with this prefix; give one that all of them have, such as ''",
+                );
+            }
+            let name = |key: &Bytes| key.slice(prefix.len()..);
+            self.entries = self
+                .entries
+                .iter()
+                .map(|(key, value)| (name(key), value.clone()))
+                .collect();
+            self.leased = self.leased.iter().map(name).collect();
+        }
+        Ok(())
+    }
+
+    /// Whether a name would have been left out. Its absence then does not mean that its key is to be deleted.
+    pub(super) fn ignores(&self, name: &[u8]) -> bool {
+        match self.source {
+            Source::Export => false,
+            Source::Directory => name.split(|it| *it == b'/').any(|it| it.starts_with(b".")),
+            Source::Consul => name.is_empty(),
+            Source::Dump => self.leased.contains(name),
+        }
+    }
+}
 
 /// Returns a value as text if a terminal and an editor would keep it intact, and otherwise in Base64.
 pub(super) fn value_json(value: &[u8]) -> Value {
@@ -57,7 +129,7 @@ pub(super) fn encode(entries: &Entries, format: KeysFormat) -> Result<String> {
             .map(|(key, value)| (escape(key), value_json(value)))
     };
     Ok(match format {
-        KeysFormat::Yaml => yaml_serde::to_string(&Map::from_iter(named()))?,
+        KeysFormat::Yaml => yaml::encode(named()),
         KeysFormat::Json | KeysFormat::Directory => format!("{:#}\n", Value::from_iter(named())),
         KeysFormat::Consul => {
             let entry = |(key, value): (&Bytes, &Bytes)| {
@@ -99,16 +171,12 @@ pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 }
 
 /// Reads a file, or standard input for `-`.
-pub(super) fn read(path: &Path, drops_flags: bool) -> Result<Entries> {
+pub(super) fn read(path: &Path, drops_flags: bool) -> Result<Imported> {
     let source: Box<dyn Read> = match path == Path::new("-") {
         true => Box::new(io::stdin()),
         false => Box::new(File::open(path)?),
     };
-    decode(
-        &read_within(source, IMPORT_BYTES_MAX)?,
-        format_of(path),
-        drops_flags,
-    )
+    decode(&read_within(source, IMPORT_BYTES_MAX)?, path, drops_flags)
 }
 
 fn read_within(source: impl Read, bytes_max: u64) -> Result<Vec<u8>> {
@@ -123,132 +191,81 @@ fn read_within(source: impl Read, bytes_max: u64) -> Result<Vec<u8>> {
     }
 }
 
-fn decode(content: &[u8], format: Option<KeysFormat>, drops_flags: bool) -> Result<Entries> {
-    let text = str::from_utf8(content).ok().filter(|it| !it.contains('\0'));
+fn decode(content: &[u8], path: &Path, drops_flags: bool) -> Result<Imported> {
+    let text = quorate_config::cli::yaml::decode(content).filter(|it| !it.contains('\0'));
     let text = text.ok_or("the file is not in UTF-8; convert it")?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    // The messages of the parsers may quote the file.
-    let failed = |kind: &str, error: &dyn fmt::Display| {
-        format!(
-            "cannot read it as {kind}: {}",
-            line(error.to_string().as_bytes())
-        )
-    };
-    let Document(entries) = match (text.trim_start().chars().next(), format) {
-        (None, _) => return Err("the file is empty".into()),
-        (Some('['), None | Some(KeysFormat::Json)) => {
-            return from_consul(
-                serde_json::from_str(text).map_err(|it| failed("an export of Consul", &it))?,
-                drops_flags,
-            );
+    match (text.trim_start().chars().next(), format_of(path)) {
+        (None, _) => Err("the file is empty".into()),
+        (Some('[' | '{'), None) | (_, Some(KeysFormat::Json)) => {
+            json::decode(&text, drops_flags).map_err(|it| format!("as JSON, {it}").into())
         }
-        (Some('{'), None) | (_, Some(KeysFormat::Json)) => {
-            serde_json::from_str(text).map_err(|it| failed("JSON", &it))?
-        }
-        _ => {
-            // The parser would take this tag's Base64 as the value, but refuses tags that it does not know.
-            if text.contains("!!binary") {
-                yaml_serde::from_str::<Document>(&text.replace("!!binary", "!binary"))
-                    .map_err(|it| failed("YAML", &it))?;
-            }
-            yaml_serde::from_str(text).map_err(|it| failed("YAML", &it))?
-        }
-    };
-    Ok(entries)
-}
-
-fn insert(entries: &mut Entries, key: Bytes, value: Bytes) -> Result<(), String> {
-    match entries.insert(key.clone(), value) {
-        Some(_) => Err(format!("the key {} appears twice", quoted(&key))),
-        None => Ok(()),
+        (_, format) => match yaml::decode(&text) {
+            Ok(_) if format.is_none() && is_env_file(&text, path) => Err(ASSIGNMENTS.into()),
+            Ok(entries) => Ok(Imported {
+                entries,
+                ..Imported::new(Source::Export)
+            }),
+            Err(_) if variables(&text).next().flatten().is_some() => Err(ASSIGNMENTS.into()),
+            Err(error) => Err(format!("as YAML, {error}").into()),
+        },
     }
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, expecting = "an entry of consul kv export")]
-struct ConsulEntry {
-    key: String,
-    #[serde(default)]
-    flags: u64,
-    /// Null stands for an empty one.
-    #[serde(deserialize_with = "Option::deserialize")]
-    value: Option<String>,
+/// For each line that is neither empty nor a comment, the name that it assigns with `=`.
+fn variables(text: &str) -> impl Iterator<Item = Option<&str>> {
+    let lines = text
+        .lines()
+        .map(str::trim)
+        .filter(|it| !it.is_empty() && !it.starts_with('#'));
+    lines.map(|line| {
+        let name = line
+            .trim_start_matches("export ")
+            .split_once('=')?
+            .0
+            .trim_end();
+        (!name.is_empty()
+            && name
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || "_.-".contains(it)))
+        .then_some(name)
+    })
 }
 
-fn from_consul(list: Vec<ConsulEntry>, drops_flags: bool) -> Result<Entries> {
-    let mut entries = Entries::new();
-    for ConsulEntry { key, flags, value } in list {
-        let name = quoted(key.as_bytes());
-        if flags != 0 && !drops_flags {
-            return Err(format!(
-                "the key {name} has flags, which cannot be stored; give --drop-flags"
-            )
-            .into());
-        }
-        let value = STANDARD.decode(value.unwrap_or_default());
-        let value = value.map_err(|_| format!("the value of {name} is not in Base64"))?;
-        insert(&mut entries, key.into(), value.into())?;
-    }
-    Ok(entries)
-}
-
-/// A map from names to [`Written`] values, in which no name is repeated.
-struct Document(Entries);
-
-impl<'de> Deserialize<'de> for Document {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(Self(Entries::new()))
+/// `BANNER=Note: closed` is valid YAML, too. But so is an export of the key `cn=admin`.
+fn is_env_file(text: &str, path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let is_named_so = name
+        .split('.')
+        .any(|it| ["env", "envrc", "ini", "properties"].contains(&it));
+    let mut variables = variables(text);
+    match is_named_so {
+        true => variables.next().flatten().is_some(),
+        false => variables.all(|name| name.is_some_and(|it| it == it.to_uppercase())),
     }
 }
 
-impl<'de> Visitor<'de> for Document {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a map from keys to values; `quorate kv put` stores a whole file")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some((name, Written(value))) = map.next_entry::<String, _>()? {
-            let key = unescape(name.as_ref()).map_err(de::Error::custom)?;
-            insert(&mut self.0, key, value).map_err(de::Error::custom)?;
-        }
-        Ok(self)
-    }
+fn insert(entries: &mut Entries, key: Bytes, value: Bytes) -> Result<(), &'static str> {
+    entries
+        .insert(key, value)
+        .map_or(Ok(()), |_| Err("this key appears twice"))
 }
 
-/// A value as in [`value_json`]. Numbers are refused, because parsers turn `1.10` into `1.1`.
-struct Written(Bytes);
-
-impl<'de> Deserialize<'de> for Written {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        from.deserialize_any(Self(Bytes::new()))
-    }
+/// Like [`insert`], for a name with escapes.
+fn insert_named(entries: &mut Entries, name: &str, value: Bytes) -> Result<(), &'static str> {
+    let key = unescape(name.as_ref())
+        .map_err(|_| r"in a key, write a backslash as \\, and a byte as \xNN")?;
+    insert(entries, key, value)
 }
 
-impl<'de> Visitor<'de> for Written {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a text in quotes, or {\"base64\": \"…\"}")
-    }
-
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<Self, E> {
-        Ok(Self(Bytes::copy_from_slice(text.as_bytes())))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self, A::Error> {
-        let nested = || {
-            de::Error::custom(
-                "values cannot be nested; write \"a/b\" as the key, or the value as a text",
-            )
-        };
-        if map.next_key::<String>()?.as_deref() != Some("base64") {
-            return Err(nested());
-        }
-        let value = STANDARD.decode(map.next_value::<String>()?);
-        let value = value.map_err(|_| de::Error::custom("the value is not in Base64"))?;
-        map.next_key::<String>()?
-            .map_or(Ok(Self(value.into())), |_| Err(nested()))
-    }
+/// Programs wrap long lines of Base64.
+fn from_base64(text: &[u8]) -> Result<Bytes, &'static str> {
+    let joined: Vec<u8> = text
+        .iter()
+        .copied()
+        .filter(|it| !it.is_ascii_whitespace())
+        .collect();
+    STANDARD
+        .decode(joined)
+        .map(Bytes::from)
+        .map_err(|_| NO_BASE64)
 }

@@ -60,6 +60,11 @@ fn entries() -> impl Strategy<Value = Entries> {
     collection::btree_map(bytes(), bytes(), 0..8)
 }
 
+fn read_text(text: &str, name: &str) -> Result<Entries, String> {
+    let read = decode(text.as_bytes(), name.as_ref(), false);
+    read.map(|it| it.entries).map_err(|it| it.to_string())
+}
+
 proptest! {
     #![proptest_config(ProptestConfig {
         rng_seed: RngSeed::Fixed(58),
@@ -75,9 +80,18 @@ proptest! {
                 continue;
             };
             prop_assert!(!text.contains(|it: char| it.is_control() && !"\n\t".contains(it)), "{:?}", text);
-            let read = decode(text.as_bytes(), None, false).map_err(|it| it.to_string());
+            let read = read_text(&text, "-");
             prop_assert_eq!(read.as_ref(), Ok(&entries), "{}", text);
         }
+    }
+
+    /// Releases up to format 4 wrote and read YAML with this library.
+    #[test]
+    fn yaml_is_exchanged_with_earlier_releases(entries in collection::btree_map(bytes(), bytes(), 0..64)) {
+        let named: Value = entries.iter().map(|(key, value)| (escape(key), value_json(value))).collect();
+        let (old, new) = (yaml_serde::to_string(&named).unwrap(), encode(&entries, KeysFormat::Yaml).unwrap());
+        prop_assert_eq!(read_text(&old, "keys.yaml"), Ok(entries), "{}", old);
+        prop_assert_eq!(yaml_serde::from_str::<Value>(&new).unwrap(), named, "{}", new);
     }
 
     #[test]
@@ -93,30 +107,68 @@ proptest! {
     }
 }
 
+/// The console is tested with the same cases.
 #[test]
-fn files_that_could_be_misread_are_refused_with_the_cause() {
-    for (text, cause) in [
-        ("", "is empty"),
-        ("# nothing\n", "a map from keys to values"),
-        ("a: 1.10", "a text in quotes"),
-        ("a:", "a text in quotes"),
-        ("a: !!binary YQ==", "a text in quotes"),
-        ("a: {b: c}", "cannot be nested"),
-        ("a: x\na: y", "appears twice"),
-        ("a: x\n---\nb: y", "more than one document"),
-        (r#"{"a": "x", "\\x61": "y"}"#, "appears twice"),
-        (r#"{"a\\": ""}"#, "write a backslash as"),
-        (r#"{"a": {"base64": "?"}}"#, "not in Base64"),
-        (r#"{"a": "x"} {}"#, "trailing characters"),
-        (r#"[{"key": "a", "flags": 1, "value": ""}]"#, "--drop-flags"),
-        (r#"[{"key": "a"}]"#, "missing field"),
-        ("a\0:\0", "not in UTF-8"),
-    ] {
-        let error = decode(text.as_bytes(), None, false)
-            .expect_err(text)
-            .to_string();
-        assert!(error.contains(cause), "{text}: {error}");
+fn files_are_read_as_written_or_refused_without_their_values() {
+    for case in include_str!("cases.txt").split("\n== ").skip(1) {
+        let (name, rest) = case.split_once('\n').unwrap();
+        let (text, expected) = rest.trim_end().rsplit_once("=> ").unwrap();
+        match read_text(text, name) {
+            Ok(entries) => {
+                let found: Value = entries
+                    .iter()
+                    .map(|(key, value)| (escape(key), value_json(value)))
+                    .collect();
+                assert_eq!(Some(found), expected.parse().ok(), "{case}");
+            }
+            Err(error) => assert!(
+                error.contains(expected) && !error.contains("hunter2"),
+                "{case}: {error}"
+            ),
+        }
     }
+}
+
+#[test]
+fn depth_and_expansion_are_limited() {
+    let aliases: String = (0..5000).map(|it| format!("k{it}: *a\n")).collect();
+    for (text, cause) in [
+        (
+            format!("a: &a {}\n{aliases}", "x".repeat(1 << 20)),
+            "line 18, column 6: aliases make",
+        ),
+        (format!("a: {}", "[".repeat(200_000)), "line 1"),
+        ("- ".repeat(200_000), "line 1"),
+        ("a\0:\0".to_owned(), "not in UTF-8"),
+    ] {
+        let error = read_text(&text, "keys.yaml").map(drop).unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
+    assert_eq!(
+        read_text(&format!("a: '{}'", "[".repeat(200_000)), "-")
+            .unwrap()
+            .len(),
+        1
+    );
+}
+
+#[test]
+fn yaml_has_quotes_wherever_a_reader_could_see_another_type() {
+    let long = "k".repeat(2000);
+    let pairs = [
+        ("12:30", "no"),
+        ("On", "2026-01-31"),
+        ("a/b.c", "x\n\n y\n"),
+        (&long, "1_000"),
+    ];
+    let entries = pairs
+        .map(|(key, value)| (key.to_owned().into(), value.into()))
+        .into();
+    let expected = format!(
+        "\"12:30\": \"no\"\n\"On\": \"2026-01-31\"\na/b.c: |\n  x\n\n   y\n? {long}\n: \"1_000\"\n"
+    );
+    assert_eq!(encode(&entries, KeysFormat::Yaml).unwrap(), expected);
+    assert_eq!(read_text(&expected, "-"), Ok(entries));
 }
 
 #[test]

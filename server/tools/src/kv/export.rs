@@ -1,4 +1,4 @@
-//! `import` and `export`.
+//! `export`.
 
 use std::{io, path::Path};
 
@@ -10,64 +10,23 @@ use super::{
     Kv,
     change::{Change, Content},
     files::{self, Entries, directory::Directory},
-    plan::{Plan, confirm, has_terminal},
+    question::{confirm, has_terminal},
     remark,
-    show::{quoted, summary},
+    show::summary,
     store::Selection,
 };
 use crate::{
-    Result, at,
-    cli::{ExportKeys, ImportKeys, KeysFormat},
+    Result,
+    advice::quoted,
+    at,
+    cli::{ExportKeys, KeysFormat},
     say,
     text::unescape,
 };
 
 impl Kv {
-    pub(super) async fn import(&self, command: ImportKeys) -> Result {
-        let (flags, name) = (command.flags, unescape(&command.name)?);
-        if command.prune {
-            super::bulk::explicit(name.clone(), flags)?;
-        }
-        let prefix = prefix(name, flags.prefix)?;
-        let entries = match command.path.is_dir() {
-            true => {
-                let directory = Directory::read(&command.path)?;
-                if directory.hidden > 0 {
-                    let names = counted(directory.hidden, "name");
-                    remark(format!("Ignored: {names} beginning with a dot."));
-                }
-                directory.entries
-            }
-            false => files::read(&command.path, command.drop_flags).map_err(at(&command.path))?,
-        };
-        if entries.is_empty() && command.prune {
-            return Err(
-                "there is no key to import; to delete all keys, use `quorate kv del`".into(),
-            );
-        }
-        let seen = self.store.read(&prefix, 0).await?;
-        let (mut now, mut steps) = (seen.keys.clone(), Vec::new());
-        for (name, value) in entries {
-            let key: Bytes = [prefix.name(), &name[..]].concat().into();
-            if key.is_empty() {
-                return Err("a key has no name; give a prefix".into());
-            }
-            let before = now.remove(&key);
-            let lease = before.as_ref().map_or(0, |it| it.lease);
-            steps.push(vec![Change::new(
-                &key,
-                before.as_ref(),
-                Some(Content { value, lease }),
-            )]);
-        }
-        let pruned = now.iter().filter(|_| command.prune);
-        steps.extend(pruned.map(|(key, kv)| vec![Change::new(key, Some(kv), None)]));
-        let plan = Plan::new(steps, (prefix, seen), command.leased);
-        self.carry_out(&plan, flags).await
-    }
-
     pub(super) async fn export(&self, command: ExportKeys) -> Result {
-        let prefix = prefix(unescape(&command.name)?, command.prefix)?;
+        let prefix = Selection::prefix(unescape(&command.name)?, command.prefix)?;
         let path = command.path.as_deref().filter(|it| *it != Path::new("-"));
         let format = command.format.map_or_else(|| self.format_of(path), Ok)?;
         let revision = self.store.resolve(&prefix, command.at.as_deref()).await?;
@@ -87,6 +46,7 @@ impl Kv {
         if entries.is_empty() {
             return Err("all these keys have a lease; --leased exports them".into());
         }
+        let skips_own = format == KeysFormat::Consul && fit_for_consul(&mut entries);
         match (format, path) {
             (KeysFormat::Directory, Some(path)) => {
                 self.update_directory(path, entries.clone(), &skipped, &command)?
@@ -102,6 +62,7 @@ impl Kv {
         }
         let (keys, skipped) = (entries.len(), skipped.len());
         if self.screen.is_json() && path.is_some() {
+            let skipped = skipped + usize::from(skips_own);
             say(json!({"keys": keys, "skipped": skipped, "revision": state.revision}));
             return Ok(());
         }
@@ -183,14 +144,30 @@ impl Kv {
     }
 }
 
-/// Without a slash, the prefix would run into the names, and match those of its neighbours.
-fn prefix(name: Bytes, is_prefix: bool) -> Result<Selection> {
-    match Selection::new(name, is_prefix) {
-        Selection::Key(name) => Err(format!(
-            "{} does not end with /; add that, or --prefix",
-            quoted(&name)
-        )
-        .into()),
-        prefix => Ok(prefix),
+/// `consul kv import` aborts at an empty name, and takes names as paths. Returns whether a key is skipped.
+fn fit_for_consul(entries: &mut Entries) -> bool {
+    let has_own = entries.remove(&Bytes::new()).is_some();
+    if has_own {
+        remark(
+            "Skipped: the key that equals the prefix, which has no name for Consul; a shorter prefix includes it.",
+        );
     }
+    let is_unclean = |name: &&Bytes| {
+        let mut parts = name
+            .strip_suffix(b"/")
+            .unwrap_or(name)
+            .split(|it| *it == b'/');
+        parts.any(|it| matches!(it, b"" | b"." | b".."))
+    };
+    if let Some(first) = entries.keys().find(is_unclean) {
+        let (names, first) = (
+            counted(entries.keys().filter(is_unclean).count() as u64, "name"),
+            quoted(first),
+        );
+        remark(format!(
+            "Consul would refuse or change {names} with a leading /, or with //, . or .., such as {first}. Rename \
+             these keys first, or export a longer prefix."
+        ));
+    }
+    has_own
 }
