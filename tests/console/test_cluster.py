@@ -129,8 +129,8 @@ class Activity(Case):
         eventually("it is full", lambda: self.store.call("quorate/quota/list")["quotas"][0].get("is_full"))
         self.open("activity")
         rows = self.region("Largest prefixes").locator("tbody tr")
-        expect(rows.first).to_contain_text("9.8 KiBFull")
-        expect(rows.last).to_have_text("/unused/0 % of 2.0 KiB")
+        expect(rows.nth(-2)).to_have_text("/big/files/9.9 KiBFull 990 % of 1.0 KiB")
+        expect(rows.last).to_have_text("/unused/0 B0 % of 2.0 KiB")
 
     def test_it_shows_a_watcher_that_does_not_read(self):
         self.open("activity")

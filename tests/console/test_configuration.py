@@ -1,6 +1,8 @@
 """Times and authors, reverts, the search, imports and exports, the editor, and Secrets."""
 
 import json
+import os
+import re
 import subprocess
 import tempfile
 import time
@@ -69,6 +71,91 @@ class Review(Case):
         self.press("Go back in time")
         self.shows("Choose a time between 1970 and now")
 
+    def test_a_shown_time_selects_its_revision(self):
+        self.store.put("k", "good")
+        self.open("history")
+        shown = self.page.locator("time").inner_text()
+        self.store.put("k", "bad")
+        self.open("keys")
+        # The field takes only the shortest form.
+        self.page.get_by_label("Time").fill(re.sub(r"(:00)?\.000$|0+$", "", shown.replace(" ", "T")))
+        self.press("Go back in time")
+        self.shows("This is the state at revision 2", "good")
+
+    def test_the_whole_store_is_reverted_only_on_request(self):
+        self.store.put_all([("/app/a", "good"), ("/app/b", "good")])
+        self.store.put_all([("/app/a", "bad"), ("/app/b", "bad"), ("/app/extra", "")])
+        self.store.put_all([("/registry/pod", "new"), ("/app/b", "fixed")])
+        self.open("history")
+        self.row("/app/extra").get_by_role("button", name="Undo this revision").click()
+        self.shows("Undo revision 3", "2 keys: 1 changed, 1 deleted", "1 key changed again later")
+        self.confirm("Undo")
+        self.shows("Changed 2 keys")
+        self.assertEqual(
+            [self.store.get(it) for it in ["/app/a", "/app/b", "/registry/pod"]], [b"good", b"fixed", b"new"]
+        )
+
+        self.open("keys", revision=2)
+        self.press("Revert to this revision")
+        self.shows("Revert the whole store")
+        self.confirm("Revert")
+        consent = self.page.get_by_label("I mean the keys of all applications")
+        expect(consent).to_be_focused()
+        self.assertEqual(self.store.get("/registry/pod"), b"new")
+        consent.check()
+        self.confirm("Revert")
+        self.holds("/registry/pod", None)
+
+    def test_a_revert_in_a_full_prefix_works_after_its_advice(self):
+        self.store.put("/app/a", "good")
+        self.store.put("/app/a", "bad" * 1000)
+        self.store.set_quota("/app/", 1000)
+        eventually("it is full", lambda: self.store.call("quorate/quota/list")["quotas"][0].get("is_full"))
+        self.open("history", prefix="/app/")
+        self.press("Revert to before")
+        self.confirm("Revert")
+        self.shows("Raise that of /app/", "destroys the way back")
+        self.store.set_quota("/app/", 10_000)
+        self.confirm("Revert")
+        self.holds("/app/a", b"good")
+
+    def test_a_suggested_command_reaches_this_cluster(self):
+        self.open("keys")
+        line = self.page.locator("code").filter(has_text="kv put").inner_text()
+        os.symlink(SERVER, self.directory / "quorate")
+        shell = {"PATH": self.directory, "ETCDCTL_ENDPOINTS": "not a URL"}
+        subprocess.run(line, shell=True, check=True, capture_output=True, env=shell)
+        self.holds("greeting", b"hello")
+
+    def test_what_an_import_ignores_is_not_deleted(self):
+        self.store.put_all([("/app/.env", "1"), ("/app/old", "1")])
+        for name in [".env", "new"]:
+            (self.directory / name).write_text("2")
+        self.open("keys", prefix="/app/")
+        self.press("Import")
+        self.page.get_by_label("Or a directory").set_input_files(self.directory)
+        self.page.get_by_label("Delete the other keys").check()
+        self.confirm("Preview")
+        self.shows("Not deleted: 1 key")
+        self.confirm("Import")
+        self.holds("/app/old", None)
+        self.assertEqual(self.store.get("/app/.env"), b"1")
+
+    def test_files_are_read_as_by_the_command(self):
+        cases = (Path(__file__).parents[2] / "server/tools/src/kv/files/cases.txt").read_text()
+        cases = re.findall(r"^== \S+\.json\n(.*?)^=> (.*?)$", cases, re.MULTILINE | re.DOTALL)
+        self.assertGreater(len(cases), 10)
+        self.open("keys")
+        read = """(text) => import('./lib/files.js')
+            .then((it) => Object.fromEntries(it.ofFile(new TextEncoder().encode(text), '').entries)).catch(String)"""
+        for text, expected in cases:
+            found = self.page.evaluate(read, text)
+            if expected.startswith("{"):
+                self.assertEqual(found, json.loads(expected))
+            else:
+                self.assertIn(expected, found)
+                self.assertNotIn("hunter2", found)
+
     def test_the_export_is_that_of_the_command(self):
         self.store.put_all([("/p/text", "ü\r\n"), (b"/p/\xff\\", bytes(range(256))), ("/p/", "")])
         self.store.queue("/p/lock")
@@ -85,8 +172,8 @@ class Review(Case):
         self.open("keys", prefix="/q/")
         self.press("Import")
         for content, text in [
-            (b'{"a": 1}', "neither a text in quotes"),
-            (b'{"a": "", "a": ""}', "A key appears twice"),
+            (b'{"a": null}', "has no value"),
+            (b'{"a": "", "a": ""}', "Entry 2: this key appears twice"),
             (b'[{"key": "a", "flags": 1, "value": ""}]', "has flags"),
             (printed, "3 keys: 3 created"),
         ]:

@@ -46,7 +46,9 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
             tally.excuse("client-gave-up", 1);
         } else if lost_power {
             tally.excuse("power-loss", 1);
-        } else if first_leader.is_some_and(|it| operation.invoke_ns + PING_TIMEOUT_NS <= it.at_ns.min(end_ns)) {
+        } else if first_leader
+            .is_some_and(|it| operation.invoke_ns + PING_TIMEOUT_NS <= it.at_ns.min(end_ns))
+        {
             tally.excuse("start", 1);
         } else if why == NO_LEADER && troubles.deposing(operation.invoke_ns..=end_ns).is_some() {
             tally.excuse("election", 1);

@@ -1,12 +1,13 @@
 // Changes several keys without overwriting the changes of others, by the rules of `quorate kv`.
 
 import * as api from "./api.js";
-import { within } from "./bytes.js";
+import { contains, within } from "./bytes.js";
 import { number } from "./format.js";
 
 /** @typedef {import("./bytes.js").Bytes} Bytes */
 /** @typedef {{value: Bytes, lease: string}} Content */
 /** @typedef {{key: Bytes, before: api.Pair | null, after: Content | null}} Change */
+/** @typedef {Awaited<ReturnType<typeof readAll>>} Reading */
 
 /** The default limits of a member, and what is counted for a change beside its key and value. */
 const OPERATIONS_MAX = 128;
@@ -18,7 +19,7 @@ const KEYS_MAX = 100_000;
 const BYTES_MAX = 256 * 1024 * 1024;
 const PAGE_KEYS = 200;
 
-/** One large transaction compares all keys of its prefix, and is tried again if any of them changes. */
+/** One large transaction may compare all keys of its prefix, and is tried again if others between its own change. */
 const COMPARED_KEYS_MAX = 10_000;
 const ATTEMPTS_MAX = 5;
 
@@ -55,7 +56,7 @@ export async function readAll(scope, revision) {
       [key, more, at] = [`${found.kvs.at(-1)?.key}\0`, found.more, at || found.header.revision];
     }
   }
-  return { pairs, revision: at };
+  return { scope, pairs, revision: at };
 }
 
 /** @param {Change} change */
@@ -70,7 +71,14 @@ export function transactions(changes, existing) {
   const isSafe = (/** @type {Change} */ { before, after }) => !before || !after || before.lease === after.lease;
   const isSmall = changes.reduce((sum, it) => sum + bytesOf(it), 0) <= REQUEST_BYTES_MAX;
   const fits = changes.length <= (OPERATIONS_MAX / 2) ** 2 && existing <= COMPARED_KEYS_MAX;
-  if (changes.length > 0 && isSmall && fits && changes.every(isSafe)) return [changes];
+  return changes.length > 0 && isSmall && fits && changes.every(isSafe) ? [changes] : inBatches(changes);
+}
+
+/**
+ * Divides changes into transactions that compare each of their keys.
+ * @param {Change[]} changes
+ */
+export function inBatches(changes) {
   /** @type {Change[][]} */
   const batches = [];
   let bytes = Number.POSITIVE_INFINITY;
@@ -86,7 +94,8 @@ export function transactions(changes, existing) {
 }
 
 /**
- * Makes one of the `transactions`. Returns its revision, or 0 if somebody else has changed its keys.
+ * Makes one of the `transactions`. Returns its revision, 0 if somebody else has changed its keys, or `null` if only
+ * changes of other keys have prevented it.
  * @param {api.Scope} scope
  * @param {Change[]} changes
  */
@@ -101,13 +110,68 @@ export async function transact(scope, changes) {
   }));
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
     const now = await readAll(scope, 0);
-    if (changes.some((it) => (now.pairs.get(it.key)?.mod_revision ?? 0) !== seen(it))) break;
+    if (changes.some((it) => (now.pairs.get(it.key)?.mod_revision ?? 0) !== seen(it))) return 0;
     const isNotNewer = { target: "MOD", result: "LESS", mod_revision: now.revision + 1 };
-    const compare = within(scope.ranges, scope.prefix).map((it) => ({ ...api.wireRange(it), ...isNotNewer }));
+    const ranges = covering(scope, changes, now.pairs, size);
+    if (ranges.length > size) break;
+    const compare = ranges.map((it) => ({ ...api.wireRange(it), ...isNotNewer }));
     const revision = await send({ compare, success });
     if (revision) return revision;
   }
-  return 0;
+  return null;
+}
+
+/**
+ * Returns ranges of a scope that contain all changes, and at most `count` of them if the scope allows that. They leave
+ * out the other keys that were written most recently, which are likely to be written again.
+ * @param {api.Scope} scope
+ * @param {Change[]} changes
+ * @param {Map<Bytes, api.Pair>} pairs
+ * @param {number} count
+ */
+function covering(scope, changes, pairs, count) {
+  const own = new Set(changes.map((it) => it.key));
+  /** @type {{key: Bytes, newest: number}[]} Each own key, with the last change between it and the one before. */
+  const keys = [];
+  const all = [...new Set([...own, ...pairs.keys()])].sort();
+  for (const range of within(scope.ranges, scope.prefix)) {
+    let newest = Number.MAX_VALUE;
+    for (const key of all.filter((it) => contains(range, it))) {
+      if (own.has(key)) keys.push({ key, newest });
+      newest = own.has(key) ? 0 : Math.max(newest, pairs.get(key)?.mod_revision ?? 0);
+    }
+  }
+  const ranked = keys.map((it, at) => ({ ...it, at })).sort((one, other) => other.newest - one.newest);
+  const starts = ranked
+    .filter((it, rank) => rank < count || it.newest === Number.MAX_VALUE)
+    .sort((one, other) => one.at - other.at);
+  return starts.map(({ key }, at) => {
+    const last = keys[(starts[at + 1]?.at ?? keys.length) - 1]?.key;
+    return { key, end: last === key ? "" : `${last}\0` };
+  });
+}
+
+/** @type {(one?: Content | null, other?: Content | null) => boolean} */
+export const differ = (one, other) => one?.value !== other?.value || one?.lease !== other?.lease;
+
+/**
+ * The transactions compare only their own keys. Returns those that are not as expected after them.
+ * @param {Reading} seen
+ * @param {Change[]} made
+ * @param {number[]} revisions Those of the transactions.
+ * @param {boolean} takesLeased
+ */
+export async function changedByOthers(seen, made, revisions, takesLeased) {
+  const last = revisions.at(-1) ?? 0;
+  if (last <= seen.revision + revisions.length) return [];
+  /** @type {Map<Bytes, Content | null>} */
+  const expected = new Map(seen.pairs);
+  for (const { key, after } of made) expected.set(key, after);
+  const { pairs } = await readAll(seen.scope, last);
+  return [...new Set([...expected.keys(), ...pairs.keys()])].sort().filter((key) => {
+    const both = [expected.get(key), pairs.get(key)];
+    return differ(both[0], both[1]) && (takesLeased || both.some((it) => it && !it.lease));
+  });
 }
 
 /** @param {object} request */

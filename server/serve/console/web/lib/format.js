@@ -47,8 +47,8 @@ export function parseId(text) {
 }
 
 /**
- * Returns a time in the zone of the browser, as 2026-01-31T14:05:00.
+ * Returns a time in the zone of the browser, as 2026-01-31T14:05:00.000.
  * @param {Date} date
  */
 export const localTime = (date) =>
-  new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
+  new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, -1);

@@ -2,6 +2,7 @@
 
 import * as api from "./api.js";
 import { contains } from "./bytes.js";
+import { connectWith } from "./command.js";
 import { CallError, message, send, text } from "./wire.js";
 
 /** @typedef {import("./bytes.js").Bytes} Bytes */
@@ -60,8 +61,10 @@ export function takeAccessToken() {
  * @param {{has_authentication: boolean, is_outdated: boolean}} access
  */
 export async function openSession(access) {
+  const flags = await flagsOfConsole();
+  connectWith(flags?.variables ?? "");
   if (!access.has_authentication) return new Session("", null);
-  const user = sessionStorage.getItem("user") ?? (await userOfFlags());
+  const user = sessionStorage.getItem("user") ?? flags?.user;
   if (!user) {
     // Without a leader, the member could not confirm its refusal.
     if (access.is_outdated && !localStorage.getItem("access")) throw new CallError(0, "user name is empty");
@@ -77,13 +80,13 @@ export async function openSession(access) {
   return new Session(user, (await Promise.all(roles.map(api.permissionsOf))).flat());
 }
 
-async function userOfFlags() {
-  if (!localStorage.getItem("access")) return "";
+async function flagsOfConsole() {
+  if (!localStorage.getItem("access")) return null;
   try {
-    return message({ user: text })(await send("session")).user;
+    return message({ user: text, variables: text })(await send("session"));
   } catch (error) {
     // Now a member has this port.
-    if (error instanceof CallError) return "";
+    if (error instanceof CallError) return null;
     throw error;
   }
 }

@@ -1,6 +1,7 @@
 // Parts that several views have.
 
 import { encode, prefixOf, segments, show, typed } from "./bytes.js";
+import { commandLine } from "./command.js";
 import { h, svg } from "./dom.js";
 import { hexId } from "./format.js";
 import { address } from "./route.js";
@@ -180,8 +181,7 @@ export const empty = (title, ...advice) =>
 /** @param {Child[]} content */
 export const footer = (...content) => h("footer", {}, ...content);
 
-/** @param {string} text */
-export const code = (text) => h("code", {}, text);
+const KEEP_HISTORY = "A compaction also makes room, but destroys the way back to an earlier state.";
 
 /**
  * Returns what has happened, and what to do.
@@ -200,6 +200,13 @@ export function explain(error) {
   if (reason.includes("has been compacted"))
     return ["This revision is compacted", "The store has discarded it. Choose a later one."];
   if (reason.includes("future revision")) return ["This revision does not exist yet", "Choose an earlier one."];
+  const [, full] = /has reached its quota: (.*?); /.exec(reason) ?? [];
+  if (full) {
+    const raise = commandLine("quorate quota set PREFIX SIZE");
+    return ["A prefix has reached its quota", `Raise that of ${full}, and try again. ${KEEP_HISTORY} Run: ${raise}`];
+  }
+  if (reason.includes("space exceeded"))
+    return ["The store is full", `See the overview. ${KEEP_HISTORY} Export that state first.`];
   if (reason.includes("CommonName of client"))
     return [
       "This port needs a client certificate",

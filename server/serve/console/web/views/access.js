@@ -2,13 +2,13 @@
 
 import * as api from "../lib/api.js";
 import { contains, decode, encode, typed } from "../lib/bytes.js";
+import { command } from "../lib/command.js";
 import { fill, h } from "../lib/dom.js";
 import { counted } from "../lib/format.js";
 import { go } from "../lib/route.js";
 import {
   badge,
   card,
-  code,
   empty,
   field,
   footer,
@@ -59,7 +59,7 @@ export async function access({ route, session, root }) {
         "div",
         { class: "notice warning" },
         "Authentication is off, so everybody may do everything. Add the user root, then run ",
-        code("etcdctl auth enable"),
+        command("etcdctl auth enable"),
         ".",
       ),
     users.length > 0 &&
@@ -67,8 +67,8 @@ export async function access({ route, session, root }) {
     h(
       "div",
       { class: "columns" },
-      card("Users", null, userTable ?? empty("No users", "Add one with ", code("etcdctl user add NAME"), ".")),
-      card("Roles", null, roleTable ?? empty("No roles", "Add one with ", code("etcdctl role add NAME"), ".")),
+      card("Users", null, userTable ?? empty("No users", "Add one with ", command("etcdctl user add NAME"), ".")),
+      card("Roles", null, roleTable ?? empty("No roles", "Add one with ", command("etcdctl role add NAME"), ".")),
     ),
   );
 }

@@ -126,17 +126,19 @@ async function statistics(page, prefix) {
       folder(it.prefix),
       number(it.keys),
       share(whole(it) / whole(total), size(whole(it))),
-      ...(quotas.length ? [quotaText(quotas.find((quota) => it.prefix !== prefix && quota.prefix === it.prefix))] : []),
     ]);
-    const isListed = (/** @type {Bytes} */ it) => it !== prefix && folders.some((folder) => folder.prefix === it);
-    for (const quota of quotas.filter((it) => !isListed(it.prefix))) {
-      rows.push([keyText(quota.prefix), "", "", quotaText(quota)]);
-    }
-    const columns = ["Prefix", ">Keys", ">Size with history", ...(quotas.length ? [">Quota"] : [])];
+    const limits = quotas.map((it) => [keyText(it.prefix), size(it.used_bytes), quotaText(it)]);
     const all = footer(
       `In all: ${counted(total.keys, "key")} with ${size(total.bytes)}, and ${size(total.history_bytes)} of history`,
     );
-    fill(largest, rows.length ? [table(columns, rows), all] : empty("No keys"));
+    fill(
+      largest,
+      rows.length ? [table(["Prefix", ">Keys", ">Size with history"], rows), all] : empty("No keys"),
+      limits.length > 0 && [
+        table(["Quota", ">Counted", ">Limit"], limits),
+        footer("A quota includes all subfolders, and counts 128 B more for each version."),
+      ],
+    );
   };
   try {
     await page.live(STATISTICS_MS, async () => {
@@ -180,9 +182,8 @@ async function statistics(page, prefix) {
   ];
 }
 
-/** @param {Awaited<ReturnType<typeof api.sizes>>["quotas"][number] | undefined} quota */
+/** @param {Awaited<ReturnType<typeof api.sizes>>["quotas"][number]} quota */
 function quotaText(quota) {
-  if (!quota) return "";
   const used = `${number(Math.floor((100 * quota.used_bytes) / quota.limit_bytes))} % of ${size(quota.limit_bytes)}`;
   return quota.is_full ? [badge("Full", "bad"), " ", used] : used;
 }

@@ -18,7 +18,7 @@ import {
   table,
   versionBadge,
 } from "../lib/ui.js";
-import { revertPrefix } from "./review.js";
+import { revertPrefix, undoRevision } from "./review.js";
 
 const REFRESH_MS = 2000;
 
@@ -83,12 +83,14 @@ function row({ route, session }, { revision, stamp, changes, count }, compacted)
       h("a", { href: address("key", { key, revision, show: "changes" }) }, keyText(key)),
     ),
   );
-  const revert = reporting(() => revertPrefix(session, prefix, revision - 1));
+  const revert = reporting(() =>
+    prefix ? revertPrefix(session, prefix, revision - 1) : undoRevision(session, revision),
+  );
   return [
     h("a", { href: address("keys", { prefix, revision }) }, number(revision)),
     timeText(stamp),
     authorText(stamp),
     h("div", { class: "changes" }, names, count > names.length && quiet(`and ${number(count - names.length)} more`)),
-    session.mayWriteAny && revision > compacted && button("Revert to before", revert),
+    session.mayWriteAny && revision > compacted && button(prefix ? "Revert to before" : "Undo this revision", revert),
   ];
 }

@@ -2,6 +2,7 @@
 
 import * as api from "../lib/api.js";
 import { parent } from "../lib/bytes.js";
+import { command } from "../lib/command.js";
 import { reporting } from "../lib/dialog.js";
 import { fill, h, update } from "../lib/dom.js";
 import { counted, number, size } from "../lib/format.js";
@@ -9,7 +10,6 @@ import { address, go } from "../lib/route.js";
 import { authorText, timeText } from "../lib/stamp.js";
 import {
   button,
-  code,
   empty,
   footer,
   heading,
@@ -145,7 +145,7 @@ class Tree {
       return empty("No keys that you may read", "See ", h("a", { href: address("access") }, "your permissions"), ".");
     if (this.prefix || this.past)
       return empty("No key has this prefix", "The search compares the start of keys, including a leading /.");
-    return empty("The store is empty", "Choose New key, or run ", code("quorate kv put greeting hello"), ".");
+    return empty("The store is empty", "Choose New key, or run ", command("quorate kv put greeting hello"), ".");
   }
 
   /**

@@ -1,6 +1,7 @@
 // The leases, with their remaining time and their keys.
 
 import * as api from "../lib/api.js";
+import { command } from "../lib/command.js";
 import { Dialog, toast } from "../lib/dialog.js";
 import { fill, h, update } from "../lib/dom.js";
 import { counted, hexId, number, parseId, span } from "../lib/format.js";
@@ -9,7 +10,6 @@ import {
   bar,
   button,
   card,
-  code,
   empty,
   footer,
   form,
@@ -84,7 +84,7 @@ async function all(page) {
       const nothing = empty(
         "No leases",
         "A lease deletes its keys unless a client keeps it alive. Try ",
-        code("etcdctl lease grant 60"),
+        command("etcdctl lease grant 60"),
         ".",
       );
       update(summary, counted(found.count, "lease"));

@@ -1,10 +1,11 @@
 // Locks and elections: who holds each, and who waits.
 
 import * as api from "../lib/api.js";
+import { command } from "../lib/command.js";
 import { fill, h, update } from "../lib/dom.js";
 import { counted, number, span } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
-import { badge, code, empty, footer, heading, keyText, leaseLink, prefixSearch, quiet, table } from "../lib/ui.js";
+import { badge, empty, footer, heading, keyText, leaseLink, prefixSearch, quiet, table } from "../lib/ui.js";
 
 const REFRESH_MS = 1000;
 const QUEUES = 20;
@@ -76,9 +77,9 @@ export async function locks(page) {
             empty(
               "Nobody holds a lock or leads",
               "Try ",
-              code("etcdctl lock my-lock"),
+              command("etcdctl lock my-lock"),
               " or ",
-              code("etcdctl elect my-election me"),
+              command("etcdctl elect my-election me"),
               ".",
             ),
           ),

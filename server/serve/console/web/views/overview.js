@@ -2,6 +2,7 @@
 
 import * as api from "../lib/api.js";
 import { Chart } from "../lib/chart.js";
+import { command } from "../lib/command.js";
 import { reporting, toast } from "../lib/dialog.js";
 import { fill, h, update } from "../lib/dom.js";
 import { counted, hexId, latency, number, size, span } from "../lib/format.js";
@@ -167,7 +168,7 @@ function findingList(findings) {
   if (findings.length === 0)
     return h("div", { class: "state good" }, icon("check"), h("strong", {}, "Nothing is wrong"));
   /** @param {string} text */
-  const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? h("code", {}, part) : part));
+  const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? command(part) : part));
   return findings.map((it) =>
     h(
       "article",

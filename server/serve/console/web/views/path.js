@@ -2,11 +2,14 @@
 
 import * as api from "../lib/api.js";
 import { decode, encode } from "../lib/bytes.js";
-import { reporting } from "../lib/dialog.js";
+import { reporting, toast } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
 import { localTime, number } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
 import { form, keyText } from "../lib/ui.js";
+
+/** Number of revisions with the same time that are named. */
+const SHARING_MAX = 20;
 
 /**
  * Shows a key or a prefix, with a link to each folder above it.
@@ -59,9 +62,23 @@ function pastTime(text) {
   return time;
 }
 
+/**
+ * A time selects the last of the revisions that have it, but the user may have meant an earlier one.
+ * @param {api.Scope} scope
+ * @param {number} time
+ */
+async function revisionAt(scope, time) {
+  const last = await api.revisionAt(scope, time);
+  const { revisions } = await api.log(scope, { before: last + 1, limit: SHARING_MAX, changes_limit: 1 });
+  const sharing = revisions.filter((it) => it.stamp && it.stamp.time_ms >= time).map((it) => it.revision);
+  if (sharing.length > 1)
+    toast(`The revisions ${sharing.reverse().join(", ")} share this time, which selects ${last}.`);
+  return last;
+}
+
 /** @param {import("../lib/page.js").Page} page */
 export function revisionChoice({ route, session }) {
-  const time = h("input", { type: "datetime-local", id: "time", step: 1, "aria-label": "Time" });
+  const time = h("input", { type: "datetime-local", id: "time", step: 0.001, "aria-label": "Time" });
   const input = h("input", {
     type: "number",
     id: "revision",
@@ -73,7 +90,7 @@ export function revisionChoice({ route, session }) {
   time.addEventListener("input", () => Object.assign(input, { value: "" }));
   input.addEventListener("input", () => Object.assign(time, { value: "" }));
   // With all keys as its scope, the revision is also right for other folders.
-  const chosen = () => (time.value ? api.revisionAt(session.scope(""), pastTime(time.value)) : Number(input.value));
+  const chosen = () => (time.value ? revisionAt(session.scope(""), pastTime(time.value)) : Number(input.value));
   return form(
     reporting(async () => go(route.with({ revision: await chosen(), from: "" }))),
     time,

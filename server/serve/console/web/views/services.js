@@ -2,23 +2,11 @@
 
 import * as api from "../lib/api.js";
 import { decode, typed, within } from "../lib/bytes.js";
+import { command } from "../lib/command.js";
 import { fill, h, update } from "../lib/dom.js";
 import { counted, number } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
-import {
-  badge,
-  card,
-  code,
-  empty,
-  footer,
-  form,
-  heading,
-  keyInput,
-  keyText,
-  leaseLink,
-  nameText,
-  table,
-} from "../lib/ui.js";
+import { badge, card, empty, footer, form, heading, keyInput, keyText, leaseLink, nameText, table } from "../lib/ui.js";
 
 /** @typedef {import("../lib/bytes.js").Bytes} Bytes */
 /** @typedef {import("../lib/page.js").Page} Page */
@@ -48,7 +36,7 @@ export async function services(page) {
       failing.count > 0 && instances(page, "Failing", prefix + FAILING, failing),
       passing.count > 0 && instances(page, "Registered", prefix, passing),
     ];
-    const advice = ["Try ", code("quorate register web --address 10.0.0.7:8080"), "."];
+    const advice = ["Try ", command("quorate register web --address 10.0.0.7:8080"), "."];
     const none = name
       ? empty("No service has such a name", "Search for a shorter beginning.")
       : empty("No instance is registered", advice);

@@ -1,12 +1,13 @@
 // Import and export of a prefix, in the formats of `quorate kv`.
 
-import { decode, encode, fromArray, HIDDEN, show, toArray, typed } from "../lib/bytes.js";
+import { decode, encode, fromArray, HIDDEN, show, toArray } from "../lib/bytes.js";
 import { readAll } from "../lib/changes.js";
 import { Dialog } from "../lib/dialog.js";
 import { download, h } from "../lib/dom.js";
+import { ofFile } from "../lib/files.js";
 import { counted, number } from "../lib/format.js";
 import { field, keyText } from "../lib/ui.js";
-import { parse, toJson } from "../values/tree.js";
+import { toJson } from "../values/tree.js";
 import { review } from "./review.js";
 
 /** @typedef {import("../lib/bytes.js").Bytes} Bytes */
@@ -63,7 +64,7 @@ export function importPrefix(session, prefix) {
     "Preview",
     "primary",
     h("p", {}, prefix ? ["The names are put after ", keyText(prefix)] : "The names are the keys."),
-    field("A JSON file of an export, also of Consul's", file),
+    field("A JSON file: an export, or a dump of etcdctl or Consul", file),
     field("Or a directory, with a file for each key", folder),
     h("label", {}, prunes, " Delete the other keys of the prefix"),
   );
@@ -73,28 +74,51 @@ export function importPrefix(session, prefix) {
     const files = all.filter((it) => !/\/\./.test(it.webkitRelativePath));
     if (files.reduce((sum, it) => sum + it.size, 0) > BYTES_MAX)
       throw new Error("This is too large; use quorate kv import.");
-    const entries = only ? ofFile(await contentOf(only)) : await Promise.all(files.map(ofDirectory));
+    const read = only
+      ? ofFile(new Uint8Array(await only.arrayBuffer()), prefix)
+      : await Promise.all(files.map(ofDirectory));
+    const { entries, ignores, leased, hasOnlyNames } = Array.isArray(read)
+      ? { entries: read, ignores: isHidden, leased: 0 }
+      : read;
     const wanted = new Map(entries.map(([name, value]) => [prefix + name, value]));
-    if (wanted.size < entries.length) throw new Error("A key appears twice.");
     if (wanted.size === 0) throw new Error("Choose a file or a directory that has keys.");
     if (wanted.has("")) throw new Error("A key has no name. Import below a prefix.");
-    const { pairs } = await readAll(session.scope(prefix), 0);
-    const keys = [...new Set([...wanted.keys(), ...(prunes.checked ? pairs.keys() : [])])].sort();
+    const seen = await readAll(session.scope(prefix), 0);
+    if (hasOnlyNames && [...wanted.keys()].some((it) => seen.pairs.get(it)?.value))
+      throw new Error("The dump has no values, and would erase those of its keys; make it without --keys-only.");
+    if (
+      prunes.checked &&
+      prefix &&
+      entries.every(([name]) => name.startsWith(prefix)) &&
+      entries.some(([name]) => seen.pairs.has(name) && !wanted.has(name))
+    )
+      throw new Error(
+        "The names include this prefix, so this would move its keys. Import without a prefix and without deleting.",
+      );
+    const others = prunes.checked ? [...seen.pairs.keys()].filter((it) => !wanted.has(it)) : [];
+    const pruned = others.filter((it) => !ignores(it.slice(prefix.length)));
+    const keys = [...wanted.keys(), ...pruned].sort();
     const changes = keys.map((key) => {
-      const [before = null, value] = [pairs.get(key), wanted.get(key)];
+      const [before = null, value] = [seen.pairs.get(key), wanted.get(key)];
       return { key, before, after: value === undefined ? null : { value, lease: before?.lease ?? "" } };
     });
     const hidden =
       all.length > files.length &&
       ` Ignored: ${counted(all.length - files.length, "file")} with a dot at the beginning of a name.`;
-    const intro = [`The import has ${counted(wanted.size, "key")}.`, hidden];
-    await review(session, prefix, changes, pairs.size, { title: "Review the import", action: "Import", intro });
+    const intro = [
+      `The import has ${counted(wanted.size, "key")}.`,
+      hidden,
+      leased > 0 && ` Ignored: ${counted(leased, "key")} with a lease or a session.`,
+      others.length > pruned.length &&
+        ` Not deleted: ${counted(others.length - pruned.length, "key")} that this kind of import ignores.`,
+    ];
+    await review(session, seen, changes, { title: "Review the import", action: "Import", intro });
     dialog.close();
   });
 }
 
-/** @param {File} file */
-const contentOf = async (file) => fromArray(new Uint8Array(await file.arrayBuffer()));
+/** @param {Bytes} name */
+const isHidden = (name) => `/${name}`.includes("/.");
 
 /**
  * @param {File} file
@@ -105,53 +129,5 @@ async function ofDirectory(file) {
   // Browsers may turn a backslash into a slash.
   if (/\\|\/\/|\/x[\da-f]{2}/.test(path + file.name))
     throw new Error(`The name ${path} may have an escape; use quorate kv import.`);
-  return [encode(path.slice(path.indexOf("/") + 1)), await contentOf(file)];
-}
-
-/**
- * @param {Bytes} content
- * @returns {[Bytes, Bytes][]}
- */
-function ofFile(content) {
-  const tree = parse(decode(content)?.replace(/^\ufeff/, "") ?? "");
-  if (tree === null || typeof tree === "string" || "literal" in tree)
-    throw new Error("The file is not valid JSON in UTF-8. For YAML, use quorate kv import.");
-  if ("items" in tree) return tree.items.map(ofConsul);
-  return tree.members.map(([name, value]) => {
-    if (name.replace(/\\\\|\\x[\da-fA-F]{2}/g, "").includes("\\"))
-      throw new Error(`In ${name}, write a backslash as \\\\.`);
-    const [[label, text] = [], ...more] = membersOf(value);
-    if (typeof value === "string") return [typed(whole(name)), encode(whole(value))];
-    if (label === "base64" && more.length === 0) return [typed(whole(name)), ofBase64(name, text)];
-    throw new Error(`The value of ${name} is neither a text in quotes nor {"base64": "…"}.`);
-  });
-}
-
-/**
- * @param {Tree} item
- * @returns {[Bytes, Bytes]}
- */
-function ofConsul(item) {
-  const { key, flags, value } = Object.fromEntries(membersOf(item));
-  if (typeof key !== "string" || value === undefined) throw new Error("The list is not from consul kv export.");
-  if (flags && toJson(flags) !== "0") throw new Error(`The key ${key} has flags; use quorate kv import --drop-flags.`);
-  return [encode(whole(key)), toJson(value) === "null" ? "" : ofBase64(key, value)];
-}
-
-/** @param {Tree} tree */
-const membersOf = (tree) => (typeof tree !== "string" && "members" in tree ? tree.members : []);
-
-/** @param {string} text */
-function whole(text) {
-  if (/\p{Cs}/u.test(text)) throw new Error("A text has half of a surrogate pair.");
-  return text;
-}
-
-/**
- * @param {string} name
- * @param {Tree | undefined} text
- */
-function ofBase64(name, text) {
-  if (typeof text === "string" && text.length % 4 === 0 && /^[\da-zA-Z+/]*={0,2}$/.test(text)) return atob(text);
-  throw new Error(`The value of ${name} is not in Base64.`);
+  return [encode(path.slice(path.indexOf("/") + 1)), fromArray(new Uint8Array(await file.arrayBuffer()))];
 }
