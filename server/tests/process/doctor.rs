@@ -545,7 +545,8 @@ fn the_advice_for_etcd_works_on_etcd() {
         );
         compact(first).await;
         for line in ["defrag --cluster", "alarm disarm"] {
-            assert!(said.contains(&format!("`etcdctl {line}`")), "{said}");
+            let command = format!("`ETCDCTL_ENDPOINTS={} etcdctl {line}`", first.client_url());
+            assert!(said.contains(&command), "{said}");
             etcdctl(line).await.expect(line);
         }
         loses(first, "alarm").await;

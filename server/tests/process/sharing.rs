@@ -70,7 +70,7 @@ fn a_full_prefix_refuses_only_its_own_puts_until_it_is_compacted() {
         );
         let client = cluster.members[1].client().clone();
         let refused = fill(&client, "events/a").await;
-        let text = "quorate: a prefix has reached its quota: events/; delete keys there";
+        let text = "quorate: a prefix has reached its quota: events/; raise it with";
         assert!(refused.message().starts_with(text), "{refused}");
         doctor::finds(&cluster.members[2], "failure prefix-quota").await;
         for member in &mut cluster.members {
