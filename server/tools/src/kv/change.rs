@@ -152,7 +152,7 @@ impl Limits {
         (self.operations / 2, self.operations.div_ceil(2))
     }
 
-    /// Whether [`Self::nested`] can make all steps at once.
+    /// Whether [`Self::nested`] can put all steps into one transaction.
     pub(super) fn can_nest(self, steps: &[Step]) -> bool {
         // A comparison of a range does not notice deletions, so nothing else may depend on them.
         let is_safe =

@@ -13,7 +13,7 @@ use crate::{
 /// A suggested quota has this much room for each change, besides its key and value. That is more than it counts.
 const CHANGE_ROOM_BYTES: usize = 256;
 
-/// It also leaves this fraction for further writes (1/4).
+/// A suggested quota is raised by a further quarter, for later writes.
 const SPARE_DIVISOR: u64 = 4;
 
 /// Why a transaction was not made, or may not have been made.
@@ -31,7 +31,7 @@ impl From<Status> for Failure {
     }
 }
 
-/// How many transactions were made, and how many there are.
+/// The number of committed transactions, and the number that the plan needs.
 pub(super) type Progress = (usize, usize);
 
 fn state((done, all): Progress) -> String {
@@ -67,7 +67,7 @@ impl Failure {
 }
 
 impl Kv {
-    /// The usual remedy for a lack of space is a compaction, which would destroy the way back.
+    /// Returns the error message. It advises against a compaction, which would remove the history that a revert needs.
     pub(super) async fn failed(&self, plan: &Plan, failure: Failure, progress: Progress) -> String {
         let (state, revision) = (state(progress), plan.restored);
         match &failure {

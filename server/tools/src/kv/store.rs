@@ -36,7 +36,7 @@ impl Selection {
         }
     }
 
-    /// Refuses a key. Without a slash, a prefix would run into the names of a file, and match those of its neighbours.
+    /// Requires a final slash or `--prefix`, because `app` would also select `apple`.
     pub(super) fn prefix(name: Bytes, is_prefix: bool) -> Result<Self> {
         match Self::new(name, is_prefix) {
             Self::Key(name) => Err(format!(

@@ -23,7 +23,7 @@ const DELETED_BYTES_MAX: usize = 64 << 10;
 /// Keys and names are cut after this many bytes.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// What the parts of a list share, and what each gets at least.
+/// The keys or URLs of a list are cut to this total length, but none below the minimum.
 const LIST_BYTES: usize = 64 << 10;
 const SHARE_BYTES_MIN: usize = 64;
 

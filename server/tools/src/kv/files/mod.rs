@@ -211,7 +211,7 @@ fn decode(content: &[u8], path: &Path, drops_flags: bool) -> Result<Imported> {
     }
 }
 
-/// For each line that is neither empty nor a comment, the name that it assigns with `=`.
+/// Returns `NAME` for each line `NAME=VALUE`, and `None` for other lines. Skips empty lines and comments.
 fn variables(text: &str) -> impl Iterator<Item = Option<&str>> {
     let lines = text
         .lines()
