@@ -43,6 +43,8 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # for the earlier chart
       - uses: actions/download-artifact@v4
         with:
           name: packages-${{ matrix.system }}

@@ -19,7 +19,7 @@ use std::{
 
 use quorate_auth::audit::AuditLog;
 use quorate_config::Config;
-use quorate_member::{Hooks, RunningMember, StartError, Tuning};
+use quorate_member::{Hooks, RunningMember, StartError, Starting, Tuning};
 use quorate_net::ConnectionLimit;
 use quorate_runtime::{
     clock,
@@ -30,7 +30,7 @@ use quorate_storage::ValueOptions;
 use quorate_tools::{
     StopSignals, backup_store,
     cli::GatewayCommand,
-    placement,
+    generations, placement,
     tcp_proxy::{ProxyError, TcpProxy},
 };
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -219,7 +219,7 @@ pub(crate) fn run_gateway(command: &GatewayCommand) -> Result<(), ProxyError> {
 }
 
 async fn run_member(
-    config: &Config,
+    given: &Config,
     client_connections: ConnectionLimit,
     audit_log: Option<AuditLog>,
 ) -> Result<(), StartError> {
@@ -238,15 +238,12 @@ async fn run_member(
         audit_log,
         on_fatal: Arc::new(exit_immediately),
     };
+    let config = &generations::with_own_paths(given);
     let backup = config.backup.as_ref();
     let store = backup.map(|backup| backup_store::create(&backup.location));
     let store = store.transpose().map_err(StartError::BackupStore)?;
     // This may have to wait for another process or for other members.
-    let start = async {
-        placement::check_not_nested(config)?;
-        let disk = Arc::new(open_disk(&config.data_dir).await?);
-        quorate_member::start(config, disk, tuning, hooks).await
-    };
+    let start = start(given, config, tuning, hooks);
     let server = tokio::select! {
         biased;
         name = stop_signals.next() => {
@@ -279,6 +276,26 @@ async fn run_member(
         ),
     }
     Ok(())
+}
+
+/// `config` has the paths of the generation in the `given` flags.
+async fn start(
+    given: &Config,
+    config: &Config,
+    tuning: Tuning,
+    hooks: Hooks,
+) -> Result<RunningMember, StartError> {
+    placement::check_not_nested(config)?;
+    let Some(generation) = &given.generation else {
+        // An earlier process may still have the ports as long as it has the directory.
+        let disk = Arc::new(open_disk(&config.data_dir).await?);
+        return quorate_member::start(config, disk, tuning, hooks).await;
+    };
+    let mut starting = Starting::bind(config, tuning, hooks).await?;
+    generations::enter(given, generation, &mut starting, exit_immediately).await?;
+    starting
+        .finish(Arc::new(open_disk(&config.data_dir).await?))
+        .await
 }
 
 /// Waits for a signal that stops the member. SIGHUP reloads the certificates.

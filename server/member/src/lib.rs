@@ -21,6 +21,6 @@ pub use metrics::Metrics;
 pub use quorate_admission::{AdmissionError, runs_etcd_with_data};
 pub use running::RunningMember;
 pub use start::{
-    Hooks, Preview, RestoreError, RestoredMember, RootPassword, RootPasswordError, StartError,
-    TakeoverError, Tuning, load_credentials, preview, start,
+    Hooks, Notices, Preview, RestoreError, RestoredMember, RootPassword, RootPasswordError,
+    StartError, Starting, TakeoverError, Tuning, load_credentials, preview, start,
 };

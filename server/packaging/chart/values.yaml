@@ -1,6 +1,6 @@
 # docs/helm.md has the procedures.
 
-# Number of members. To lower it, remove the members first, and set shrinkTo to the same number.
+# Number of members. To lower it, remove the members first, and set shrinkTo to the same number. 0 stops all pods.
 replicas: 3
 shrinkTo: 0
 
@@ -8,7 +8,11 @@ shrinkTo: 0
 # By default, they do, unless an earlier upgrade has forbidden it.
 founding: null
 
+# Rises with each restore, and names its source, as in "2 backup". It stays in the values.
+generation: 1
+
 image:
+  registry: "" # global.imageRegistry comes first
   repository: quorate
   tag: "" # by default the appVersion of the chart
   pullPolicy: IfNotPresent
@@ -17,21 +21,37 @@ image:
 # Kubernetes does not allow changing these later.
 storage:
   size: 8Gi
-  className: "" # by default that of the cluster
+  className: "" # by default global.storageClass, or that of the cluster
 
 # Certificates between the members. Without them, a NetworkPolicy protects the peer port. Cannot be changed later.
+# Your own certificate must be valid for *.NAME-headless.NAMESPACE.svc.cluster.local, as a server and as a client.
 peerTls:
   enabled: true
   secret: "" # with ca.crt, tls.crt and tls.key; by default the chart creates one
+  issuer: {} # lets cert-manager write that Secret, as in { name: ca, kind: ClusterIssuer }
 
-# TLS for clients.
+# TLS for clients. Your own certificate needs the names that clients use; for etcdctl in a pod, also that of the pod.
 tls:
   enabled: false
   secret: "" # as above
-  clientCertAuth: false # needs a secret, whose CA signs the certificates of clients
+  issuer: {}
+  clientCertAuth: false # needs a secret or an issuer, whose CA signs the certificates of clients
+
+# The Service for clients.
+service:
+  type: "" # by default ClusterIP
+  port: 2379
+  annotations: {}
+  loadBalancerSourceRanges: []
 
 # Who may reach the port for clients, as `from` in a NetworkPolicy. By default everybody.
 clientsFrom: []
+
+# Rules for outgoing connections. true allows all, and is the default with bitnami=true. false allows only DNS, the other
+# members and extraEgress.
+networkPolicy:
+  allowExternalEgress: null
+  extraEgress: []
 
 # A Secret with the password of root. It turns authentication on.
 auth:
@@ -41,7 +61,7 @@ auth:
 backup:
   to: "" # s3://BUCKET/PREFIX, or a directory below /backups
   secret: "" # with AWS_ACCESS_KEY_ID and other variables for S3
-  claim: "" # a claim that all pods mount at /backups
+  claim: "" # a claim that all pods mount at /backups, so it needs ReadWriteMany
   interval: 1m
   retention: 168h
 
@@ -51,22 +71,30 @@ dns:
   domain: quorate
   user: "" # needed with authentication
 
-# For the Prometheus operator.
+# For the Prometheus operator. Port 2381 has the metrics, without TLS.
 serviceMonitor:
   enabled: false
   labels: {}
 
-# After the loss of a majority, runs only the pod with this number, as a cluster of its own.
+# The recovery of chart 0.2.0; prefer `generation`. It runs only the pod with this number, as a cluster of its own. Delete
+# that pod, for a restore with its claim. When its data is right, delete the other claims, and remove these values.
 recovery:
   member: null
   restoreFrom: "" # it begins with the newest backup at this location, not with its own data
 
-# Keeps the names, the data directory and the user of Bitnami's chart for etcd.
+# Keeps the names, the data directory and the user of Bitnami's chart for etcd: true for its version 9 or later, or 8.
+# docs/kubernetes.md lists the values of that chart that work here.
 bitnami: false
 
 # Further flags and variables of the members, as in ["--auto-compaction-retention=1h"].
 extraArgs: []
 extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# With false, the pods have no fixed user and fsGroup, so that OpenShift can assign them.
+podSecurityContext:
+  enabled: null
 
 resources:
   requests: { cpu: 100m, memory: 256Mi }
@@ -78,6 +106,7 @@ tolerations: []
 topologySpreadConstraints: []
 priorityClassName: ""
 serviceAccountName: ""
+commonAnnotations: {}
 podAnnotations: {}
 podLabels: {}
 

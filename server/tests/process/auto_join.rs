@@ -140,3 +140,30 @@ fn a_wrong_directory_beside_etcd_is_named() {
         waits(member, "it runs etcd; check --data-dir").await;
     });
 }
+
+fn restart_in(member: &mut Member, generation: &str) {
+    member.kill();
+    member.add_flags(&[&format!("--generation={generation}")]);
+    member.start();
+}
+
+/// `ci/rollbacks` has longer sequences, with the flags of the chart.
+#[test]
+fn a_generation_begins_with_all_members_and_ends_the_earlier_one() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 2, &flags()).await;
+        let [first, second] = &mut cluster.members[..] else {
+            unreachable!()
+        };
+        let before = second.client().put("a", "1").await.expect("written");
+        restart_in(second, "2 survivor=m2");
+        waits(second, "1 keys; m1 must run with the same generation").await;
+        restart_in(first, "2 survivor=m2");
+        has_key(first).await;
+        assert!(first.client().put("b", "1").await.expect("written") > before + 1);
+        second.kill();
+        restart_in(first, "1");
+        waits(first, "older data is kept, but not served").await;
+        assert!(first.files().is_dir());
+    });
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Cluster, FAST, Member, eventually, run};
+use crate::harness::{Cluster, FAST, Member, copy_directory, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -63,5 +63,34 @@ fn a_member_does_not_answer_in_place_of_others() {
             .put("a", "1")
             .await
             .expect_err("one member is no majority");
+    });
+}
+
+#[test]
+fn a_copy_waits_but_a_member_with_stale_flags_starts() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let drill = directory.join("drill");
+        std::fs::create_dir(&drill).expect("created");
+        let mut copies = Cluster::stopped(&drill, 3, &["--advertise-peer-address=127.0.0.9"]);
+        for (member, copy) in cluster.members.iter_mut().zip(&copies.members) {
+            member.kill();
+            copy_directory(&member.data_dir(), &copy.data_dir());
+            member.add_flags(&["--initial-advertise-peer-urls=http://127.0.0.1:1"]);
+        }
+        copies
+            .members
+            .iter_mut()
+            .chain(&mut cluster.members)
+            .for_each(Member::start);
+        for (member, copy) in cluster.members.iter().zip(&copies.members) {
+            copy.wait_for_log("this member may be a copy").await;
+            writes(member).await;
+            let (status, page) = copy.client().http_get("/readyz").await;
+            assert!(
+                status.contains("503") && page.contains("member update"),
+                "{page}"
+            );
+        }
     });
 }

@@ -3,6 +3,7 @@
 use std::{
     env,
     fs::File,
+    io::{self, Write as _},
     path::{self, Path},
     process,
     sync::Arc,
@@ -34,6 +35,17 @@ pub(crate) async fn run(command: BackupCommand) -> Result {
 pub(super) async fn open(location: &str) -> Result<(Arc<dyn Store>, Catalog)> {
     let store = backup_store::open(location)?;
     let catalog = Catalog::read(&*store).await?;
+    // The backups here are usable even if that listing fails.
+    for number in backup_store::generations(location)
+        .await
+        .unwrap_or_default()
+    {
+        let later = backup_store::of_generation(location, number);
+        let _ = writeln!(
+            io::stderr(),
+            "note: the backups of generation {number} are in {later}"
+        );
+    }
     match catalog.backups() {
         [] => Err(format!("{location}: no backups").into()),
         _ => Ok((store, catalog)),
@@ -47,22 +59,27 @@ pub(super) fn last(backups: &[Backup]) -> &Backup {
 
 async fn list(location: &str, all: bool) -> Result {
     let (_, catalog) = open(location).await?;
-    let mut rows = vec![["BACKUP", "CLUSTER", "TIME", "REVISION", "SIZE"].map(String::from)];
+    let mut rows =
+        vec![["BACKUP", "CLUSTER", "TIME", "REVISION", "SIZE", "ORIGIN"].map(String::from)];
+    let row = |backups| row(&catalog, backups);
     match all {
         true => rows.extend(catalog.backups().chunks(1).map(row)),
         false => rows.extend(catalog.series().map(row)),
     }
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let [a, b, c, d, e] = std::array::from_fn(width);
-    for [id, cluster, time, revision, size] in &rows {
+    for [id, cluster, time, revision, size, origin] in &rows {
         say(format!(
-            "{id:a$}  {cluster:b$}  {time:c$}  {revision:d$}  {size:>e$}"
+            "{id:a$}  {cluster:b$}  {time:c$}  {revision:d$}  {size:>e$}  {origin}"
         ));
     }
     Ok(())
 }
 
-fn row(backups: &[Backup]) -> [String; 5] {
+fn row(catalog: &Catalog, backups: &[Backup]) -> [String; 6] {
+    let origins = catalog
+        .origins(backups[0].series)
+        .map(|it| format!("{it:016x}"));
     let span = |text: fn(&Backup) -> String| match (text(&backups[0]), text(last(backups))) {
         (first, last) if first == last => first,
         (first, last) => format!("{first} to {last}"),
@@ -74,6 +91,9 @@ fn row(backups: &[Backup]) -> [String; 5] {
         span(|it| format_time(it.time).to_string()),
         span(|it| it.revision.to_string()),
         format!("{:.2} MB", bytes as f64 / 1e6),
+        origins
+            .reduce(|all, next| format!("{all},{next}"))
+            .unwrap_or("unknown".to_owned()),
     ]
 }
 
@@ -143,8 +163,22 @@ async fn describe(store: &dyn Store, backups: &[Backup], file: File) -> Result<S
     ))
 }
 
+/// The arguments that select the data.
+fn source_of(command: &RestoreBackup) -> String {
+    let parts = [
+        Some(command.location.trim_end_matches('/').to_owned()),
+        command.backup.map(|it| format!(" --backup {it}")),
+        command.revision.map(|it| format!(" --revision {it}")),
+        command
+            .time
+            .map(|it| format!(" --time {}", format_time(it))),
+    ];
+    parts.into_iter().flatten().collect()
+}
+
 async fn restore(command: &RestoreBackup) -> Result {
-    if command.once && data_dir::is_restored(&command.member).await? {
+    let source = source_of(command);
+    if command.once && data_dir::is_restored(&command.member, &source).await? {
         say("The directory comes from this restore already, and is not changed.");
         return Ok(());
     }
@@ -172,6 +206,7 @@ async fn restore(command: &RestoreBackup) -> Result {
         "Restore the others with: --backup {id}{}",
         revision.unwrap_or_default()
     );
+    data_dir::record_source(&config.data_dir, &source)?;
     restore::restore(&config, data, command.bump, Input::Varying(advice)).await?;
     say("Give the new cluster another location for its backups.");
     Ok(())

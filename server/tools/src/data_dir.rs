@@ -25,11 +25,15 @@ use super::{Result, advice::word, at, cli::NewMemberFlags, progress::Step, say};
 /// Directory in the data directory for files while they are written.
 const PARTIAL: &str = ".restoring";
 
+/// The file that says which backup was restored.
+const SOURCE_FILE: &str = "restored-from";
+
 /// What an empty data directory may contain: the lock of an earlier release, an interrupted attempt,
 /// the data of etcd, automatic certificates, and what the root of a file system has.
-const IGNORED: [&str; 5] = [
+const IGNORED: [&str; 6] = [
     LOCK_FILE,
     PARTIAL,
+    SOURCE_FILE,
     MEMBER_DIRECTORY,
     "fixtures",
     "lost+found",
@@ -58,12 +62,21 @@ pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
     }
 }
 
-/// Whether the data directory was created by a restore for this member, which may have run since.
-pub(super) async fn is_restored(member: &NewMemberFlags) -> Result<bool> {
+/// Whether the data directory was created by a restore for this member, which may have run since. Fails if
+/// that restore has recorded another `source`.
+pub(super) async fn is_restored(member: &NewMemberFlags, source: &str) -> Result<bool> {
     let config = Config::from_flags(member.to_flags().iter().map(String::as_str))?;
     let files = config.data_dir.join(MEMBER_DIRECTORY);
     if !files.join(IDENTITY_FILE).is_file() {
         return Ok(false);
+    }
+    if let Ok(recorded) = fs::read_to_string(config.data_dir.join(SOURCE_FILE))
+        && recorded != source
+    {
+        let problem = format!(
+            "not empty: it was restored from {recorded:?}, not from {source:?}; give another --data-dir"
+        );
+        return Err(at(&config.data_dir)(problem).into());
     }
     let member_id = config.initial.cluster()?.member_id;
     let identity = Directory::identity_of(Arc::new(RealDisk::open(&files)?)).await?;
@@ -71,6 +84,25 @@ pub(super) async fn is_restored(member: &NewMemberFlags) -> Result<bool> {
         it.owner.member_id == member_id
             && matches!(it.origin_state().data(), Some(InitialData::Restored(_)))
     }))
+}
+
+/// Records which backup is about to be restored.
+pub(super) fn record_source(directory: &Path, source: &str) -> Result {
+    let _locked = RealDisk::open(directory)?;
+    replace_file(&directory.join(SOURCE_FILE), source)
+}
+
+/// Writes a small file durably, and in one step.
+pub(super) fn replace_file(path: &Path, content: &str) -> Result {
+    let directory = path.parent().unwrap_or(path);
+    let write = || {
+        let mut file = tempfile::NamedTempFile::new_in(directory)?;
+        file.write_all(content.as_bytes())?;
+        file.as_file().sync_all()?;
+        file.persist(path)?;
+        File::open(directory)?.sync_all()
+    };
+    Ok(write().map_err(at(path))?)
 }
 
 /// Writes the data of a member. After an error, no member can start with a part of it.

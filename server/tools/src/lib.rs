@@ -13,6 +13,7 @@ mod doctor;
 mod etcd_insight;
 mod examination;
 mod export;
+pub mod generations;
 mod inspect;
 mod kv;
 mod migrate;

@@ -8,7 +8,7 @@ use std::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 
 use bytes::Bytes;
@@ -16,9 +16,14 @@ use madsim::{
     runtime::Handle,
     time::{sleep, timeout},
 };
-use quorate_backup::{BackupError, Catalog, MemoryStore, Parts, Selection, Store, load};
-use quorate_core::{Import, Valid, kv::KeyRange, request::RangeRequest, response::RangeResponse};
-use quorate_member::{Hooks, RestoredMember};
+use quorate_backup::{
+    Backup, BackupError, Catalog, Leadership, MemoryStore, Parts, Policy, Selection, Store, Writer,
+    load,
+};
+use quorate_core::{
+    Import, StateMachine, Valid, kv::KeyRange, request::RangeRequest, response::RangeResponse,
+};
+use quorate_member::RestoredMember;
 use quorate_runtime::BoxFuture;
 
 use super::{Flags, Start, options};
@@ -40,6 +45,9 @@ const LATE_MS_MAX: u64 = 3_000;
 
 /// How often the store is listed while a backup is awaited.
 const POLL: Duration = Duration::from_millis(200);
+
+/// The term of the cluster that writes foreign backups. No member reaches it.
+const FOREIGN_TERM: u64 = u64::MAX;
 
 type Failure = Box<dyn Error + Send + Sync>;
 
@@ -114,6 +122,47 @@ impl BackupStore {
         }
     }
 
+    /// Writes and prunes the backups of an empty cluster with the same ID, unless the store is empty.
+    pub async fn add_foreign(&self, series: u8) {
+        if let Err(error) = self.try_add_foreign(series).await {
+            let text = error.to_string();
+            self.recorder.push(What::NotRestored { text });
+        }
+    }
+
+    async fn try_add_foreign(&self, series: u8) -> Result<(), Failure> {
+        let before = Catalog::read(&*self.files).await?;
+        let Some(real) = own(&before).next_back() else {
+            return Ok(());
+        };
+        self.recorder
+            .harmless("another cluster writes backups".to_owned());
+        let leadership = Leadership {
+            cluster_id: real.series.cluster_id,
+            origin: Some(1),
+            term: FOREIGN_TERM,
+        };
+        let policy = Policy {
+            full_interval: Duration::ZERO,
+            retention: Some(Duration::ZERO),
+        };
+        let mut writer = Writer::new(self.files.clone(), policy, leadership);
+        let mut data = Import::of(&StateMachine::new());
+        data.bump_revision(BUMP_REVISION);
+        let (state, now) = (
+            data.finish(Vec::new())?,
+            real.time.duration_since(UNIX_EPOCH)?,
+        );
+        for _ in 0..series {
+            writer.back_up(state.view(), now).await?;
+        }
+        writer.prune(2 * now).await?;
+        match own(&Catalog::read(&*self.files).await?).eq(own(&before)) {
+            true => Ok(()),
+            false => Err("another cluster has removed backups".into()),
+        }
+    }
+
     /// Reads the newest backup, if there is one.
     pub async fn newest(&self) -> Option<Import> {
         let catalog = Catalog::read(&*self.files).await.ok()?;
@@ -131,10 +180,7 @@ impl BackupStore {
         let promised = newest.saturating_sub_unsigned(back).max(1);
         let revision = (back > 0).then_some(promised);
         let catalog = Catalog::read(files).await?;
-        let backups = catalog.select(&Selection {
-            revision,
-            ..Selection::default()
-        })?;
+        let backups = select(&catalog, revision)?;
         let mut data = match load(files, backups, revision).await {
             Err(BackupError::Compacted { .. }) => return Ok(()),
             loaded => loaded?,
@@ -159,10 +205,32 @@ impl BackupStore {
     }
 }
 
+/// The backups that the members have written.
+fn own(catalog: &Catalog) -> impl DoubleEndedIterator<Item = &Backup> {
+    catalog
+        .backups()
+        .iter()
+        .filter(|it| it.series.term != FOREIGN_TERM)
+}
+
+/// Selects a backup as an operator does, who names one only when asked to.
+fn select(catalog: &Catalog, revision: Option<i64>) -> Result<&[Backup], BackupError> {
+    let mut selection = Selection {
+        revision,
+        ..Selection::default()
+    };
+    let has_foreign = own(catalog).count() < catalog.backups().len();
+    if has_foreign && matches!(catalog.select(&selection), Err(BackupError::SeveralOrigins)) {
+        selection.id = own(catalog).next_back().map(Backup::id);
+    }
+    catalog.select(&selection)
+}
+
 /// The revision of the backup that is restored by default.
 async fn newest(files: &MemoryStore) -> Option<i64> {
     let catalog = Catalog::read(files).await.ok()?;
-    Some(catalog.select(&Selection::default()).ok()?.last()?.revision)
+    own(&catalog).next()?;
+    Some(select(&catalog, None).ok()?.last()?.revision)
 }
 
 /// Restores a member, which loses its power before its first start. Returns all of its keys.
@@ -175,13 +243,7 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
         .await?;
     disk.crash();
     disk.power_on();
-    let hooks = Hooks {
-        observer: None,
-        traffic: None,
-        audit: None,
-        audit_log: None,
-        on_fatal: Arc::new(|reason| panic!("a restored member fails: {reason}")),
-    };
+    let hooks = options::unobserved(|reason| panic!("a restored member fails: {reason}"));
     let server = quorate_member::start(
         &config,
         Arc::new(disk),

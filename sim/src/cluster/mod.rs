@@ -3,6 +3,7 @@
 mod audit_log;
 mod backups;
 mod confirmations;
+mod copies;
 mod gauges;
 mod holdings;
 mod lineage;

@@ -3,14 +3,14 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    sync::Mutex,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
 use quorate_config::Config;
 use quorate_core::{Version, limits::WatchLimits};
 use quorate_ids::Index;
-use quorate_member::Tuning;
+use quorate_member::{Hooks, Tuning};
 use quorate_net::ConnectionLimit;
 use quorate_storage::{LogOptions, ValueOptions};
 
@@ -246,6 +246,17 @@ fn auth_flags(plan: &Plan) -> Vec<String> {
         // The minimum. Hashing takes real time.
         "--bcrypt-cost=4".to_owned(),
     ]
+}
+
+/// The hooks of a member that is no part of the history.
+pub(super) fn unobserved(on_fatal: fn(String)) -> Hooks {
+    Hooks {
+        observer: None,
+        traffic: None,
+        audit: None,
+        audit_log: None,
+        on_fatal: Arc::new(on_fatal),
+    }
 }
 
 /// The limits of the plan.

@@ -34,6 +34,9 @@ impl Injector {
             }
             Fault::Compact { keep } => self.operations.compact(keep, operator).await,
             Fault::Restore { back } => self.cluster.lineage().backups.restore(back).await,
+            Fault::ForeignBackups { series } => {
+                self.cluster.lineage().backups.add_foreign(series).await
+            }
             Fault::Operate { step } => self.procedures.operate(step).await,
             Fault::ChangeMember { target, change } => {
                 self.membership.change_member(target, change).await
@@ -160,6 +163,7 @@ impl Injector {
                 self.value_files.harm_files(target, how, time).await
             }
             Fault::LoseVolume { target, .. } => self.volumes.lose_volume(target, time).await,
+            Fault::RunCopies { .. } => self.cluster.run_copies(number, time).await,
             Fault::HideVolumes { spared, .. } => self.volumes.hide_volumes(spared, time).await,
             other => self.inject_into_network(number, other, time).await,
         }

@@ -46,6 +46,13 @@ impl Plan {
             let at_ms = stream.between(WARM_UP_MS, self.schedule.run_ms - 1);
             self.schedule.faults.push(Fault::Restore { back }.at(at_ms));
         }
+        if stream.chance(30) {
+            let series = stream.pick(&[1, 5]);
+            let at_ms = stream.between(WARM_UP_MS, self.schedule.run_ms - 1);
+            self.schedule
+                .faults
+                .push(Fault::ForeignBackups { series }.at(at_ms));
+        }
         self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }
 }

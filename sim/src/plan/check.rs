@@ -186,8 +186,10 @@ impl Plan {
             Some("has no bandwidth; use `isolate` for that")
         } else if matches!(fault, Fault::Install { .. }) && self.cluster.release.is_none() {
             Some("needs cluster.release")
-        } else if matches!(fault, Fault::LoseVolume { .. } | Fault::HideVolumes { .. })
-            && !self.cluster.auto_join
+        } else if matches!(
+            fault,
+            Fault::LoseVolume { .. } | Fault::HideVolumes { .. } | Fault::RunCopies { .. }
+        ) && !self.cluster.auto_join
         {
             Some("needs cluster.auto_join")
         } else if self.cluster.auto_join && !fault.suits_procedures() {

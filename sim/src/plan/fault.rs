@@ -540,6 +540,16 @@ pub enum Fault {
         /// Duration, in milliseconds.
         for_ms: u64,
     },
+    /// Copies of all directories run on other machines, with their own peer URLs and addresses.
+    RunCopies {
+        /// Duration, in milliseconds.
+        for_ms: u64,
+    },
+    /// A cluster with the same ID, no keys and a higher revision writes backups to the store, and prunes them.
+    ForeignBackups {
+        /// How many series it writes.
+        series: u8,
+    },
     /// No sync of one kind of file completes before the fault ends.
     StallFiles {
         /// The member.

@@ -1,5 +1,5 @@
 //! Members that run with `--auto-join`, as in a StatefulSet: they found their cluster during faults, lose
-//! their volumes, and get each other's addresses.
+//! their volumes, are copied, and get each other's addresses.
 
 use super::{Fault, Focus, Plan, Stream, Target, generate::WARM_UP_MS, lifecycle::STABLE_MS, mix};
 
@@ -28,6 +28,13 @@ impl Plan {
             at_ms += lasts_ms + stream.between(1_000, 2 * STABLE_MS);
         }
         self.schedule.run_ms = self.schedule.run_ms.max(at_ms);
+        if stream.chance(50) {
+            let copied_ms = stream.between(WARM_UP_MS, at_ms - 1);
+            let for_ms = stream.between(1, self.schedule.run_ms - copied_ms);
+            self.schedule
+                .faults
+                .push(Fault::RunCopies { for_ms }.at(copied_ms));
+        }
         self.add_misdirections(50);
         self.schedule.faults.sort_by_key(|timed| timed.at_ms);
     }

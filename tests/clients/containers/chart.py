@@ -4,7 +4,7 @@ import json
 import re
 
 from .cluster import Kubernetes, Members, namespace
-from .tools import expect, refused, run, until
+from .tools import expect, refused, until
 
 NAME = "store-quorate"
 CA = "--cacert=/etc/quorate/tls/ca.crt"
@@ -13,37 +13,15 @@ CA = "--cacert=/etc/quorate/tls/ca.crt"
 DNS_SECONDS = 30
 
 
-def values(kubernetes: Kubernetes) -> None:
-    """Needs no cluster."""
-
-    def render(*values: str) -> str:
-        return run(kubernetes.helm, "template", kubernetes.chart, *(f"--set={value}" for value in values))
-
-    def kinds(*values: str) -> set[str]:
-        return set(re.findall(r"^kind: (\w+)$", render(*values), flags=re.MULTILINE))
-
-    run(kubernetes.helm, "lint", "--strict", kubernetes.chart)
-    usual = {"ConfigMap", "PodDisruptionBudget", "Service", "StatefulSet"}
-    expect(kinds() == usual | {"Secret"}, "the peers have no certificates")
-    expect(kinds("peerTls.enabled=false") == usual | {"NetworkPolicy"}, "nothing protects the peer port")
-    expect("ServiceMonitor" in kinds("serviceMonitor.enabled=true"), "there is no ServiceMonitor")
-    refused(lambda: render("replicaCount=5"), "replicaCount")
-    refused(lambda: render("tls.clientCertAuth=true"), "needs tls.enabled")
-    refused(lambda: render("backup.to=/var/backups"), "no location of backups")
-    refused(lambda: render("replicas=5", "shrinkTo=3"), "set shrinkTo=0")
-    refused(lambda: render("recovery.member=3"), "below replicas")
-    refused(lambda: render("dns.enabled=true", "auth.secret=s"), "set dns.user")
-
-
 def life(kubernetes: Kubernetes) -> None:
-    """A cluster with the default values is restarted, repaired, grown and shrunk."""
+    """A release of chart 0.2.0 with the default values is upgraded, restarted, repaired, grown and shrunk."""
     with namespace(kubernetes, "life") as space:
         members = Members(space, NAME)
-        members.upgrade()
+        members.upgrade(chart=kubernetes.earlier_chart)
         members.wait(3)
         first = members.ids()
         with members.writing("helm upgrade"):
-            members.upgrade("founding=false", "extraArgs={--auto-compaction-retention=1h}")
+            members.upgrade("founding=false", "extraArgs={--auto-compaction-retention=1h}", reuse="--reuse-values")
             members.wait(3)
         with members.writing("rolling restart"):
             took = members.restart()
@@ -72,7 +50,10 @@ def life(kubernetes: Kubernetes) -> None:
             members.wait(3)
         expect(len(members.ids()) == 3, "the cluster has not shrunk")
         leftover = f"kubectl delete pvc data-{NAME}-3 data-{NAME}-4"
-        refused(lambda: members.upgrade("replicas=5", "shrinkTo=0"), leftover)
+        refused(lambda: members.upgrade("storage.size=9Gi"), "--cascade=orphan")
+        members.upgrade("replicas=0")
+        members.wait(0)
+        refused(lambda: members.upgrade("replicas=1", "shrinkTo=0"), "set replicas=3")
 
         # With --wait, Helm 4.2.0 can fail long before its time limit, while the pods are still stopping.
         space.helm("uninstall", "store", "--cascade=foreground")
@@ -86,7 +67,7 @@ def life(kubernetes: Kubernetes) -> None:
 
 
 def losses(kubernetes: Kubernetes) -> None:
-    """A cluster with TLS, users, backups and DNS loses two volumes, and then all."""
+    """A cluster with TLS, users, backups and DNS loses two volumes, and then all. It recovers as with chart 0.2.0."""
     with namespace(kubernetes, "losses") as space:
         space.create("Secret", "root", stringData={"root-password": "secret"})
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
@@ -123,7 +104,7 @@ def losses(kubernetes: Kubernetes) -> None:
         until(lambda: re.search(rf"\b{revision}\b", space.kubectl(*listing)), "no backup has the last write")
         members.delete_claims(0, 1, 2)
         members.delete_pods(0, 1, 2)
-        members.waits_for(0, "all members are empty")
+        members.waits_for(0, "/backups/first has backups")
         members.upgrade("recovery.member=0", "recovery.restoreFrom=/backups/first", "backup.to=/backups/second")
         members.delete_pods(0)
         members.wait(1)

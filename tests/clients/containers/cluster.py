@@ -14,6 +14,8 @@ from .tools import Failure, expect, run, until
 # The namespaces that the tests create and delete have this prefix.
 PREFIX = "quorate-test-"
 
+OF_RELEASE = "-l=app.kubernetes.io/instance=store"
+
 # How many volumes a case may use on the private node, which has no provisioner.
 VOLUMES = 16
 
@@ -29,6 +31,8 @@ class Kubernetes:
     # The images with Quorate and with etcd.
     quorate: str
     etcd: str
+    # Version 0.2.0 of the chart.
+    earlier_chart: Path
     # The directory of the private node; `None` in another cluster.
     node: Path | None
 
@@ -73,12 +77,13 @@ def namespace(kubernetes: Kubernetes, name: str) -> Iterator[Namespace]:
     space = Namespace(kubernetes, name)
     space.create("Namespace", space.name)
     try:
+        space.kubectl("label", "namespace", space.name, "pod-security.kubernetes.io/enforce=restricted")
         if kubernetes.node:
             space.add_volumes(kubernetes.node)
         yield space
     except Failure:
         print(space.kubectl("get", "pods,pvc", "--output=wide"))
-        print(space.kubectl("logs", "-l=app.kubernetes.io/component=etcd", "--prefix", "--tail=15", "--ignore-errors"))
+        print(space.kubectl("logs", OF_RELEASE, "--prefix", "--tail=15", "--ignore-errors"))
         raise
     finally:
         space.kubectl("delete", "namespace", space.name, "--wait=false")
@@ -91,13 +96,17 @@ class Members:
         self.space, self.name, self.flags = space, name, flags
         self.acknowledged: dict[str, float] = {}
 
-    def upgrade(self, *values: str) -> None:
+    def upgrade(self, *values: str, chart: Path | None = None, reuse: str = "--reset-then-reuse-values") -> None:
         """Installs Quorate's chart, or changes values."""
         own = self.space.kubernetes
-        image = f"image.repository={own.quorate.split(':')[0]}"
+        image = "image.repository={},image.tag={}".format(*own.quorate.split(":"))
         sets = (f"--set={value}" for value in (image, "resources.requests.cpu=10m", *values))
-        others = "--reset-then-reuse-values" if self.is_ours() else "--reset-values"
-        self.space.helm("upgrade", "--install", others, "store", own.chart, *sets)
+        others = reuse if self.is_ours() else "--reset-values"
+        self.space.helm("upgrade", "--install", others, "store", chart or own.chart, *sets)
+
+    def roll_back(self) -> None:
+        """Goes to the previous revision. A second call undoes the first."""
+        self.space.helm("rollback", "store")
 
     def is_ours(self) -> bool:
         return any(it["chart"].startswith("quorate-") for it in json.loads(self.space.helm("list", "--output=json")))
@@ -117,7 +126,7 @@ class Members:
         """Waits until this many pods are up to date and ready."""
 
         def is_ready() -> bool:
-            found = self.space.kubectl("get", "statefulsets,pods", "-l=app.kubernetes.io/component=etcd", "--output=json")
+            found = self.space.kubectl("get", "statefulsets,pods", OF_RELEASE, "--output=json")
             members, *pods = json.loads(found)["items"]
             status = members["status"]
             is_current = status.get("observedGeneration") == members["metadata"]["generation"]

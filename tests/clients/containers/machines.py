@@ -68,12 +68,17 @@ def debian_package(podman: Podman, root: Path, packages: Path, directory: Path) 
 
         shell("apt install etcd-server; etcdctl put greeting hello")
         there, back = steps("Replacing etcd's Debian package")
-        shell(there)
+        install, move = there.split("\n", 1)
+        stays_off = "if systemctl is-active quorate || systemctl is-enabled quorate; then exit 1; fi"
+        expect("has the data of etcd" in shell(f"{install}\n{stays_off}"), "the package gives no advice")
+        shell(f"{install} --reinstall\n{stays_off}\n{move}")
         has_greeting(shell, "/usr/bin/quorate")
         shell("etcdctl put later 1")
         shell(back)
         has_greeting(shell, "/usr/bin/etcd")
         expect("1" in shell("etcdctl get later"), "etcd lacks what was written to Quorate")
+        shell(f"etcdctl put last 1\n{install}\n{stays_off}\n{move}")
+        until(lambda: "1" in shell("etcdctl get last"), "Quorate serves its outdated directory")
 
 
 def archive(podman: Podman, root: Path, packages: Path, directory: Path) -> None:

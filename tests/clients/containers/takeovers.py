@@ -47,14 +47,16 @@ def stateful_set(kubernetes: Kubernetes) -> None:
         runs_quorate(members)
 
 
-def bitnami(kubernetes: Kubernetes) -> None:
-    with namespace(kubernetes, "bitnami") as space:
-        members = install_etcd(space, "removeMemberOnContainerTermination=true")
-        values = ["bitnami=true", "peerTls.enabled=false"]
+def bitnami(kubernetes: Kubernetes, version: int) -> None:
+    with namespace(kubernetes, f"bitnami-{version}") as space:
+        right, wrong = ("bitnami=8", "bitnami=true") if version == 8 else ("bitnami=true", "bitnami=8")
+        members = install_etcd(space, f"version={version}", "removeMemberOnContainerTermination=true")
+        values = [right, "peerTls.enabled=false"]
         refused(lambda: members.upgrade(), "keep bitnami=true")
-        refused(lambda: members.upgrade("bitnami=true"), "set peerTls.enabled=false")
+        refused(lambda: members.upgrade(wrong), f"set {right}")
+        refused(lambda: members.upgrade(right), "set peerTls.enabled=false")
         refused(lambda: members.upgrade(*values), "removeMemberOnContainerTermination=false")
-        install_etcd(space, "removeMemberOnContainerTermination=false")
+        install_etcd(space, f"version={version}", "removeMemberOnContainerTermination=false")
         refused(lambda: members.upgrade(*values), "kubectl annotate secret store-etcd")
         space.kubectl("annotate", "secret", "store-etcd", "helm.sh/resource-policy=keep")
 
@@ -67,7 +69,7 @@ def bitnami(kubernetes: Kubernetes) -> None:
         with members.writing("a first pod, and back"):
             members.upgrade(*values)
             members.waits_for(2, "still missing")
-            space.helm("rollback", "store")
+            members.roll_back()
             members.delete_pods(2)
             members.wait(3)
         with members.writing("takeover"):

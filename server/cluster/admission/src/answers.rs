@@ -79,7 +79,7 @@ impl Admission {
         }
         Ok(peer::IntroduceResponse {
             origin: origin_state.to_string(),
-            address: self.introduction.address.clone(),
+            address: self.announced(),
             is_founding,
             known_instance: DirectoryId::or_zero(known),
             term: acknowledged.term.get(),

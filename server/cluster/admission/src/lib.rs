@@ -8,6 +8,7 @@
 //!   the calls, and stores the results.
 //! * A member with data asks whether its data is complete: see [`restart_check`].
 //! * A member whose log is damaged first gets back what it has acknowledged: see [`repair`].
+//! * A member whose flags have other peer URLs than its data may be a copy: see [`copies`].
 //! * One whose data contradicts that of its cluster stays out ([`diverged`]), and so does a single founder
 //!   that has begun a second cluster ([`displaced`]).
 
@@ -15,7 +16,7 @@ use std::{
     io,
     net::IpAddr,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -42,6 +43,7 @@ mod agreement;
 mod answers;
 mod application;
 mod contacts;
+mod copies;
 mod displaced;
 mod diverged;
 mod error;
@@ -78,11 +80,16 @@ pub struct Admission {
     directory: Mutex<Directory>,
     /// Whether the member was already admitted, so that its directory is not empty.
     is_member: bool,
+    /// Without the address.
     introduction: peer::IntroduceRequest,
+    /// The address that this member announces, once it may.
+    address: OnceLock<IpAddr>,
     peers: Arc<Peers>,
     contacts: Contacts,
     /// Whether a call has arrived since this was last cleared.
     was_called: AtomicBool,
+    /// Raised by the first call that is meant for this member.
+    is_reached: Signal,
     /// Raised when the member has a node, and takes part.
     takes_part: Signal,
     /// Raised when this member has to give way to another cluster.
@@ -91,11 +98,11 @@ pub struct Admission {
 
 impl Admission {
     /// Creates the admission of the member with these `attributes`, which include the ID of
-    /// its data directory. It announces `address` to its peers.
+    /// its data directory.
     pub fn new(
         directory: Directory,
         attributes: &MemberAttributes,
-        address: Option<IpAddr>,
+
         peers: Arc<Peers>,
     ) -> Arc<Self> {
         for (id, address) in directory.addresses() {
@@ -114,11 +121,13 @@ impl Admission {
                 client_urls: attributes.client_urls.clone(),
                 note: false,
                 has_etcd_data: false,
-                address: address.map(|it| it.to_string()).unwrap_or_default(),
+                address: String::new(),
             },
+            address: OnceLock::new(),
             peers,
             contacts: Contacts::new(MemberId(attributes.member_id)),
             was_called: AtomicBool::new(false),
+            is_reached: Signal::new(),
             takes_part: Signal::new(),
             displaced: Signal::new(),
         })
@@ -167,6 +176,9 @@ impl Admission {
         let is_listed = || Self::may_know(node, claim);
         let relation = lineage::judge_call(self.origin_state(), claim.origin_state, is_listed);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
+        if relation == Relation::Same && !claim.means_another_than(self.member_id) {
+            self.is_reached.raise();
+        }
         relation
     }
 
@@ -240,7 +252,11 @@ impl Admission {
         patience: Duration,
     ) -> Option<Result<(Answer, Progress), Status>> {
         let mut rpc = self.peers.get(peer_id)?.rpc();
-        let answer = clock::timeout(patience, rpc.introduce(request.clone())).await;
+        let request = peer::IntroduceRequest {
+            address: self.announced(),
+            ..request.clone()
+        };
+        let answer = clock::timeout(patience, rpc.introduce(request)).await;
         let error = answer.as_ref().map_or(Some("no answer in time"), |it| {
             it.as_ref().err().map(Status::message)
         });

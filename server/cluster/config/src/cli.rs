@@ -37,7 +37,7 @@ pub use tls::TlsFlags;
 pub use values::{ClusterState, CompactionMode, MetricsLevel, UrlList};
 pub use yaml::FILE_BYTES_MAX;
 
-use crate::{LogFormat, LogLevel, version::EtcdVersion};
+use crate::{GenerationConfig, LogFormat, LogLevel, version::EtcdVersion};
 
 /// Default of `--listen-client-urls` and `--advertise-client-urls`.
 pub(crate) const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
@@ -137,6 +137,10 @@ pub struct Options {
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub auto_join: bool,
+    /// With --auto-join, a number that rises with each restore, and its source, as in "2 backup"; each generation has its
+    /// own data directory and backups, and older ones are not served again; see docs/helm.md
+    #[arg(long, value_name = "GENERATION", help_heading = CLUSTERING)]
+    pub generation: Option<GenerationConfig>,
     /// Name or ID of a failed member that is removed first; see `quorate member replace`
     #[arg(long, value_name = "MEMBER", help_heading = CLUSTERING, requires = "join", hide = true)]
     pub replace: Option<String>,

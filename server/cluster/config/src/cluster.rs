@@ -181,6 +181,15 @@ impl Initial {
         }
     }
 
+    /// Returns the settings of a cluster with this token that has only this member.
+    pub fn alone(&self, token: String) -> Self {
+        Self {
+            list: None,
+            token,
+            ..self.clone()
+        }
+    }
+
     /// Derives the initial cluster. Blocks on the system's resolver if the listed URLs of this
     /// member differ from the advertised ones.
     ///

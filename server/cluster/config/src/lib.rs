@@ -22,6 +22,7 @@ mod backup;
 mod cluster;
 mod discovery;
 mod dns;
+mod generation;
 mod port;
 mod reporting;
 mod retention;
@@ -33,6 +34,7 @@ pub use backup::BackupConfig;
 pub use cluster::{ClusterError, Initial, InitialCluster, InitialMember, JoinConfig};
 pub use discovery::{Discovery, Registry, RegistryFlagsError, SrvService};
 pub use dns::{ConsulConfig, DnsConfig};
+pub use generation::{GenerationConfig, GenerationSource};
 pub use port::{Listen, PortConfig, PortTlsError};
 pub use reporting::{LogFormat, LogLevel, SlowRequestLimits, TraceConfig};
 pub use retention::{Retention, RetentionError};
@@ -82,6 +84,8 @@ pub struct Config {
     pub join: Option<JoinConfig>,
     /// Whether a member without data chooses between founding, joining and replacing.
     pub auto_joins: bool,
+    /// The generation that this member serves.
+    pub generation: Option<GenerationConfig>,
     /// Whether it answers all calls while it is a learner.
     pub serves_as_learner: bool,
     /// The healthy voter with the highest priority leads.
@@ -239,6 +243,9 @@ pub enum ConfigError {
         "--auto-join needs --initial-cluster with all members, in place of --join and --discovery flags"
     )]
     AutoJoinWithoutList,
+    /// The other members could not join a restored one.
+    #[error("--generation needs --auto-join")]
+    GenerationWithoutAutoJoin,
     /// The member would get a vote.
     #[error("--serve-as-learner cannot be used with --auto-join, which adds a voter; use --join")]
     LearnerAsVoter,
@@ -276,6 +283,9 @@ fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
     }
     if options.auto_join && initial.list.is_none() {
         return Err(ConfigError::AutoJoinWithoutList);
+    }
+    if options.generation.is_some() && !options.auto_join {
+        return Err(ConfigError::GenerationWithoutAutoJoin);
     }
     if options.serve_as_learner && options.auto_join {
         return Err(ConfigError::LearnerAsVoter);
@@ -325,6 +335,7 @@ impl Config {
             initial,
             join,
             auto_joins: options.auto_join,
+            generation: options.generation,
             serves_as_learner: options.serve_as_learner,
             leader_priority: options.leader_priority,
             heartbeat_interval,

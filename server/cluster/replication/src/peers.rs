@@ -22,7 +22,9 @@ use quorate_core::members::Members;
 use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{Channel, ChannelOptions, Endpoint, Meter, url::Url};
-use quorate_proto::peer::{peer_client, takeover_client::TakeoverClient};
+use quorate_proto::peer::{
+    generations_client::GenerationsClient, peer_client, takeover_client::TakeoverClient,
+};
 use quorate_runtime::{Signal, task};
 use quorate_storage::Addresses;
 use quorate_tls::Tls;
@@ -443,6 +445,11 @@ impl PeerClient {
     /// Returns a client for the takeover of etcd.
     pub fn takeover_rpc(&self) -> TakeoverRpc {
         TakeoverRpc::new(self.service(&self.channel))
+    }
+
+    /// Returns a client for the notices about generations.
+    pub fn generations_rpc(&self) -> GenerationsClient<InterceptedService<Channel, Caller>> {
+        GenerationsClient::new(self.service(&self.channel))
     }
 
     fn service(&self, channel: &Channel) -> InterceptedService<Channel, Caller> {

@@ -3,9 +3,13 @@
 //! ```text
 //! 000007_cdf818194e3a8c32_5/000000_2026-01-31T10.15.00Z_4711.db
 //! series cluster ID    term sequence time             revision
+//!
+//! 000007_cdf818194e3a8c32_5/0_8f1c55d0a7be3042.origin
 //! ```
+//!
+//! The second file is empty. It marks the series with the random number in the origin of its cluster.
 
-use std::{fmt, num::ParseIntError, str::FromStr, time::SystemTime};
+use std::{collections::BTreeSet, fmt, num::ParseIntError, str::FromStr, time::SystemTime};
 
 use crate::{BackupError, Store};
 
@@ -18,6 +22,42 @@ pub struct Series {
     pub cluster_id: u64,
     /// Term of the leader that wrote it. Two leaders may choose the same number.
     pub term: u64,
+}
+
+impl Series {
+    fn name(self) -> String {
+        format!("{:06}_{:x}_{}", self.number, self.cluster_id, self.term)
+    }
+
+    fn parse<'a>(words: &mut impl Iterator<Item = &'a str>) -> Option<Self> {
+        Some(Self {
+            number: words.next()?.parse().ok()?,
+            cluster_id: u64::from_str_radix(words.next()?, 16).ok()?,
+            term: words.next()?.parse().ok()?,
+        })
+    }
+}
+
+/// The file that records the origin of a series. It is written before the backups, and removed after them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Marker {
+    pub(crate) series: Series,
+    pub(crate) origin: u64,
+}
+
+impl Marker {
+    pub(crate) fn name(self) -> String {
+        format!("{}/0_{:016x}.origin", self.series.name(), self.origin)
+    }
+
+    fn parse(name: &str) -> Option<Self> {
+        let mut words = name.strip_suffix(".origin")?.split(['_', '/']);
+        let marker = Self {
+            series: Series::parse(&mut words)?,
+            origin: u64::from_str_radix(words.nth(1)?, 16).ok()?,
+        };
+        (marker.name() == name).then_some(marker)
+    }
 }
 
 /// A file in a store.
@@ -51,28 +91,20 @@ impl Backup {
 
     /// The name of the file.
     pub fn name(&self) -> String {
-        let Series {
-            number,
-            cluster_id,
-            term,
-        } = self.series;
+        let series = self.series.name();
         let (sequence, revision) = (self.sequence, self.revision);
         // Some file systems do not allow colons.
         let time = humantime::format_rfc3339_seconds(self.time)
             .to_string()
             .replace(':', ".");
         let extension = if self.is_full() { "db" } else { "incremental" };
-        format!("{number:06}_{cluster_id:x}_{term}/{sequence:06}_{time}_{revision}.{extension}")
+        format!("{series}/{sequence:06}_{time}_{revision}.{extension}")
     }
 
     fn parse(name: &str, bytes: u64) -> Option<Self> {
         let mut words = name.rsplit_once('.')?.0.split(['_', '/']);
         let backup = Self {
-            series: Series {
-                number: words.next()?.parse().ok()?,
-                cluster_id: u64::from_str_radix(words.next()?, 16).ok()?,
-                term: words.next()?.parse().ok()?,
-            },
+            series: Series::parse(&mut words)?,
             sequence: words.next()?.parse().ok()?,
             time: humantime::parse_rfc3339(&words.next()?.replace('.', ":")).ok()?,
             revision: words.next()?.parse().ok()?,
@@ -136,7 +168,10 @@ impl Selection {
 
 /// All backups in a store, oldest first. Other files are ignored.
 #[derive(Clone, Debug)]
-pub struct Catalog(Vec<Backup>);
+pub struct Catalog {
+    backups: Vec<Backup>,
+    pub(crate) markers: BTreeSet<Marker>,
+}
 
 impl Catalog {
     /// Lists a store.
@@ -144,32 +179,47 @@ impl Catalog {
     /// # Errors
     /// [`BackupError::Store`].
     pub async fn read(store: &dyn Store) -> Result<Self, BackupError> {
-        let files = store.list().await?.into_iter();
+        let files = store.list().await?;
         let mut backups: Vec<_> = files
-            .filter_map(|(name, bytes)| Backup::parse(&name, bytes))
+            .iter()
+            .filter_map(|(name, bytes)| Backup::parse(name, *bytes))
             .collect();
         backups.sort_unstable();
-        Ok(Self(backups))
+        let markers = files.iter().filter_map(|it| Marker::parse(&it.0)).collect();
+        Ok(Self { backups, markers })
     }
 
     /// All backups.
     pub fn backups(&self) -> &[Backup] {
-        &self.0
+        &self.backups
     }
 
-    pub(crate) fn newest_of(&self, cluster_id: u64) -> Option<&Backup> {
-        self.0.iter().rfind(|it| it.series.cluster_id == cluster_id)
+    /// The origins that a series is marked with. One of release 0.2.0 or earlier has none. It can have two if two
+    /// clusters tried to begin it at once.
+    pub fn origins(&self, series: Series) -> impl Iterator<Item = u64> {
+        let with = |origin| Marker { series, origin };
+        self.markers
+            .range(with(0)..=with(u64::MAX))
+            .map(|it| it.origin)
+    }
+
+    /// The highest number of a series, even of one that has no backup.
+    pub(crate) fn last_number(&self) -> u64 {
+        let marked = self.markers.last().map(|it| it.series.number);
+        marked
+            .max(self.backups.last().map(|it| it.series.number))
+            .unwrap_or(0)
     }
 
     /// The backups of each series. None is empty.
     pub fn series(&self) -> impl DoubleEndedIterator<Item = &[Backup]> {
-        self.0.chunk_by(|a, b| a.series == b.series)
+        self.backups.chunk_by(|a, b| a.series == b.series)
     }
 
     /// Returns the selected backup, after the earlier ones of its series.
     ///
     /// # Errors
-    /// [`BackupError::NotFound`] and [`BackupError::SeveralClusters`].
+    /// [`BackupError::NotFound`], [`BackupError::SeveralClusters`] and [`BackupError::SeveralOrigins`].
     pub fn select(&self, selection: &Selection) -> Result<&[Backup], BackupError> {
         let allows = |backup: &Backup| selection.allows(backup);
         let candidates = self.series().rev().filter_map(|series| {
@@ -184,6 +234,10 @@ impl Catalog {
         let cluster = |series: &[Backup]| series[0].series.cluster_id;
         if candidates.iter().any(|it| cluster(it) != cluster(oldest)) {
             return Err(BackupError::SeveralClusters);
+        }
+        let origins = candidates.iter().flat_map(|it| self.origins(it[0].series));
+        if candidates.len() > 1 && origins.collect::<BTreeSet<_>>().len() > 1 {
+            return Err(BackupError::SeveralOrigins);
         }
         // A series that began after the revision contains it only if it was not compacted then.
         let revision = selection.revision.unwrap_or(i64::MAX);

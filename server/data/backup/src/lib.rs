@@ -13,7 +13,7 @@ pub use catalog::{Backup, BackupId, Catalog, Selection, Series};
 pub use load::{load, load_through};
 use quorate_snapshot::{DigestError, ExportError, ImportError};
 pub use store::{MemoryStore, Parts, Store};
-pub use writer::{Policy, Writer};
+pub use writer::{Leadership, Policy, Writer};
 
 /// Why a backup cannot be written or loaded.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +43,15 @@ pub enum BackupError {
         "there are backups of several clusters; choose one of `quorate backup list` with --backup"
     )]
     SeveralClusters,
+    /// Clusters with the same ID but different data have written to the store.
+    #[error(
+        "there are backups of several origins, because the cluster was founded again, restored or forced; choose \
+         one of `quorate backup list` with --backup"
+    )]
+    SeveralOrigins,
+    /// A cluster with another origin has begun a series with the same number.
+    #[error("another cluster writes to this location; give each cluster its own --backup-to")]
+    Shared,
     /// The requested revision was compacted before a backup was taken.
     #[error("no backup contains revision {requested}; the next one that can be restored is {next}")]
     Compacted {

@@ -42,6 +42,9 @@ impl Store for Faulty {
     }
 
     fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
+        if name.ends_with(".origin") {
+            return self.0.write(name, parts);
+        }
         let fault = self.1.lock().unwrap().take();
         let mut content = parts.flat_map(Result::unwrap).collect::<Vec<u8>>();
         content[5_000] ^= u8::from(fault == Some(Fault::Damaged));
@@ -74,9 +77,18 @@ struct Leader {
 
 impl Leader {
     fn new(store: Arc<Faulty>, cluster_id: u64) -> Self {
+        Self::with_origin(store, cluster_id, Some(cluster_id))
+    }
+
+    fn with_origin(store: Arc<Faulty>, cluster_id: u64, origin: Option<u64>) -> Self {
+        let leadership = Leadership {
+            cluster_id,
+            origin,
+            term: 2,
+        };
         Self {
             state: StateMachine::new(),
-            writer: Writer::new(store.clone(), POLICY, cluster_id, 2),
+            writer: Writer::new(store.clone(), POLICY, leadership),
             store,
             now: Duration::ZERO,
         }
@@ -228,6 +240,7 @@ fn removes_only_old_series_of_its_own_cluster() {
     // Series 4 covers the hours from 21 to 31.
     assert_eq!(kept_at(70 * HOUR), [1, 4, 5, 6, 7, 8]);
     assert_eq!(kept_at(9_000 * HOUR), [1, 6, 7, 8]);
+    assert_eq!(leader.catalog().markers.len(), 4);
     let ambiguous = leader.restore(Selection::default());
     assert!(matches!(ambiguous, Err(BackupError::SeveralClusters)));
     for (id, revision) in [("1", 2), ("8.1", 63), ("8", 71)] {
@@ -257,7 +270,7 @@ fn a_missing_file_is_noticed_and_ends_the_series() {
 fn a_cluster_that_has_lost_its_data_writes_no_backup() {
     let mut leader = Leader::new(Arc::default(), 1);
     leader.run(3);
-    let mut empty = Leader::new(leader.store, 1);
+    let mut empty = Leader::with_origin(leader.store, 1, Some(7));
     assert!(matches!(empty.back_up(), Err(BackupError::Behind(4))));
     assert_eq!(empty.restore(Selection::default()).unwrap().revision(), 4);
 }
@@ -283,4 +296,43 @@ fn backups_continue_when_a_role_with_too_long_a_name_is_deleted() {
             leader.state.revision()
         );
     }
+}
+
+/// A cluster with the ID of `first` and a higher revision, which writes many series and prunes them.
+fn overtake(first: &Leader) {
+    let mut second = Leader::new(Arc::default(), 1);
+    second.run(5);
+    second.writer = Leader::with_origin(first.store.clone(), 1, Some(7)).writer;
+    second.run(70);
+    second
+        .writer
+        .prune(9_000 * HOUR)
+        .now_or_never()
+        .unwrap()
+        .unwrap();
+}
+
+#[test]
+fn a_cluster_with_the_same_id_neither_hides_nor_removes_nor_stops_backups() {
+    let mut first = Leader::new(Arc::default(), 1);
+    first.run(3);
+    overtake(&first);
+    let ambiguous = first.restore(Selection::default());
+    assert!(matches!(ambiguous, Err(BackupError::SeveralOrigins)));
+    first.run(1);
+    let own = Selection {
+        id: "1".parse().ok(),
+        ..Selection::default()
+    };
+    assert_eq!(first.restore(own).unwrap().revision(), 5);
+}
+
+#[test]
+fn series_without_an_origin_are_kept_and_cause_no_question() {
+    let mut first = Leader::with_origin(Arc::default(), 1, None);
+    first.run(3);
+    let unmarked = first.catalog().backups().to_vec();
+    overtake(&first);
+    assert!(first.catalog().backups().starts_with(&unmarked));
+    assert_eq!(first.restore(Selection::default()).unwrap().revision(), 76);
 }

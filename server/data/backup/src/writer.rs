@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    iter,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -10,7 +11,7 @@ use bytes::Bytes;
 use quorate_core::{View, kv::LeaseId};
 use quorate_snapshot::{DIGEST_BYTES, Export, ExportError, ReadValue};
 
-use crate::{Backup, BackupError, Catalog, Series, Store, load};
+use crate::{Backup, BackupError, Catalog, Series, Store, catalog::Marker, load};
 
 /// A series ends when its incremental backups are larger than the full one, and larger than this. This
 /// limits the time and the memory of a restore.
@@ -28,13 +29,23 @@ pub struct Policy {
     pub retention: Option<Duration>,
 }
 
+/// One term of one cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Leadership {
+    /// The ID of the cluster. One that is founded again with the same flags has the same ID.
+    pub cluster_id: u64,
+    /// The random number in its origin. A cluster of an early release has none until it is upgraded.
+    pub origin: Option<u64>,
+    /// The term.
+    pub term: u64,
+}
+
 /// Writes the backups of one leader.
 pub struct Writer {
     store: Arc<dyn Store>,
     policy: Policy,
     values: Option<ReadValue>,
-    cluster_id: u64,
-    term: u64,
+    leadership: Leadership,
     /// The highest number of a series that this writer has used.
     number: u64,
     open: Option<OpenSeries>,
@@ -73,14 +84,13 @@ impl Summary {
 }
 
 impl Writer {
-    /// Creates the writer for the leader of `term`.
-    pub fn new(store: Arc<dyn Store>, policy: Policy, cluster_id: u64, term: u64) -> Self {
+    /// Creates the writer of a leader.
+    pub fn new(store: Arc<dyn Store>, policy: Policy, leadership: Leadership) -> Self {
         Self {
             store,
             policy,
             values: None,
-            cluster_id,
-            term,
+            leadership,
             number: 0,
             open: None,
         }
@@ -99,7 +109,7 @@ impl Writer {
     /// epoch. Returns `None` if the last backup is up to date. Blocks the thread while it encodes.
     ///
     /// # Errors
-    /// [`BackupError::Store`], [`BackupError::Export`], [`BackupError::Damaged`] and
+    /// [`BackupError::Store`], [`BackupError::Export`], [`BackupError::Damaged`], [`BackupError::Shared`] and
     /// [`BackupError::Behind`]. The next backup includes the changes of the failed one.
     pub async fn back_up(
         &mut self,
@@ -110,14 +120,15 @@ impl Writer {
         let time = SystemTime::UNIX_EPOCH + Duration::from_secs(now.as_secs() + 1);
         let catalog = Catalog::read(&*self.store).await?;
         let summary = Summary::of(&view);
-        // A member that has lost its data would otherwise push out the backups that it needs.
-        if let Some(newest) = catalog.newest_of(self.cluster_id)
+        let newest = self.newest(&catalog);
+        // The cluster has probably lost its data, and the operator must learn of that.
+        if let Some(newest) = newest
             && newest.revision > summary.revision
         {
             return Err(BackupError::Behind(newest.revision));
         }
         self.open
-            .take_if(|open| !open.may_continue(&catalog, &self.policy, time));
+            .take_if(|open| !open.may_continue(&catalog, newest, &self.policy, time));
         if self
             .open
             .as_ref()
@@ -154,6 +165,17 @@ impl Writer {
         Ok(Some(backup))
     }
 
+    /// The newest backup with the ID of this cluster. Once the cluster has begun a series here, backups of other
+    /// origins do not count, so that they cannot stop its own.
+    fn newest<'a>(&self, catalog: &'a Catalog) -> Option<&'a Backup> {
+        let is_own = |origin| Some(origin) == self.leadership.origin;
+        let has_written = catalog.markers.iter().any(|it| is_own(it.origin));
+        catalog.backups().iter().rfind(|it| {
+            it.series.cluster_id == self.leadership.cluster_id
+                && (!has_written || catalog.origins(it.series).all(is_own))
+        })
+    }
+
     /// Continues the open series. Begins another one if there is none, or if changes since its last
     /// backup are compacted.
     fn next_file(
@@ -168,17 +190,37 @@ impl Writer {
             return (open.files[0].series, open.sequence, export);
         }
         self.open = None;
-        let listed = catalog.backups().last().map_or(0, |it| it.series.number);
-        self.number = self.number.max(listed).saturating_add(1);
+
+        self.number = self.number.max(catalog.last_number()).saturating_add(1);
         let series = Series {
             number: self.number,
-            cluster_id: self.cluster_id,
-            term: self.term,
+            cluster_id: self.leadership.cluster_id,
+            term: self.leadership.term,
         };
         (series, 0, Export::new(&view))
     }
 
+    /// Records the origin of a new series. Of two clusters that choose the same number, at least one sees the other
+    /// here, and gives up.
+    async fn mark(&self, own: Marker) -> Result<(), BackupError> {
+        self.store
+            .write(&own.name(), Box::new(iter::empty()))
+            .await?;
+        let markers = Catalog::read(&*self.store).await?.markers;
+        let is_rival =
+            |it: &Marker| it.series.number == own.series.number && it.origin != own.origin;
+        if markers.iter().any(is_rival) {
+            self.store.remove(&own.name()).await?;
+            return Err(BackupError::Shared);
+        }
+        Ok(())
+    }
+
     async fn write(&mut self, backup: &Backup, export: Export) -> Result<(), BackupError> {
+        if let Some(origin) = self.leadership.origin.filter(|_| backup.is_full()) {
+            let series = backup.series;
+            self.mark(Marker { series, origin }).await?;
+        }
         let name = backup.name();
         self.store.write(&name, Box::new(export)).await?;
         let verified = load::read(&*self.store, backup, &mut |_| Ok(())).await;
@@ -190,28 +232,37 @@ impl Writer {
         verified
     }
 
-    /// Removes the series of this cluster that the retention time does not need. `now` is the time
-    /// since the Unix epoch.
+    /// Removes the series that are marked with the origin of this cluster, and that the retention time does not
+    /// need. `now` is the time since the Unix epoch.
     ///
     /// # Errors
     /// [`BackupError::Store`].
     pub async fn prune(&self, now: Duration) -> Result<(), BackupError> {
-        let Some(retention) = self.policy.retention else {
+        let Some((retention, origin)) = self.policy.retention.zip(self.leadership.origin) else {
             return Ok(());
         };
         let oldest_needed = SystemTime::UNIX_EPOCH + now.saturating_sub(retention);
         let catalog = Catalog::read(&*self.store).await?;
         let own = catalog
             .series()
-            .filter(|it| it[0].series.cluster_id == self.cluster_id);
+            .filter(|it| catalog.origins(it[0].series).eq([origin]));
         let own: Vec<&[Backup]> = own.collect();
+        let mut kept: Vec<Series> = own.iter().map(|it| it[0].series).collect();
         for position in 0..own.len().saturating_sub(SERIES_KEPT_MIN) {
             // A series covers the time until the next one begins.
             if own[position + 1][0].time <= oldest_needed {
                 for backup in own[position].iter().rev() {
                     self.store.remove(&backup.name()).await?;
                 }
+                kept.retain(|it| *it != own[position][0].series);
             }
+        }
+        // This includes the markers of failed uploads. Later ones stay, since their uploads may still arrive.
+        let is_unused = |it: &&Marker| {
+            Some(&it.series) < kept.first() && catalog.origins(it.series).eq([origin])
+        };
+        for marker in catalog.markers.iter().filter(is_unused) {
+            self.store.remove(&marker.name()).await?;
         }
         Ok(())
     }
@@ -226,15 +277,21 @@ impl OpenSeries {
         !has_failed && self.saved == *state
     }
 
-    fn may_continue(&self, catalog: &Catalog, policy: &Policy, now: SystemTime) -> bool {
+    fn may_continue(
+        &self,
+        catalog: &Catalog,
+        newest: Option<&Backup>,
+        policy: &Policy,
+        now: SystemTime,
+    ) -> bool {
         let (full, listed) = (self.files[0], catalog.backups());
         // An operator or a rule of the bucket may have removed files.
         let is_intact = self.files.iter().all(|it| listed.binary_search(it).is_ok());
         // An upload of the previous leader may have arrived late.
-        let newest = catalog.newest_of(full.series.cluster_id);
+        let is_newest = newest.is_some_and(|newest| newest.series == full.series);
         let incremental_bytes: u64 = self.files[1..].iter().map(|it| it.bytes).sum();
         is_intact
-            && newest.is_some_and(|newest| newest.series == full.series)
+            && is_newest
             && incremental_bytes <= full.bytes.max(INCREMENTAL_BYTES_MAX)
             && now
                 .duration_since(full.time)

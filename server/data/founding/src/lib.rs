@@ -13,10 +13,12 @@
 //! * [`lineage`]: members with different origins stay apart.
 //! * [`joining`]: a new member finds its place among those of a running cluster.
 //! * [`auto_join`]: a member without data chooses between founding, joining and replacing.
+//! * [`generation`]: members replace their cluster by a restored one, and never return to the old one.
 
 pub mod agreement;
 pub mod application;
 pub mod auto_join;
+pub mod generation;
 pub mod introduction;
 pub mod joining;
 pub mod lineage;

@@ -8,8 +8,9 @@ use std::{
 };
 
 use futures_util::FutureExt as _;
-use quorate_backup::{Store, Writer};
+use quorate_backup::{Leadership, Store, Writer};
 use quorate_config::BackupConfig;
+use quorate_founding::OriginState;
 use quorate_node::Node;
 use quorate_runtime::{clock, task};
 
@@ -37,17 +38,12 @@ async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
     let metrics = &node.metrics().backups;
     while !node.is_stopping() {
         clock::sleep(node.election_timeout()).await;
-        let Some(term) = node.consensus().leading_term() else {
+        let Some(leads) = leadership(&node) else {
             continue;
         };
-        let mut writer = Writer::new(
-            store.clone(),
-            config.policy,
-            node.cluster_id().get(),
-            term.get(),
-        )
-        .with_values(node.read_value());
-        while node.consensus().leading_term() == Some(term) && !node.is_stopping() {
+        let mut writer =
+            Writer::new(store.clone(), config.policy, leads).with_values(node.read_value());
+        while leadership(&node) == Some(leads) && !node.is_stopping() {
             let next = clock::now() + config.interval;
             // A fault in the library of a store would end one leader after the other.
             let ended = AssertUnwindSafe(back_up(&node, &mut writer))
@@ -65,6 +61,17 @@ async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
             clock::sleep_until(next).await;
         }
     }
+}
+
+fn leadership(node: &Node) -> Option<Leadership> {
+    Some(Leadership {
+        term: node.consensus().leading_term()?.get(),
+        cluster_id: node.cluster_id().get(),
+        origin: match node.peers().origin_state() {
+            OriginState::Known(origin) => Some(origin.nonce),
+            OriginState::Undecided(_) | OriginState::Missing => None,
+        },
+    })
 }
 
 async fn back_up(node: &Node, writer: &mut Writer) -> Result<(), Box<dyn Error>> {

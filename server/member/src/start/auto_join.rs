@@ -111,7 +111,7 @@ async fn ask(peer: &PeerClient, own_id: MemberId) -> Result<Status, String> {
     }
 }
 
-fn to_listed(member: &InitialMember) -> Listed {
+pub(super) fn to_listed(member: &InitialMember) -> Listed {
     Listed {
         name: member.name.clone(),
         id: member.id,

@@ -47,6 +47,9 @@ pub enum StartError {
         /// The directory with the data.
         found: PathBuf,
     },
+    /// The record of the generation cannot be read.
+    #[error("--generation: {0}")]
+    Generation(String),
     /// The location of backups cannot be used.
     #[error("--backup-to {0}")]
     BackupStore(io::Error),

@@ -8,8 +8,10 @@ mod error;
 mod files;
 mod joining;
 mod members;
+mod notices;
 mod opening;
 mod options;
+mod own_urls;
 mod readiness;
 mod recovery;
 mod restore;
@@ -21,8 +23,9 @@ use std::{io, mem, sync::Arc};
 
 use quorate_admission::{Admission, PendingPeers};
 use quorate_auth::Auth;
-use quorate_config::Config;
+use quorate_config::{Config, InitialCluster};
 use quorate_core::command::MemberAttributes;
+use quorate_founding::generation::Notice;
 use quorate_net::{PortSignals, url::ListenAddr};
 use quorate_node::Node;
 use quorate_replication::raft::Consensus;
@@ -31,6 +34,7 @@ use quorate_storage::Storage;
 use tokio::sync::Notify;
 
 pub use error::StartError;
+pub use notices::Notices;
 pub use options::{Hooks, Tuning};
 pub(crate) use recovery::restore as restore_checkpoint;
 pub use restore::{RestoreError, RestoredMember};
@@ -48,6 +52,7 @@ use options::node_options;
 use readiness::{serve_when_ready, watch_for_failure};
 use recovery::Recovered;
 use serving::{Gates, client_calls, client_services, monitoring_services, start_workers};
+use takeover::TakeoverStatus;
 
 /// How many election timeouts a starting member waits for the answers of its peers. No member
 /// starts an election that early.
@@ -62,28 +67,25 @@ const RETURN_CHECK_ELECTIONS: f64 = 0.5;
 pub fn start(
     config: &Config,
     disk: Arc<dyn Disk>,
-    mut tuning: Tuning,
+    tuning: Tuning,
     hooks: Hooks,
 ) -> BoxFuture<'_, Result<RunningMember, StartError>> {
-    tuning.values = tuning.values.within(config.memory_limit_bytes);
-    // Boxed, so that this code is compiled in this crate and not again in each program.
+    // Open the ports first. If this fails, the data must remain unchanged.
     Box::pin(async move {
-        // Open the ports first. If this fails, the data must remain unchanged.
-        let mut starting = Starting::bind(config, tuning, hooks).await?;
-        let auth = Auth::new(&config.auth)?;
-        let check_certificates = starting.certificates.start_following();
-        let opened = starting.open(disk).await?;
-        let participant = starting.take_part(opened, auth).await?;
-        starting.serve(participant, check_certificates)
+        Starting::bind(config, tuning, hooks)
+            .await?
+            .finish(disk)
+            .await
     })
 }
 
 /// A member whose ports are bound.
-struct Starting<'a> {
+pub struct Starting<'a> {
     config: &'a Config,
     tuning: Tuning,
     hooks: Hooks,
     certificates: Certificates,
+    check_certificates: Arc<Notify>,
     root_password: Option<RootPassword>,
     gates: Gates,
     discovery: DiscoveryPorts,
@@ -100,24 +102,65 @@ struct Participant {
 }
 
 impl<'a> Starting<'a> {
-    async fn bind(config: &'a Config, tuning: Tuning, hooks: Hooks) -> Result<Self, StartError> {
-        let certificates = Certificates::load(config)?;
-        let root_password = RootPassword::read(config.root_password_file.as_deref())?;
-        let mut listeners = certificates.bind(config).await?;
-        let consul = mem::take(&mut listeners.consul);
-        let discovery = DiscoveryPorts::open(config, &tuning, consul).await?;
-        let client_addrs = listeners.client_addrs();
-        let workers = start_workers(&tuning).map_err(StartError::System)?;
-        let gates = Gates::new(config, &tuning, listeners, &workers);
-        Ok(Self {
-            config,
-            tuning,
-            hooks,
-            certificates,
-            root_password,
-            gates,
-            discovery,
-            client_addrs,
+    /// The first half of [`start`]. It does not touch the data.
+    ///
+    /// # Errors
+    /// A port or a certificate cannot be used.
+    pub fn bind(
+        config: &'a Config,
+        mut tuning: Tuning,
+        hooks: Hooks,
+    ) -> BoxFuture<'a, Result<Self, StartError>> {
+        tuning.values = tuning.values.within(config.memory_limit_bytes);
+        // Boxed, so that this code is compiled in this crate and not again in each program.
+        Box::pin(async move {
+            let certificates = Certificates::load(config)?;
+            let root_password = RootPassword::read(config.root_password_file.as_deref())?;
+            let mut listeners = certificates.bind(config).await?;
+            let consul = mem::take(&mut listeners.consul);
+            let discovery = DiscoveryPorts::open(config, &tuning, consul).await?;
+            let client_addrs = listeners.client_addrs();
+            let workers = start_workers(&tuning).map_err(StartError::System)?;
+            let gates = Gates::new(config, &tuning, listeners, &workers);
+            Ok(Self {
+                config,
+                tuning,
+                hooks,
+                check_certificates: certificates.start_following(),
+                certificates,
+                root_password,
+                gates,
+                discovery,
+                client_addrs,
+            })
+        })
+    }
+
+    /// Begins to serve the health pages, and this notice for the other `listed` members.
+    pub fn exchange_notices(&mut self, listed: &InitialCluster, own: Notice) -> Notices {
+        let outgoing = self.certificates.outgoing(self.config);
+        let notices = Notices::new(listed, self.gates.notices.clone(), outgoing);
+        notices.publish(own);
+        self.gates.serve_starting(
+            TakeoverStatus::Undecided(listed.member_id),
+            &notices.activity,
+        );
+        notices
+    }
+
+    /// The second half of [`start`].
+    ///
+    /// # Errors
+    /// See [`StartError`].
+    pub fn finish(
+        mut self,
+        disk: Arc<dyn Disk>,
+    ) -> BoxFuture<'a, Result<RunningMember, StartError>> {
+        Box::pin(async move {
+            let auth = Auth::new(&self.config.auth)?;
+            let opened = self.open(disk).await?;
+            let participant = self.take_part(opened, auth).await?;
+            self.serve(participant)
         })
     }
 
@@ -181,11 +224,7 @@ impl<'a> Starting<'a> {
         })
     }
 
-    fn serve(
-        self,
-        participant: Participant,
-        check_certificates: Arc<Notify>,
-    ) -> Result<RunningMember, StartError> {
+    fn serve(self, participant: Participant) -> Result<RunningMember, StartError> {
         let Self {
             config,
             tuning,
@@ -227,7 +266,7 @@ impl<'a> Starting<'a> {
             end_streams,
             client_addrs: self.client_addrs,
             metrics,
-            check_certificates,
+            check_certificates: self.check_certificates,
         })
     }
 }

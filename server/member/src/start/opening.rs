@@ -12,7 +12,7 @@ use quorate_storage::{Identity, Layout, Storage, StorageError};
 use super::{
     Hooks, StartError, Tuning,
     members::{self, KnownCluster, attributes},
-    recovery,
+    own_urls, recovery,
     serving::{Gates, PeerServices},
     takeover::{self, FirstElection, Takeover},
 };
@@ -56,13 +56,17 @@ pub(super) async fn open(
     let peers = Peers::new(cluster_id, member_id, origin_state, outgoing.clone());
     let peers = peers.with_inflow(gates.inflow.clone());
     let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
-    let (attributes, address) = (attributes(config, &identity), config.peer_address);
-    let admission = Admission::new(directory, &attributes, address, peers.clone());
+
+    let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
+    if !identity.is_member || !origin_state.has_lineage() {
+        admission.announce(config.peer_address);
+    }
     let peer_services = PeerServices {
         cluster_id,
         etcd_log: takeover.as_ref().and_then(Takeover::log),
         version: tuning.version,
         admission: admission.clone(),
+        notices: gates.notices.clone(),
     };
     gates
         .peers
@@ -92,6 +96,7 @@ pub(super) async fn open(
     peers.check_removal(state.members());
     let cluster = members::recover(config, &identity, &storage, &state, initial, outgoing);
     let cluster = cluster.await?.connect(config, &peers, &admission).await?;
+    own_urls::check(config, &cluster.members, &admission, gates).await?;
     Ok(Opened {
         layout,
         identity,

@@ -14,7 +14,7 @@ use quorate_runtime::{
     task::{self, Workers},
 };
 
-use super::{certificates::Bound, options::Tuning, takeover::TakeoverStatus};
+use super::{certificates::Bound, notices::OwnNotice, options::Tuning, takeover::TakeoverStatus};
 use crate::{
     http::{self, Activity},
     metrics::Metrics,
@@ -54,6 +54,7 @@ pub(super) struct Gates {
     pub(super) monitoring: Gate,
     /// Counts what arrives at the peer port.
     pub(super) inflow: Meter,
+    pub(super) notices: OwnNotice,
 }
 
 impl Gates {
@@ -83,22 +84,31 @@ impl Gates {
             peers: Gate::new(bound.peers, Workers::current(), for_peers),
             monitoring: Gate::new(bound.metrics, workers.clone(), for_monitoring),
             inflow,
+            notices: OwnNotice::default(),
         }
     }
 
     /// Serves the pages of a member that has no state yet, and its `status` for other members.
     pub(super) fn serve_starting(&mut self, status: TakeoverStatus, activity: &Arc<Activity>) {
+        self.serve_pages(activity);
+        self.serve_status(status, activity);
+    }
+
+    /// Serves only those pages.
+    pub(super) fn serve_pages(&mut self, activity: &Arc<Activity>) {
         let pages = || http::starting_pages(activity.clone());
         for gate in [&mut self.clients, &mut self.monitoring] {
             gate.serve_meanwhile(Services::new(Arc::default(), pages()));
         }
-        self.serve_status(status, activity);
     }
 
     /// Replaces that status.
     pub(super) fn serve_status(&mut self, status: TakeoverStatus, activity: &Arc<Activity>) {
         let pages = http::starting_pages(activity.clone());
-        let services = Services::new(Arc::new(status.services()), pages);
+        let services = Services::new(
+            Arc::new(status.services().with(self.notices.service())),
+            pages,
+        );
         self.peers.serve_meanwhile(services);
     }
 }
@@ -162,6 +172,7 @@ pub(super) struct PeerServices {
     /// The newest cluster version that this member supports.
     pub(super) version: Version,
     pub(super) admission: Arc<Admission>,
+    pub(super) notices: OwnNotice,
 }
 
 impl PeerServices {
@@ -174,7 +185,7 @@ impl PeerServices {
         let (cluster_id, admission) = (self.cluster_id, self.admission.clone());
         let service = peer_service::service(cluster_id, self.version, admission, stage.clone());
         Services::new(
-            Arc::new(status.services().with(service)),
+            Arc::new(status.services().with(service).with(self.notices.service())),
             http::peer_pages(stage),
         )
     }

@@ -2,26 +2,33 @@
 {{- define "quorate.checkValues" -}}
 {{- $values := .Values }}
 {{- $survivor := include "quorate.survivor" . }}
+{{- $replicas := int (include "quorate.replicas" .) }}
+{{- $generation := include "quorate.generation" . }}
 {{- if gt (len (include "quorate.fullname" .)) 52 }}
   {{- fail "the name of the StatefulSet has more than 52 characters; set a shorter fullnameOverride" }}
-{{- else if and $values.tls.clientCertAuth (not (and $values.tls.enabled $values.tls.secret)) }}
-  {{- fail "tls.clientCertAuth needs tls.enabled, and a tls.secret whose CA signs the certificates of clients" }}
-{{- else if and $values.tls.secret (not $values.tls.enabled) }}
-  {{- fail "tls.secret has no effect; set tls.enabled=true" }}
-{{- else if and $values.peerTls.secret (not $values.peerTls.enabled) }}
-  {{- fail "peerTls.secret has no effect; set peerTls.enabled=true" }}
-{{- else if and $values.dns.enabled $values.auth.secret (not $values.dns.user) }}
+{{- else if and $values.tls.clientCertAuth (not (and $values.tls.enabled (or $values.tls.secret $values.tls.issuer))) }}
+  {{- fail "tls.clientCertAuth needs tls.enabled, and a tls.secret or tls.issuer whose CA signs the certificates of clients" }}
+{{- else if and $values.dns.enabled (include "quorate.auth" . | fromJson).secret (not $values.dns.user) }}
   {{- fail "with authentication, DNS serves only what a user may read; set dns.user" }}
-{{- else if and (or $values.backup.secret $values.backup.claim) (not (or $values.backup.to $values.recovery.restoreFrom)) }}
+{{- else if and (or $values.backup.secret $values.backup.claim) (not (or $values.backup.to $values.recovery.restoreFrom (ne $generation "1"))) }}
   {{- fail "no backups would be written; set backup.to" }}
 {{- else if and $values.recovery.restoreFrom (not $survivor) }}
   {{- fail "recovery.restoreFrom needs recovery.member, the number of the pod that restores the backup" }}
 {{- else if and $values.recovery.restoreFrom (eq $values.recovery.restoreFrom $values.backup.to) }}
   {{- fail "a restored cluster needs a location of its own; change backup.to" }}
-{{- else if and $values.shrinkTo (ne (int $values.shrinkTo) (int $values.replicas)) }}
+{{- else if and $values.shrinkTo $replicas (ne (int $values.shrinkTo) $replicas) }}
   {{- fail "shrinkTo differs from replicas; unless you have just removed members, set shrinkTo=0" }}
-{{- else if ge (int $survivor) (int $values.replicas) }}
+{{- else if and $survivor (ge (int $survivor) $replicas) }}
   {{- fail "recovery.member must be the number of a pod, which is below replicas" }}
+{{- else if and $survivor (ne $generation "1") }}
+  {{- fail "recovery works only in generation 1; remove it, and set the next generation with survivor=POD or backup" }}
+{{- else if not (regexMatch "^(1|([2-9]|[1-9][0-9]{1,2})( (empty|survivor=[^ ]+|snapshot=/[^ ]+|backup( (from|of|id|time|revision)=[^ ]+)*))?)$" $generation) }}
+  {{- fail (printf "%q is no generation; give 1, or a higher number and one of: empty, survivor=POD, snapshot=/FILE, backup [from=LOCATION] [of=GENERATION] [id=BACKUP] [time=TIME | revision=REVISION]" $generation) }}
+{{- end }}
+{{- range $key, $port := pick $values "tls" "peerTls" }}
+  {{- if and (or $port.secret $port.issuer) (not $port.enabled) }}
+    {{- fail (printf "%s.secret and %s.issuer have no effect; set %s.enabled=true" $key $key $key) }}
+  {{- end }}
 {{- end }}
 {{- range compact (list $values.backup.to $values.recovery.restoreFrom) }}
   {{- if not (or (hasPrefix "s3://" .) (and $values.backup.claim (hasPrefix "/backups/" .))) }}
@@ -38,13 +45,14 @@
 {{- else }}
   {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
     {{- $labels := .spec.selector.matchLabels | default dict }}
-    {{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (eq (get $labels "app.kubernetes.io/component") "etcd") }}
-      {{- fail (printf "this would replace the StatefulSet %s by an empty %s; keep bitnami=true if it comes from Bitnami's chart, and keep nameOverride and fullnameOverride" .metadata.name $name) }}
+    {{- if and (eq (get $labels "app.kubernetes.io/instance") $.Release.Name) (has "etcd" (list (get $labels "app.kubernetes.io/component") (get $labels "app.kubernetes.io/name"))) }}
+      {{- fail (printf "this would replace the StatefulSet %s by an empty %s; keep bitnami=true if it comes from Bitnami's chart (bitnami=8 for its version 8), and keep nameOverride and fullnameOverride" .metadata.name $name) }}
     {{- end }}
   {{- end }}
 {{- end }}
-{{- if not (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members")) }}
-  {{- with include "quorate.claims" (list . .Values.replicas -1 "") }}
+{{- $replicas := int (include "quorate.replicas" .) }}
+{{- if and $replicas (not (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members"))) }}
+  {{- with include "quorate.claims" (list . $replicas -1 "") }}
     {{- fail (printf "an earlier cluster had more pods; install with its number of replicas, or, if their data is not wanted, run `kubectl delete pvc %s`" .) }}
   {{- end }}
 {{- end }}
@@ -54,24 +62,24 @@
 {{- $ := first . }}
 {{- $running := last . }}
 {{- $name := $running.metadata.name }}
-{{- $replicas := int $.Values.replicas }}
+{{- $replicas := int (include "quorate.replicas" $) }}
 {{- $survivor := include "quorate.survivor" $ }}
 {{- $survived := dig "metadata" "annotations" "quorate/survivor" "" $running }}
 {{- $list := dig "data" "ETCD_INITIAL_CLUSTER" "" (lookup "v1" "ConfigMap" $.Release.Namespace (print $name "-members")) }}
 {{- $before := ternary (len (splitList "," $list)) (int $running.spec.replicas) (ne $list "") }}
 {{- $containers := toJson $running.spec.template.spec.containers }}
-{{- if ne (contains "/bitnami/etcd" $containers) $.Values.bitnami }}
-  {{- fail (printf "the data directory and the user would change; set bitnami=%t" (not $.Values.bitnami)) }}
+{{- $hasComponent := hasKey $running.spec.selector.matchLabels "app.kubernetes.io/component" }}
+{{- $bitnami := ternary (toString (contains "/bitnami/etcd" $containers)) "8" $hasComponent }}
+{{- if ne $bitnami (toString $.Values.bitnami) }}
+  {{- fail (printf "the selector, the data directory or the user would change; set bitnami=%s" $bitnami) }}
 {{- else if ne (contains "https://0.0.0.0:2380" $containers) $.Values.peerTls.enabled }}
   {{- fail (printf "the members know each other by their present URLs; set peerTls.enabled=%t" (not $.Values.peerTls.enabled)) }}
 {{- else if not (contains (print (include "quorate.domain" $) ":2380") $containers) }}
   {{- fail "the members know each other by their present URLs; keep clusterDomain" }}
-{{- else if and (lt $replicas $before) (ne $replicas (int $.Values.shrinkTo)) }}
+{{- else if and $replicas (lt $replicas $before) (ne $replicas (int $.Values.shrinkTo)) }}
   {{- fail (printf "the cluster would keep counting on the pods from %s-%d on; to keep them, set replicas=%d; otherwise remove their members with `etcdctl member remove`, and set shrinkTo=%d" $name $replicas $before $replicas) }}
 {{- end }}
-{{- with include "quorate.claims" (list $ $before $replicas "") }}
-  {{- fail (printf "new pods must begin empty, but have the claims of removed members or of an earlier cluster; if their data is not wanted, run `kubectl delete pvc %s`" .) }}
-{{- end }}
+{{- include "quorate.checkFixedFields" . }}
 {{- /* Unless the recovery has succeeded, the other claims may have the only copy of the data. */}}
 {{- $hasRecovered := and $survived $running.status.readyReplicas $running.status.updatedReplicas }}
 {{- if and $hasRecovered (not $survivor) }}
@@ -80,22 +88,30 @@
   {{- end }}
 {{- end }}
 {{- if not (contains "--auto-join" $containers) }}
-  {{- $policy := lookup "networking.k8s.io/v1" "NetworkPolicy" $.Release.Namespace $name }}
-  {{- if and (contains "https://0.0.0.0:2379" $containers) (not $.Values.tls.enabled) }}
-    {{- fail "clients use TLS; set tls.enabled=true and tls.secret" }}
-  {{- else if and (contains "ETCD_CLIENT_CERT_AUTH" $containers) (not $.Values.tls.clientCertAuth) }}
-    {{- fail "clients need certificates; set tls.clientCertAuth=true" }}
-  {{- else if and (dig "from" "" (first (dig "spec" "ingress" (list dict) $policy))) (not $.Values.clientsFrom) }}
-    {{- fail (printf "the NetworkPolicy %s admits only some clients; list them in clientsFrom" $name) }}
-  {{- end }}
-  {{- range $number := until (int $running.spec.replicas) }}
-    {{- if contains "prestop.sh" (toJson (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $number)).spec) }}
-      {{- fail "a pod would remove its member when it stops; first upgrade Bitnami's chart with removeMemberOnContainerTermination=false" }}
-    {{- end }}
-  {{- end }}
-  {{- $secret := lookup "v1" "Secret" $.Release.Namespace $name }}
-  {{- if and (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $secret) (ne (dig "metadata" "annotations" "helm.sh/resource-policy" "" $secret) "keep") }}
-    {{- fail (printf "Helm would delete the password of root; run `kubectl annotate secret %s helm.sh/resource-policy=keep`" $name) }}
+  {{- include "quorate.checkSwitch" . }}
+{{- end }}
+{{- end }}
+
+{{/* Kubernetes refuses these changes, too, but only after Helm has changed the other objects. */}}
+{{- define "quorate.checkFixedFields" -}}
+{{- $ := first . }}
+{{- $spec := (last .).spec }}
+{{- $advice := printf "run `kubectl delete statefulset %s --cascade=orphan` first, which keeps the pods and their claims" (last .).metadata.name }}
+{{- if ne (len ($spec.volumeClaimTemplates | default list)) 1 }}
+  {{- fail "the pods do not have exactly one claim, so data could be lost; save a snapshot, and restore it in another release" }}
+{{- else if or (ne $spec.podManagementPolicy "Parallel") (not (deepEqual $spec.selector.matchLabels (include "quorate.selector" $ | fromYaml))) }}
+  {{- fail (print "the selector or podManagementPolicy would change; keep nameOverride, or " $advice) }}
+{{- end }}
+{{- $described := list }}
+{{- range list (first $spec.volumeClaimTemplates) (include "quorate.claim" $ | fromJson) }}
+  {{- $described = append $described (dict "size" .spec.resources.requests.storage "storageClass" .spec.storageClassName "accessModes" .spec.accessModes "selector" .spec.selector "annotations" .metadata.annotations "labels" .metadata.labels) }}
+{{- end }}
+{{- range $key, $present := first $described }}
+  {{- $wanted := get (last $described) $key }}
+  {{- /* Kubernetes may store a size in another unit. */}}
+  {{- $isComparable := or (ne $key "size") (eq (regexFind "[^0-9]*$" $present) (regexFind "[^0-9]*$" $wanted)) }}
+  {{- if and $isComparable (or $present $wanted) (not (deepEqual $present $wanted)) }}
+    {{- fail (printf "the template of the claims has the %s %s, not %s; keep it in storage or persistence, or %s" $key (toJson $present) (toJson $wanted) $advice) }}
   {{- end }}
 {{- end }}
 {{- end }}

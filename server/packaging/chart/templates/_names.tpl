@@ -1,7 +1,7 @@
 {{/* Names and selectors follow the rules of Bitnami's chart, because a StatefulSet cannot change them. */}}
 
 {{- define "quorate.name" -}}
-{{ .Values.nameOverride | default (ternary "etcd" .Chart.Name .Values.bitnami) }}
+{{ .Values.nameOverride | default (ternary .Chart.Name "etcd" (not .Values.bitnami)) }}
 {{- end }}
 
 {{- define "quorate.fullname" -}}
@@ -9,16 +9,36 @@
 {{ .Values.fullnameOverride | default (ternary .Release.Name (print .Release.Name "-" $name) (contains $name .Release.Name)) }}
 {{- end }}
 
-{{- define "quorate.selector" -}}
+{{- define "quorate.release" -}}
 app.kubernetes.io/name: {{ include "quorate.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "quorate.podLabels" -}}
+{{ include "quorate.release" . }}
 app.kubernetes.io/component: etcd
 {{- end }}
 
+{{- define "quorate.selector" -}}
+{{ include (ternary "quorate.release" "quorate.podLabels" (eq (toString .Values.bitnami) "8")) . }}
+{{- end }}
+
+{{/* It matches the pods of any version of Bitnami's chart, so a switch that fails leaves etcd its endpoints. */}}
+{{- define "quorate.serviceSelector" -}}
+{{ include (ternary "quorate.podLabels" "quorate.release" (not .Values.bitnami)) . }}
+{{- end }}
+
 {{- define "quorate.labels" -}}
-{{ include "quorate.selector" . }}
+{{ include "quorate.podLabels" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+{{- end }}
+
+{{- define "quorate.metadata" -}}
+labels: {{- include "quorate.labels" . | nindent 2 }}
+{{- with .Values.commonAnnotations }}
+annotations: {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{/* The host of the Service for clients, and the domain of the pods. */}}
@@ -51,6 +71,6 @@ existing
 {{- else if kindIs "bool" .Values.founding -}}
 {{ ternary "new" "existing" .Values.founding }}
 {{- else -}}
-{{ dig "data" "ETCD_INITIAL_CLUSTER_STATE" (ternary "existing" "new" .Values.bitnami) $running }}
+{{ dig "data" "ETCD_INITIAL_CLUSTER_STATE" (ternary "new" "existing" (not .Values.bitnami)) $running }}
 {{- end }}
 {{- end }}

@@ -1,25 +1,41 @@
 {{- $name := include "quorate.fullname" . }}
+{{- $egress := include "quorate.egress" . }}
+{{- if dig "create" true (.Values.pdb | default dict) }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" . | nindent 4 }}
+  {{- include "quorate.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
-{{- if or .Values.clientsFrom (not .Values.peerTls.enabled) }}
+{{- end }}
+{{- if or .Values.clientsFrom $egress (.Values.networkPolicy).enabled (not .Values.peerTls.enabled) }}
 ---
 # Without certificates, whoever reaches the peer port can read and change all data.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" . | nindent 4 }}
+  {{- include "quorate.metadata" . | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
-  policyTypes: [Ingress]
+  policyTypes: [Ingress{{ if $egress }}, Egress{{ end }}]
+  {{- if eq $egress "open" }}
+  egress: [{}]
+  {{- else if $egress }}
+  egress:
+    - ports: [{ port: 53 }, { port: 53, protocol: UDP }]
+    - ports: [{ port: 2379 }, { port: 2380 }]
+      to:
+        - podSelector:
+            matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+    {{- range .Values.networkPolicy.extraEgress }}
+    - {{ toJson . }}
+    {{- end }}
+  {{- end }}
   ingress:
     - ports: [{ port: 2379 }]
       from: {{ toJson .Values.clientsFrom }}

@@ -1,13 +1,21 @@
 {{- $name := include "quorate.fullname" . }}
+{{- $service := .Values.service | default dict }}
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  annotations: {{ merge dict ($service.annotations | default dict) (.Values.commonAnnotations | default dict) | toJson }}
 spec:
-  selector: {{- include "quorate.selector" . | nindent 4 }}
+  {{- with $service.type }}
+  type: {{ . }}
+  {{- end }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector: {{- include "quorate.serviceSelector" . | nindent 4 }}
   ports:
-    - { name: client, port: 2379, targetPort: client }
+    - { name: client, port: {{ $service.port | default 2379 }}, targetPort: client }
     {{- if .Values.dns.enabled }}
     - { name: dns, port: 53, targetPort: 8053, protocol: UDP }
     - { name: dns-tcp, port: 53, targetPort: 8053, protocol: TCP }
@@ -17,12 +25,12 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}-headless
-  labels: {{- include "quorate.labels" . | nindent 4 }}
+  {{- include "quorate.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
   # Members must find each other before they are ready.
   publishNotReadyAddresses: true
-  selector: {{- include "quorate.selector" . | nindent 4 }}
+  selector: {{- include "quorate.serviceSelector" . | nindent 4 }}
   ports:
     - { name: client, port: 2379, targetPort: client }
     - { name: peer, port: 2380, targetPort: peer }
@@ -34,6 +42,7 @@ kind: ServiceMonitor
 metadata:
   name: {{ $name }}
   labels: {{ merge (include "quorate.labels" . | fromYaml) .Values.serviceMonitor.labels | toJson }}
+  annotations: {{ toJson (.Values.commonAnnotations | default dict) }}
 spec:
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}

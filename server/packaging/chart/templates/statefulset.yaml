@@ -1,17 +1,28 @@
 {{- include "quorate.checkValues" . }}
+{{- include "quorate.checkBitnamiValues" . }}
 {{- include "quorate.checkUpgrade" . }}
 {{- $name := include "quorate.fullname" . }}
 {{- $survivor := include "quorate.survivor" . }}
 {{- $client := include "quorate.clientScheme" . }}
 {{- $peer := include "quorate.peerScheme" . }}
 {{- $host := print "$(POD_NAME)." (include "quorate.domain" .) }}
-{{- $volume := ternary "/bitnami/etcd" "/var/lib/etcd" .Values.bitnami }}
-{{- $user := ternary 1001 65532 .Values.bitnami }}
+{{- $volume := ternary "/var/lib/etcd" "/bitnami/etcd" (not .Values.bitnami) }}
+{{- $user := ternary 65532 1001 (not .Values.bitnami) }}
+{{- $auth := include "quorate.auth" . | fromJson }}
+{{- $generation := include "quorate.generation" . }}
+
+{{- /* A probe with this key and path, and with defaults that the value with that key overrides. */}}
+{{- define "quorate.probe" -}}
+{{- $given := get (first .).Values (index . 1) | default dict }}
+{{- if dig "enabled" true $given -}}
+{{ index . 1 }}: {{ merge (dict "httpGet" (dict "path" (index . 2) "port" "metrics")) (omit $given "enabled") (last .) | toJson }}
+{{- end }}
+{{- end }}
 
 {{- /* What the member and the restore have in common. */}}
 {{- define "quorate.container" -}}
 {{- $ := first . -}}
-image: {{ print $.Values.image.repository ":" ($.Values.image.tag | default $.Chart.AppVersion) | quote }}
+image: {{ include "quorate.image" $ | quote }}
 imagePullPolicy: {{ $.Values.image.pullPolicy }}
 securityContext:
   allowPrivilegeEscalation: false
@@ -22,7 +33,11 @@ terminationMessagePolicy: FallbackToLogsOnError
 env:
   - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
   - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-  {{- range $.Values.extraEnv }}
+  {{- /* An image of 0.2.0 ignores this variable. It refuses the flag, which later generations get. */}}
+  {{- if eq (include "quorate.generation" $) "1" }}
+  - { name: ETCD_GENERATION, value: "1" }
+  {{- end }}
+  {{- range concat ($.Values.extraEnv | default list) ($.Values.extraEnvVars | default list) }}
   - {{ toJson . }}
   {{- end }}
 envFrom:
@@ -39,11 +54,14 @@ volumeMounts:
   {{- if $.Values.tls.enabled }}
   - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
   {{- end }}
-  {{- if $.Values.auth.secret }}
+  {{- if (include "quorate.auth" $ | fromJson).secret }}
   - { name: auth, mountPath: /etc/quorate/auth, readOnly: true }
   {{- end }}
   {{- if $.Values.backup.claim }}
   - { name: backups, mountPath: /backups }
+  {{- end }}
+  {{- range $.Values.extraVolumeMounts }}
+  - {{ toJson . }}
   {{- end }}
 {{- end }}
 apiVersion: apps/v1
@@ -51,15 +69,13 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
-  {{- with $survivor }}
-  annotations: { quorate/survivor: {{ quote . }} }
-  {{- end }}
+  annotations: {{ merge (ternary dict (dict "quorate/survivor" $survivor) (not $survivor)) (.Values.commonAnnotations | default dict) | toJson }}
 spec:
   {{- if $survivor }}
   replicas: 1
   ordinals: { start: {{ $survivor }} }
   {{- else }}
-  replicas: {{ .Values.replicas }}
+  replicas: {{ include "quorate.replicas" . }}
   {{- end }}
   serviceName: {{ $name }}-headless
   # Members wait for each other.
@@ -70,25 +86,33 @@ spec:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{ merge (include "quorate.selector" . | fromYaml) .Values.podLabels | toJson }}
+      labels: {{ merge (include "quorate.podLabels" . | fromYaml) .Values.podLabels | toJson }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       # A Service named etcd would set variables that look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      {{- range $key := list "serviceAccountName" "priorityClassName" "nodeSelector" "tolerations" "topologySpreadConstraints" }}
+      # If this is left out, a StatefulSet keeps its earlier account, which Helm may have deleted.
+      serviceAccountName: {{ .Values.serviceAccountName | default "default" | quote }}
+      {{- range $key := list "priorityClassName" "nodeSelector" "tolerations" "topologySpreadConstraints" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
       {{- end }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets: {{ toJson . }}
+      {{- with concat (.Values.image.pullSecrets | default list) ((.Values.global).imagePullSecrets | default list) }}
+      {{- $secrets := list }}
+      {{- range . }}
+        {{- $secrets = append $secrets (ternary (dict "name" .) . (kindIs "string" .)) }}
+      {{- end }}
+      imagePullSecrets: {{ toJson (uniq $secrets) }}
       {{- end }}
       securityContext:
         runAsNonRoot: true
+        {{- if ne (toString (.Values.podSecurityContext).enabled) "false" }}
         runAsUser: {{ $user }}
         runAsGroup: {{ $user }}
         fsGroup: {{ $user }}
+        {{- end }}
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.selector" . | fromYaml)) }}
@@ -120,6 +144,9 @@ spec:
           command: [quorate]
           args:
             - --auto-join
+            {{- if ne $generation "1" }}
+            - {{ print "--generation=" $generation | quote }}
+            {{- end }}
             - --name=$(POD_NAME)
             - --data-dir={{ $volume }}/data
             - --listen-client-urls={{ $client }}://0.0.0.0:2379
@@ -135,7 +162,7 @@ spec:
             - --peer-client-cert-auth
             # DNS does not know the address of a new pod yet. The caller still checks the name of the callee.
             - --peer-skip-client-san-verification
-            {{- with .Values.peerTls.secret }}
+            {{- if or .Values.peerTls.secret .Values.peerTls.issuer }}
             # The CA may sign other certificates, too.
             - --peer-cert-allowed-hostname={{ $name }}-0.{{ include "quorate.domain" $ }}
             {{- end }}
@@ -148,7 +175,7 @@ spec:
             - --trusted-ca-file=/etc/quorate/tls/ca.crt
             - --client-cert-auth
             {{- end }}
-            {{- if .Values.auth.secret }}
+            {{- if $auth.secret }}
             - --root-password-file=/etc/quorate/auth/root-password
             {{- end }}
             {{- with .Values.backup.to }}
@@ -166,6 +193,12 @@ spec:
             {{- if and $survivor (not .Values.recovery.restoreFrom) }}
             - --force-new-cluster
             {{- end }}
+            {{- with .Values.autoCompactionMode }}
+            - --auto-compaction-mode={{ . }}
+            {{- end }}
+            {{- with .Values.autoCompactionRetention }}
+            - {{ print "--auto-compaction-retention=" (ternary . (int64 .) (kindIs "string" .)) | quote }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ quote . }}
             {{- end }}
@@ -175,8 +208,8 @@ spec:
             - { name: metrics, containerPort: 2381 }
           # Reading a large data directory can take minutes.
           startupProbe: { httpGet: { path: /livez, port: metrics }, periodSeconds: 1, failureThreshold: 1800 }
-          livenessProbe: { httpGet: { path: /livez, port: metrics }, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6 }
-          readinessProbe: { httpGet: { path: /readyz, port: metrics }, periodSeconds: 1, timeoutSeconds: 5, failureThreshold: 5 }
+          {{ include "quorate.probe" (list . "livenessProbe" "/livez" (dict "periodSeconds" 10 "timeoutSeconds" 5 "failureThreshold" 6)) }}
+          {{ include "quorate.probe" (list . "readinessProbe" "/readyz" (dict "periodSeconds" 1 "timeoutSeconds" 5 "failureThreshold" 5)) }}
       volumes:
         - { name: tmp, emptyDir: {} }
         {{- if .Values.peerTls.enabled }}
@@ -187,20 +220,15 @@ spec:
         - name: tls
           secret: { secretName: {{ .Values.tls.secret | default (print $name "-tls") | quote }}, defaultMode: 288 }
         {{- end }}
-        {{- with .Values.auth.secret }}
+        {{- with $auth.secret }}
         - name: auth
-          secret: { secretName: {{ quote . }}, defaultMode: 288, items: [{ key: {{ quote $.Values.auth.key }}, path: root-password }] }
+          secret: { secretName: {{ quote . }}, defaultMode: 288, items: [{ key: {{ quote $auth.key }}, path: root-password }] }
         {{- end }}
         {{- with .Values.backup.claim }}
         - name: backups
           persistentVolumeClaim: { claimName: {{ quote . }} }
         {{- end }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        resources: { requests: { storage: {{ quote .Values.storage.size }} } }
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
         {{- end }}
+  volumeClaimTemplates: [{{ include "quorate.claim" . }}]

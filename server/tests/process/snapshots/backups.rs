@@ -63,12 +63,16 @@ impl Place {
 
     /// Starts a member that writes backups here.
     async fn start(&self, member: &Member) -> Process {
+        let process = self.spawn(member);
+        member.serves().await;
+        process
+    }
+
+    fn spawn(&self, member: &Member) -> Process {
         let mut command = member.command();
         command.args(["--backup-to", &self.location, "--backup-interval=200ms"]);
         command.envs(self.environment.clone());
-        let process = Process::spawn(&mut command, &member.data_dir().with_extension("log"));
-        member.serves().await;
-        process
+        Process::spawn(&mut command, &member.data_dir().with_extension("log"))
     }
 
     /// Somebody deletes all keys by mistake, and then the member is lost.
@@ -114,23 +118,55 @@ impl Place {
             )
             .await;
         assert!(earlier.members[0].client().local("").await.expect("keys") == keys);
-        self.restores_once(earlier, member).await;
+        self.restores_once(earlier, before, member).await;
+        self.restores_as_generation(&create(directory, "generation"), before)
+            .await;
+    }
+
+    /// An empty member founds no cluster over the backups, and follows its own advice.
+    async fn restores_as_generation(&self, directory: &Path, revision: i64) {
+        let mut cluster = Cluster::stopped(directory, 1, FAST_ALONE);
+        let member = &mut cluster.members[0];
+        member.add_flags(&["--auto-join", "--generation=1"]);
+        let process = self.spawn(member);
+        member.wait_for_log("has backups").await;
+        process.kill();
+        member.add_flags(&[&format!("--generation=2 backup revision={revision}")]);
+        let process = self.start(member).await;
+        assert!(!member.client().local("k0").await.expect("keys").is_empty());
+        member.wait_for_log("full backup written").await;
+        process.kill();
+        fs::remove_dir_all(format!("{}-2", text(&member.data_dir()))).expect("removed");
+        let _process = self.spawn(member);
+        member.wait_for_log("generation-2 has backups").await;
     }
 
     /// With `--once`, only the directory of the same restore is accepted, and stays as it is.
-    async fn restores_once(&self, mut restored: Cluster, other: &Member) {
-        let again = async |member: &Member, flag| {
-            self.execute(creating(&[QUORATE, "backup", "restore", flag], member))
-                .await
+    async fn restores_once(&self, mut restored: Cluster, revision: i64, other: &Member) {
+        let again = async |member: &Member, flag, revision| {
+            let revision = format!("--revision={revision}");
+            self.execute(creating(
+                &[QUORATE, "backup", "restore", flag, &revision],
+                member,
+            ))
+            .await
         };
         let member = &mut restored.members[0];
         member.client().put("later", "1").await.expect("put");
         member.kill();
-        for (member, flag) in [(&*member, "--bump-revision=0"), (other, "--once")] {
-            let refused = again(member, flag).await.expect_err("it has data");
+        for (member, flag, revision) in [
+            (&*member, "--bump-revision=0", revision),
+            (other, "--once", revision),
+            (member, "--once", revision + 1),
+        ] {
+            let refused = again(member, flag, revision)
+                .await
+                .expect_err("it has data");
             assert!(refused.contains("not empty"), "{refused}");
         }
-        again(member, "--once").await.expect("it is restored");
+        again(member, "--once", revision)
+            .await
+            .expect("it is restored");
         member.start();
         member.serves().await;
         let kept = async || member.client().local("later").await.ok()?.pop();

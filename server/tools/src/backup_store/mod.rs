@@ -4,6 +4,7 @@ mod bucket;
 mod listing;
 
 use std::{
+    collections::BTreeSet,
     error::Error,
     fmt::Display,
     fs::{self, DirBuilder},
@@ -34,6 +35,9 @@ const DIRECTORY_MODE: u32 = 0o700;
 /// The error of a listing shows its status only in its text.
 const FORBIDDEN: &str = "status code: 403";
 
+/// The backups of later generations are in folders with this prefix and their number.
+const GENERATION_PREFIX: &str = "generation-";
+
 struct Objects {
     store: Box<dyn ObjectStore>,
     /// Where releases up to `921fd3b` have put the backups, if that is another place: they
@@ -56,14 +60,39 @@ pub fn create(location: &str) -> io::Result<Arc<dyn Store>> {
 /// Opens a directory, or `s3://BUCKET/PREFIX` with the settings in the `AWS_…` environment variables. A
 /// bucket is not contacted yet, so that a member can start without it.
 pub(crate) fn open(location: &str) -> io::Result<Arc<dyn Store>> {
+    Ok(Arc::new(objects(location)?))
+}
+
+/// The location of the backups of a generation.
+pub(crate) fn of_generation(location: &str, number: u32) -> String {
+    match number {
+        1 => location.to_owned(),
+        _ => format!(
+            "{}/{GENERATION_PREFIX}{number}",
+            location.trim_end_matches('/')
+        ),
+    }
+}
+
+/// Returns the numbers of the generations that have a folder, in ascending order.
+pub(crate) async fn generations(location: &str) -> io::Result<BTreeSet<u32>> {
+    let listed = objects(location)?.store.list_with_delimiter(None).await;
+    let number = |it: &Path| it.as_ref().strip_prefix(GENERATION_PREFIX)?.parse().ok();
+    Ok(listed
+        .map_err(causes)?
+        .common_prefixes
+        .iter()
+        .filter_map(number)
+        .collect())
+}
+
+fn objects(location: &str) -> io::Result<Objects> {
     let objects = match location.split_once("://") {
         None => directory(location),
         Some(("s3", path)) => bucket(path),
         Some(_) => Err(io::Error::other("give a directory or s3://BUCKET/PREFIX")),
     };
-    Ok(Arc::new(
-        objects.map_err(|error| unusable(location, error))?,
-    ))
+    objects.map_err(|error| unusable(location, error))
 }
 
 fn unusable(location: &str, error: impl Display) -> io::Error {

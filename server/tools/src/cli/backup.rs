@@ -44,7 +44,7 @@ pub struct RestoreBackup {
     /// Use the last backup up to this time in UTC, as in 2026-01-31T10:15:00Z
     #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = humantime::parse_rfc3339)]
     pub time: Option<SystemTime>,
-    /// Succeed without a change if the directory comes from a restore with the same URLs and cluster token
+    /// Succeed without a change if the directory comes from a restore with the same source, URLs and cluster token
     #[arg(long)]
     pub once: bool,
     /// The member

@@ -29,6 +29,7 @@ pub use kv::{
 };
 pub use migrate::MigrateCommand;
 pub use quota::{QuotaAction, QuotaCommand};
+pub(crate) use restore::DEFAULT_BUMP_REVISION;
 pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
 pub use services::{RegisterCommand, ServiceFlags, ServicesCommand};
 pub use subcommand::{

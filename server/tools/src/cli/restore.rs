@@ -6,7 +6,7 @@ use clap::Args;
 
 /// How much the revision increases. Kubernetes recommends this number: no cluster makes so many writes
 /// between two backups.
-const DEFAULT_BUMP_REVISION: i64 = 1_000_000_000;
+pub(crate) const DEFAULT_BUMP_REVISION: i64 = 1_000_000_000;
 
 /// Arguments of `quorate restore`, with the names of `etcdutl snapshot restore`.
 #[derive(Clone, Debug, Args)]

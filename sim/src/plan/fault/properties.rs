@@ -80,6 +80,8 @@ impl Fault {
             } => ("damage", down_ms, vec![target]),
             Self::LoseVolume { target, down_ms } => ("lose-volume", down_ms, vec![target]),
             Self::HideVolumes { spared, for_ms } => ("hide-volumes", for_ms, vec![spared]),
+            Self::RunCopies { for_ms } => ("run-copies", for_ms, Vec::new()),
+            Self::ForeignBackups { .. } => ("foreign-backups", 0, Vec::new()),
             Self::SetQuota { .. } => ("set-quota", 0, Vec::new()),
             Self::FlipHash { target } => ("flip-hash", 0, vec![target]),
             Self::SetBack {
@@ -164,6 +166,7 @@ impl Fault {
                 | Self::Compact { .. }
                 | Self::SetQuota { .. }
                 | Self::Node { .. }
+                | Self::ForeignBackups { .. }
                 | Self::Restore { .. }
         )
     }
@@ -186,6 +189,7 @@ impl Fault {
                     | Self::FlipHash { .. }
                     | Self::ChangeMember { .. }
                     | Self::ReplaceMember { .. }
+                    | Self::ForeignBackups { .. }
                     | Self::Restore { .. }
             )
     }

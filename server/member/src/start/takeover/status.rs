@@ -36,6 +36,8 @@ const CALLERS_MAX: usize = 1024;
 
 /// How far this member is.
 pub(in crate::start) enum TakeoverStatus {
+    /// It has not chosen its data directory yet. As a founder, it would have this ID.
+    Undecided(MemberId),
     /// It has no data and no identity. As a founder, it would have these IDs.
     Empty(ClusterId, MemberId),
     /// It reads the data of etcd.
@@ -119,7 +121,9 @@ impl TakeoverStatus {
             GrpcServices::default().with(StandIn { callers, own_id })
         };
         let services = match &self {
-            Self::Empty(_, own_id) => stand_in(&Callers::default(), Some(*own_id)),
+            Self::Undecided(own_id) | Self::Empty(_, own_id) => {
+                stand_in(&Callers::default(), Some(*own_id))
+            }
             Self::Reading(callers) => stand_in(callers, None),
             Self::Read(callers, owner, _) => stand_in(callers, Some(owner.member_id)),
             Self::Identified { .. } => GrpcServices::default(),
@@ -151,6 +155,11 @@ impl takeover_server::Takeover for TakeoverStatus {
     ) -> Result<Response<StandingResponse>, Status> {
         let claim = Claim::of(request.metadata());
         let status = match self {
+            Self::Undecided(_) => {
+                return Err(Status::unavailable(
+                    "it is checking its generation; see its log",
+                ));
+            }
             Self::Empty(cluster_id, member_id) => unidentified(*cluster_id, *member_id),
             Self::Reading(callers) => {
                 callers.add(claim);

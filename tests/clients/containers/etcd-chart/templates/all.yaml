@@ -1,6 +1,36 @@
 {{- $name := print .Release.Name "-etcd" }}
 {{- $domain := printf "%s-headless.%s.svc.cluster.local" $name .Release.Namespace }}
-{{- $labels := dict "app.kubernetes.io/name" "etcd" "app.kubernetes.io/instance" .Release.Name "app.kubernetes.io/component" "etcd" | toJson }}
+{{- $labels := dict "app.kubernetes.io/name" "etcd" "app.kubernetes.io/instance" .Release.Name }}
+{{- /* Version 8 has no label for the component, no account of its own, and no NetworkPolicy. */}}
+{{- $isOld := eq (int .Values.version) 8 }}
+{{- $labels = ternary $labels (merge (dict "app.kubernetes.io/component" "etcd") $labels) $isOld | toJson }}
+{{- if not $isOld }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: { name: {{ $name }} }
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: { name: {{ $name }} }
+spec:
+  podSelector: { matchLabels: {{ $labels }} }
+  policyTypes: [Ingress, Egress]
+  ingress: [{ ports: [{ port: 2379 }, { port: 2380 }] }]
+  egress: [{}]
+{{- end }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: { name: {{ $name }} }
+spec: { minAvailable: 51%, selector: { matchLabels: {{ $labels }} } }
+---
+apiVersion: v1
+kind: Service
+metadata: { name: {{ $name }} }
+spec:
+  selector: {{ $labels }}
+  ports: [{ name: client, port: 2379, targetPort: client }, { name: peer, port: 2380, targetPort: peer }]
+---
 apiVersion: v1
 kind: Secret
 metadata: { name: {{ $name }} }
@@ -27,11 +57,14 @@ spec:
   template:
     metadata: { labels: {{ $labels }} }
     spec:
-      securityContext: { runAsUser: 1001, runAsGroup: 1001, fsGroup: 1001 }
+      securityContext: { runAsUser: 1001, runAsGroup: 1001, fsGroup: 1001, runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }
+      serviceAccountName: {{ ternary "default" $name $isOld }}
+      automountServiceAccountToken: false
       containers:
         - name: etcd
           image: {{ .Values.image }}
           command: [etcd]
+          securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: ETCD_NAME, value: $(POD) }

@@ -1,0 +1,62 @@
+//! Compares the peer URLs in the flags with those that the cluster has for this member. `copies.rs` in
+//! [`quorate_admission`] has the reasons.
+
+use std::{pin::pin, sync::Arc, time::Duration};
+
+use quorate_admission::{Admission, AdmissionError};
+use quorate_config::Config;
+use quorate_core::members::Members;
+use quorate_net::url::Url;
+use quorate_runtime::clock;
+
+use super::serving::Gates;
+use crate::http::Activity;
+
+/// A member that no call has reached says so after this time.
+const WARNING_DELAY: Duration = Duration::from_secs(3);
+
+/// Lets the member announce its address if the URLs agree. Otherwise waits until it is known to be no copy.
+pub(super) async fn check(
+    config: &Config,
+    members: &Members,
+    admission: &Admission,
+    gates: &mut Gates,
+) -> Result<(), AdmissionError> {
+    let id = admission.member_id();
+    let stored = members.get(id.get()).map_or(&[][..], |it| &it.peer_urls);
+    let is_configured = |url: Url| {
+        config
+            .initial
+            .advertised()
+            .iter()
+            .any(|it| it.is_equivalent(&url))
+    };
+    if stored.is_empty()
+        || stored
+            .iter()
+            .flat_map(|it| Url::parse(it))
+            .any(is_configured)
+    {
+        admission.announce(config.peer_address);
+        return Ok(());
+    }
+    if members.len() == 1 {
+        return Ok(());
+    }
+    let mut reached = pin!(admission.wait_until_reached());
+    if let Ok(ended) = clock::timeout(WARNING_DELAY, &mut reached).await {
+        return ended;
+    }
+    let reason = format!(
+        "this member may be a copy: its cluster knows it at {}, which is not in --initial-advertise-peer-urls, and no \
+         call has reached it; if it has moved, run `etcdctl member update {id:x} --peer-urls=URL` at another member; to \
+         use a copy as a separate cluster, give it another --backup-to, and restore it with `quorate export` and \
+         `quorate restore`, or as the survivor of a new generation",
+        stored.join(",")
+    );
+    tracing::warn!(code = "possible-copy", "{reason}");
+    let activity = Arc::new(Activity::default());
+    activity.set(&reason);
+    gates.serve_pages(&activity);
+    reached.await
+}

@@ -1,0 +1,225 @@
+//! Reads the first data of a generation, and restores it as a cluster of one member.
+
+use std::{
+    fs::{self, File},
+    io::Write as _,
+    sync::Arc,
+};
+
+use quorate_backup::{BackupError, Catalog, Selection, Store};
+use quorate_config::{Config, GenerationConfig, GenerationSource};
+use quorate_core::{Import, StateMachine};
+use quorate_member::{RestoredMember, import::Imported, stopped::AnyValues};
+use quorate_snapshot::Export;
+
+use super::volume::Volume;
+use crate::{
+    Result, advice::word, at, backup, backup_store, cli::DEFAULT_BUMP_REVISION, data_dir,
+    snapshot_file, stopped::StoppedDirectory,
+};
+
+/// Each generation begins at a multiple of this revision, or later. So one that goes back to old data does not repeat
+/// the revisions of those in between, which clients use as fencing tokens.
+const REVISIONS_PER_GENERATION: i64 = 100_000_000_000;
+
+fn first_revision(number: u32) -> i64 {
+    (i64::from(number) - 1).saturating_mul(REVISIONS_PER_GENERATION)
+}
+
+pub(super) struct Restore {
+    /// With the paths of the first generation.
+    pub(super) config: Config,
+    pub(super) wanted: GenerationConfig,
+    /// The newest generation whose data this member has, or 0.
+    pub(super) stored: u32,
+}
+
+/// The backups of one generation.
+struct Backups {
+    number: u32,
+    location: String,
+    store: Arc<dyn Store>,
+    catalog: Catalog,
+}
+
+/// Returns the generations that have backups, newest first.
+async fn list(location: &str) -> Result<Vec<Backups>> {
+    let mut all = Vec::new();
+    for number in backup_store::generations(location)
+        .await?
+        .into_iter()
+        .rev()
+        .chain([1])
+    {
+        let location = backup_store::of_generation(location, number);
+        let store = backup_store::open(&location)?;
+        let catalog = Catalog::read(&*store).await?;
+        if !catalog.backups().is_empty() {
+            all.push(Backups {
+                number,
+                location,
+                store,
+                catalog,
+            });
+        }
+    }
+    Ok(all)
+}
+
+impl Restore {
+    /// Checks that neither this generation nor a later one has served before, as far as backups show it.
+    pub(super) async fn check_is_new(&self) -> Result {
+        let Some(backup) = &self.config.backup else {
+            return Ok(());
+        };
+        let all = list(&backup.location)
+            .await
+            .map_err(|it| format!("cannot check --backup-to for earlier data: {it}"))?;
+        let Some(newest) = all
+            .first()
+            .filter(|it| it.number >= self.wanted.generation.number)
+        else {
+            return Ok(());
+        };
+        let (location, next) = (&newest.location, newest.number.saturating_add(1));
+        Err(format!(
+            "no member has its data, but {location} has backups; give the members their volumes back, or set the \
+             generation to \"{next} backup\"; for an empty store, set it to \"{next} empty\""
+        ).into())
+    }
+
+    /// Describes the source, if it can be restored.
+    pub(super) async fn preview(self: Arc<Self>) -> Result<String> {
+        Ok(self.build().await?.0)
+    }
+
+    /// Fills the temporary directory, and describes the source.
+    pub(super) async fn write(self: Arc<Self>) -> Result<String> {
+        let directory = Volume::of(&self.config).restoring();
+        if directory.exists() {
+            fs::remove_dir_all(&directory).map_err(at(&directory))?;
+        }
+        let (content, member) = self.build().await?;
+        data_dir::create(&directory, &member).await?;
+        Ok(content)
+    }
+
+    async fn build(&self) -> Result<(String, RestoredMember)> {
+        self.check_is_new().await?;
+        let advice = |it| {
+            format!(
+                "cannot read the source: {it}; correct the generation, or go back to the previous one"
+            )
+        };
+        let (name, mut imported) = self.read().await.map_err(advice)?;
+        let (number, revision) = (self.wanted.generation.number, imported.data.revision);
+
+        let to_floor = first_revision(number).saturating_sub(revision);
+        imported
+            .data
+            .bump_revision(to_floor.max(i64::from(number - 1) * DEFAULT_BUMP_REVISION));
+        let alone = Config {
+            initial: self.config.initial.alone(format!("generation-{number}")),
+            ..self.config.clone()
+        };
+        let member = RestoredMember::new(&alone, imported)?;
+        let keys = member.state().live_keys();
+        Ok((
+            format!("{name}, with revision {revision} and {keys} keys"),
+            member,
+        ))
+    }
+
+    async fn read(&self) -> Result<(String, Imported)> {
+        match self.wanted.source.as_ref().ok_or("none is given")? {
+            GenerationSource::Empty => Ok((
+                "an empty store".to_owned(),
+                Import::of(&StateMachine::new()).into(),
+            )),
+            GenerationSource::Survivor(_) => self.read_own().await,
+            GenerationSource::Snapshot(path) => {
+                let data =
+                    snapshot_file::read(File::open(path).map_err(at(path))?).map_err(at(path))?;
+                Ok((path.display().to_string(), data))
+            }
+            GenerationSource::Backup {
+                location,
+                of,
+                selection,
+            } => {
+                let own = self.config.backup.as_ref().map(|it| &it.location);
+                let location = location
+                    .as_ref()
+                    .or(own)
+                    .ok_or("without --backup-to, it needs from=LOCATION")?;
+                self.read_backup(location, *of, selection).await
+            }
+        }
+    }
+
+    async fn read_own(&self) -> Result<(String, Imported)> {
+        if self.stored == 0 {
+            return Err("this member has no data".into());
+        }
+        let path = Volume::of(&self.config).directory(self.stored);
+        let salvage = "make a snapshot with `quorate export --salvage`";
+        let (.., (state, values)) = StoppedDirectory(&path)
+            .read(&AnyValues::default(), salvage)
+            .await?;
+        let mut file = self.spool()?;
+        Export::new(&state)?
+            .with_values(values)
+            .try_for_each(|part| file.write_all(&part?))?;
+        drop(state);
+        Ok((path.display().to_string(), snapshot_file::read(file)?))
+    }
+
+    async fn read_backup(
+        &self,
+        location: &str,
+        of: Option<u32>,
+        selection: &Selection,
+    ) -> Result<(String, Imported)> {
+        let all = list(location).await?;
+        let had_begun = |it: &&Backups| {
+            selection
+                .time
+                .is_none_or(|time| it.catalog.backups()[0].time <= time)
+                && selection
+                    .revision
+                    .is_none_or(|revision| first_revision(it.number) <= revision)
+        };
+        let found = all
+            .iter()
+            .filter(|it| of.is_none_or(|of| it.number == of))
+            .find(had_begun);
+        let Backups {
+            location,
+            store,
+            catalog,
+            ..
+        } = found.ok_or(format!("{location} has no such backup"))?;
+        let backups = catalog.select(selection).map_err(|error| {
+            let problem = match error {
+                BackupError::NotFound => "there is no such backup; see",
+                _ => "several clusters have written backups; add id=BACKUP from",
+            };
+            format!("{problem} `quorate backup list {}`", word(location))
+        })?;
+        let last = backup::last(backups);
+        let name = format!(
+            "backup {} of {} in {location}",
+            last.id(),
+            humantime::format_rfc3339_seconds(last.time)
+        );
+        Ok((
+            name,
+            backup::load(&**store, backups, selection.revision, self.spool()?).await?,
+        ))
+    }
+
+    fn spool(&self) -> Result<File> {
+        let volume = Volume::of(&self.config);
+        Ok(tempfile::tempfile_in(volume.root()).map_err(at(volume.root()))?)
+    }
+}

@@ -1,0 +1,114 @@
+"""Runs the pods of a rendered StatefulSet as plain processes on loopback addresses."""
+
+import json
+import re
+import shutil
+import socket
+import subprocess
+import time
+from contextlib import ExitStack
+from dataclasses import dataclass
+from http.client import HTTPConnection, HTTPException
+from pathlib import Path
+
+NAME = "store-quorate"
+CLIENT, PEER, METRICS = 2379, 2380, 2381
+RESTART_SECONDS = 0.5
+
+
+def address(number: int) -> str:
+    return f"127.0.87.{number + 1}"
+
+
+@dataclass
+class Pod:
+    template: dict
+    # The containers that have not completed, beginning with the init containers.
+    containers: list[dict]
+    process: subprocess.Popen | None = None
+    started: float = 0
+
+
+class StatefulSet:
+    """Does what the controller and the kubelet do, one step in each `reconcile`."""
+
+    def __init__(self, server: Path, directory: Path):
+        self.server, self.directory = server, directory
+        self.pods: dict[int, Pod] = {}
+        self.spec, self.variables = {}, {}
+        with ExitStack() as held:
+            free = (held.enter_context(socket.create_server((address(0), 0))).getsockname()[1] for _ in range(3))
+            self.ports = dict(zip([CLIENT, PEER, METRICS], free, strict=True))
+
+    def apply(self, objects: dict[str, dict]) -> None:
+        self.spec, self.variables = objects["StatefulSet"]["spec"], objects["ConfigMap"]["data"]
+        self.delete(*self.pods.keys() - set(self.numbers()))
+
+    def numbers(self) -> range:
+        first = self.spec.get("ordinals", {}).get("start", 0)
+        return range(first, first + self.spec["replicas"])
+
+    def reconcile(self) -> None:
+        template = self.spec["template"]
+        for number in self.numbers():
+            pod = self.pods.setdefault(number, Pod(template, template["spec"].get("initContainers", []) + template["spec"]["containers"]))
+            if (not pod.process or pod.process.poll() is not None) and time.monotonic() > pod.started + RESTART_SECONDS:
+                self.start(number, pod)
+        # A rolling update goes down from the last pod, and stops at one that is not ready.
+        for number in reversed(self.numbers()):
+            if self.pods[number].template != template:
+                self.delete(number)
+            if not self.is_ready(number):
+                break
+
+    def start(self, number: int, pod: Pod) -> None:
+        if pod.process and pod.process.returncode == 0 and len(pod.containers) > 1:
+            pod.containers.pop(0)
+        container = pod.containers[0]
+        variables = self.variables | {it["name"]: it["value"] for it in container["env"] if "value" in it}
+        command = [self.server, *(self.localize(number, it) for it in container["command"][1:] + container["args"])]
+        self.volume(number).mkdir(exist_ok=True)
+        with self.log(number).open("a") as log:
+            environment = {name: self.localize(number, value) for name, value in variables.items()}
+            pod.process, pod.started = subprocess.Popen(command, env=environment, stdout=log, stderr=log), time.monotonic()
+
+    def localize(self, number: int, text: str) -> str:
+        text = text.replace("$(POD_NAME)", f"{NAME}-{number}").replace("$(POD_IP)", address(number)).replace("0.0.0.0", address(number))
+        text = re.sub(rf"{NAME}-(\d+)\.[\w.-]+", lambda host: address(int(host[1])), text)
+        text = re.sub(r":(2379|2380|2381)\b", lambda port: f":{self.ports[int(port[1])]}", text)
+        return text.replace("/backups/", f"{self.directory}/backups/").replace("/var/lib/etcd", str(self.volume(number)))
+
+    def volume(self, number: int) -> Path:
+        return self.directory / f"volume-{number}"
+
+    def log(self, number: int) -> Path:
+        return self.directory / f"{number}.log"
+
+    def delete(self, *numbers: int) -> None:
+        for pod in filter(None, (self.pods.pop(it, None) for it in numbers)):
+            if pod.process:
+                pod.process.kill()
+                pod.process.wait()
+
+    def lose_volumes(self, *numbers: int) -> None:
+        self.delete(*numbers)
+        for number in numbers:
+            shutil.rmtree(self.volume(number), ignore_errors=True)
+
+    def outdated(self) -> list[int]:
+        return [number for number, pod in self.pods.items() if pod.template != self.spec["template"]]
+
+    def is_ready(self, number: int) -> bool:
+        return self.ask(number, METRICS, "/readyz") is not None
+
+    def ask(self, number: int, port: int, path: str, body: dict | None = None) -> bytes | None:
+        """Returns the answer of a pod, if it is a success."""
+        connection = HTTPConnection(address(number), self.ports[port], timeout=0.5)
+        try:
+            connection.request("POST" if body else "GET", path, body and json.dumps(body))
+            response = connection.getresponse()
+            return response.read() if response.status == 200 else None
+        except (OSError, HTTPException):
+            return None
+        finally:
+            connection.close()

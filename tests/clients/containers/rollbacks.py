@@ -1,0 +1,212 @@
+"""Checks the rule of docs/helm.md: earlier values may be applied again at any time.
+
+One client writes to every pod in turn, ready or not. If two lineages serve, or an older or empty one comes back, it sees
+a revision that does not rise.
+"""
+
+import json
+import time
+from base64 import b64encode
+from collections.abc import Callable
+from pathlib import Path
+from random import Random
+from typing import NamedTuple
+
+from .processes import CLIENT, NAME, StatefulSet
+from .rendering import render
+from .tools import Failure, expect
+
+STEPS = 5
+LIMIT_SECONDS = 90
+
+# Several elections fit into this time, so pods that can serve do.
+WATCH_SECONDS = 3
+
+FIRST_VALUES = {
+    "peerTls": {"enabled": False},
+    "backup": {"claim": "backups", "to": "/backups/main", "interval": "300ms"},
+    "extraArgs": ["--heartbeat-interval=50", "--election-timeout=500"],
+}
+
+
+class Write(NamedTuple):
+    key: str
+    cluster: str
+    revision: int
+
+
+class Release:
+    def __init__(self, helm: Path, chart: Path, pods: StatefulSet, seed: int):
+        self.helm, self.chart, self.pods, self.random = helm, chart, pods, Random(seed)
+        self.values, self.history, self.generation = FIRST_VALUES, [], 1
+        # The acknowledged writes that no restore has undone.
+        self.writes: list[Write] = []
+        self.backups: set[Path] = set()
+
+    def apply(self, values: dict) -> None:
+        self.history.append(values)
+        self.pods.apply(render(self.helm, self.chart, values))
+
+    def upgrade(self, **changes: object) -> None:
+        self.values = self.values | changes
+        self.apply(self.values)
+
+    def write(self, number: int) -> bool:
+        key = b64encode(str(time.monotonic_ns()).encode()).decode()
+        if answer := self.pods.ask(number, CLIENT, "/v3/kv/put", {"key": key}):
+            header = json.loads(answer)["header"]
+            write = Write(key, header["cluster_id"], int(header["revision"]))
+            for last in self.writes[-1:]:
+                expect(write.revision > last.revision, f"another lineage serves: pod {number} has acknowledged {write} after {last}")
+            self.writes.append(write)
+        return bool(answer)
+
+    def run_until(self, is_done: Callable[[list[bool]], object], problem: str) -> None:
+        """The condition gets whether each pod has accepted a write."""
+        deadline = time.monotonic() + LIMIT_SECONDS
+        while time.monotonic() < deadline:
+            self.pods.reconcile()
+            if is_done([self.write(it) for it in self.pods.numbers()]):
+                return
+            time.sleep(0.1)
+        raise Failure(problem)
+
+    def watch(self, seconds: float = WATCH_SECONDS) -> None:
+        end = time.monotonic() + seconds
+        self.run_until(lambda _: time.monotonic() > end, "the clock stands still")
+
+    def settle(self) -> None:
+        """Waits until all pods serve the newest values, and a backup has their writes."""
+        self.run_until(lambda served: all(served) and not self.pods.outdated() and all(map(self.pods.is_ready, self.pods.numbers())), "not all pods serve")
+        revision = self.writes[-1].revision
+        self.run_until(lambda _: self.backed_up() >= revision, "no backup is written")
+
+    def backed_up(self) -> int:
+        """Returns the highest revision in a backup."""
+        found = {it for it in (self.pods.directory / "backups").rglob("*") if it.suffix in (".db", ".incremental")}
+        expect(self.backups <= found, f"backups are lost: {self.backups - found}")
+        self.backups = found
+        return max((int(it.stem.split("_")[-1]) for it in found), default=0)
+
+    def keys(self, number: int) -> set[str]:
+        answers = []
+
+        def has_answered(_: object) -> object:
+            answers.append(self.pods.ask(number, CLIENT, "/v3/kv/range", {"key": "AA==", "range_end": "AA=="}))
+            return answers[-1]
+
+        self.run_until(has_answered, f"pod {number} answers no read")
+        return {it["key"] for it in json.loads(answers[-1])["kvs"]}
+
+    def check(self) -> None:
+        self.settle()
+        for number in self.pods.numbers():
+            lost = {it.key for it in self.writes} - self.keys(number)
+            expect(not lost, f"pod {number} lacks {len(lost)} acknowledged writes")
+
+    def delete_some_pods(self) -> None:
+        share = self.random.choice([0, 0.5, 1, 1])
+        self.pods.delete(*(it for it in self.pods.numbers() if self.random.random() < share))
+
+    def change(self) -> None:
+        self.upgrade(replicas=3, founding=False, podAnnotations={"change": str(len(self.history))})
+
+    def roll_back(self) -> None:
+        """Applies earlier values for a while, and then the newest ones."""
+        self.apply(self.random.choice(self.history))
+        self.delete_some_pods()
+        self.watch()
+        self.upgrade()
+        self.pods.delete(*self.pods.outdated())
+
+    def lose_one_volume(self) -> None:
+        if self.values["replicas"] == 1:
+            self.lose_all_volumes()
+        else:
+            self.pods.lose_volumes(self.random.randrange(3))
+            self.roll_back()
+
+    def lose_all_volumes(self) -> None:
+        self.pods.lose_volumes(0, 1, 2)
+        self.roll_back()
+        self.begin("backup", self.backed_up())
+
+    def lose_a_majority(self) -> None:
+        survivor, revision = self.random.choice(self.pods.numbers()), self.writes[-1].revision
+        self.keys(survivor)
+        self.pods.lose_volumes(*{0, 1, 2} - {survivor})
+        self.begin(f"survivor={NAME}-{survivor}", revision)
+
+    def restore_a_revision(self) -> None:
+        revision, mistake = self.backed_up(), len(self.writes)
+        self.settle()
+        undone = self.writes[mistake].key
+        self.begin(f"backup revision={revision}", revision)
+        expect(undone not in self.keys(0), "the restore has a later write")
+
+    def restore_a_snapshot(self) -> None:
+        file = max((it for it in self.backups if it.suffix == ".db"), key=lambda it: it.stat().st_mtime)
+        self.begin(f"snapshot=/{file.relative_to(self.pods.directory)}", int(file.stem.split("_")[-1]))
+
+    def begin_empty(self) -> None:
+        self.begin("empty", 0)
+
+    def fail_to_restore(self) -> None:
+        self.apply(self.values | {"generation": f"{self.generation + 1} backup id=999"})
+        self.delete_some_pods()
+        self.watch()
+        self.upgrade()
+        self.pods.delete(*self.pods.outdated())
+
+    def begin(self, source: str, revision: int) -> None:
+        """Begins the next generation, with a rollback in the middle. It must have the writes up to this revision."""
+        earlier = {it.cluster for it in self.writes}
+        directories = list(self.pods.directory.glob("volume-*/data*/member"))
+        self.generation += 1
+        self.upgrade(generation=f"{self.generation} {source}")
+        self.delete_some_pods()
+        self.watch(self.random.uniform(0, WATCH_SECONDS))
+        self.roll_back()
+        self.settle()
+        self.writes = [it for it in self.writes if it.revision <= revision or it.cluster not in earlier]
+        expect(all(it.is_dir() for it in directories), "the restore has deleted a data directory")
+
+    def random_steps(self) -> None:
+        self.upgrade(replicas=self.random.choice([1, 3, 3]))
+        self.check()
+        losses = [self.lose_one_volume, self.lose_a_majority, self.lose_all_volumes]
+        restores = [self.restore_a_revision, self.restore_a_snapshot, self.begin_empty, self.fail_to_restore]
+        for step in self.random.choices([self.change, self.roll_back] * 2 + losses + restores, k=STEPS):
+            print(f"  {step.__name__}", flush=True)
+            step()
+            self.check()
+
+    def reverted_recovery(self) -> None:
+        """Restores with the values of chart 0.2.0, and reverts them before the other claims are deleted."""
+        self.upgrade(replicas=3)
+        self.check()
+        revision, earlier = self.backed_up(), self.writes[-1].cluster
+        backup = FIRST_VALUES["backup"] | {"to": "/backups/second"}
+        self.apply(self.values | {"recovery": {"member": 0, "restoreFrom": "/backups/main"}, "backup": backup})
+        self.pods.lose_volumes(0)
+        self.settle()
+        self.upgrade()
+        self.watch()
+        self.pods.delete(0, 1, 2)
+        self.watch()
+        self.pods.lose_volumes(1, 2)
+        self.upgrade(backup=backup)
+        self.writes = [it for it in self.writes if it.revision <= revision or it.cluster != earlier]
+        self.check()
+
+    def unlisted_volumes(self) -> None:
+        """Restores while two of three volumes have no pod, and goes back to the first values."""
+        self.upgrade(replicas=3)
+        self.check()
+        self.values |= {"replicas": 1}
+        self.history.clear()
+        self.begin("backup", self.backed_up())
+        self.apply(FIRST_VALUES)
+        self.watch()
+        self.upgrade(replicas=3)
+        self.check()

@@ -1,0 +1,65 @@
+"""What the chart makes of its values. Needs no cluster."""
+
+import json
+from collections.abc import Callable
+from functools import partial
+
+from .cluster import Kubernetes
+from .rendering import render
+from .tools import expect, refused, run
+
+REFUSED = [
+    ({"replicaCount": 5}, "set bitnami=true"),
+    ({"tls": {"clientCertAuth": True}}, "needs tls.enabled"),
+    ({"tls": {"issuer": {"name": "ca"}}}, "set tls.enabled=true"),
+    ({"backup": {"to": "/var/backups"}}, "no location of backups"),
+    ({"replicas": 5, "shrinkTo": 3}, "set shrinkTo=0"),
+    ({"recovery": {"member": 3}}, "below replicas"),
+    ({"dns": {"enabled": True}, "auth": {"secret": "s"}}, "set dns.user"),
+    ({"generation": "1 backup"}, "is no generation"),
+    ({"generation": 2, "recovery": {"member": 0}}, "only in generation 1"),
+    ({"image": {"repository": "bitnamilegacy/etcd"}}, "that of etcd"),
+    ({"bitnami": True, "persistence": {"enabled": False}}, "members need volumes"),
+    ({"auth": {"rbac": {"create": True}}}, "generates no password"),
+    ({"auth": {"client": {"secureTransport": True}}}, "tls.enabled"),
+    ({"auth": {"peer": {"secureTransport": True}}}, "peerTls.enabled"),
+    ({"networkPolicy": {"allowExternal": False}}, "clientsFrom"),
+    ({"disasterRecovery": {"enabled": True}}, "backup.to"),
+    ({"persistentVolumeClaimRetentionPolicy": {}}, "persistentVolumeClaimRetentionPolicy"),
+]
+
+# Values, a kind of object, and what its JSON must contain.
+HONOURED = [
+    ({"global": {"imageRegistry": "mirror.test"}, "image": {"repository": "origin.test/a/q"}}, "StatefulSet", '"mirror.test/a/q:'),
+    ({"global": {"storageClass": "fast"}}, "StatefulSet", '"storageClassName": "fast"'),
+    ({"global": {"imagePullSecrets": ["a"]}}, "StatefulSet", '"imagePullSecrets": [{"name": "a"}]'),
+    ({"bitnami": 8, "replicaCount": 0}, "StatefulSet", '"replicas": 0'),
+    ({"bitnami": 8, "persistence": {"size": "10Gi"}}, "StatefulSet", '"storage": "10Gi"'),
+    ({"autoCompactionRetention": 1000000}, "StatefulSet", "--auto-compaction-retention=1000000"),
+    ({"extraVolumes": [{"name": "more", "emptyDir": {}}]}, "StatefulSet", '"name": "more"'),
+    ({"auth": {"rbac": {"existingSecret": "root"}}}, "StatefulSet", '"secretName": "root"'),
+    ({"auth": {"rbac": {"rootPassword": "abc"}}, "peerTls": {"enabled": False}}, "Secret", '"etcd-root-password": "YWJj"'),
+    ({"service": {"type": "NodePort"}}, "Service", '"type": "NodePort"'),
+    ({"service": {"annotations": {"a": "1"}}, "commonAnnotations": {"b": "2"}}, "Service", '{"a": "1", "b": "2"}'),
+    ({"bitnami": True}, "NetworkPolicy", '"egress": [{}]'),
+    ({"networkPolicy": {"allowExternalEgress": False}}, "NetworkPolicy", '"egress": [{"ports": [{"port": 53}'),
+    ({"peerTls": {"issuer": {"name": "ca"}}}, "Certificate", '"secretName": "store-quorate-peer-tls"'),
+    ({"serviceMonitor": {"enabled": True}}, "ServiceMonitor", '"port": "metrics"'),
+]
+
+
+def check(kubernetes: Kubernetes) -> None:
+    run(kubernetes.helm, "lint", "--strict", kubernetes.chart)
+    objects: Callable[[dict], dict] = partial(render, kubernetes.helm, kubernetes.chart)
+    usual = {"ConfigMap", "PodDisruptionBudget", "Service", "StatefulSet"}
+    expect(objects({}).keys() == usual | {"Secret"}, "the peers have no certificates")
+    expect(objects({"peerTls": {"enabled": False}}).keys() == usual | {"NetworkPolicy"}, "nothing protects the peer port")
+    for values, advice in REFUSED:
+        refused(partial(objects, values), advice)
+    for values, kind, part in HONOURED:
+        expect(part in json.dumps(objects(values).get(kind)), f"with {values}, the {kind} lacks {part}")
+    for source in [{"issuer": {"name": "ca"}}, {"secret": "own"}]:
+        values = {"peerTls": source, "tls": {"enabled": True, **source}}
+        expect(objects(values) == objects(values), f"two renders with {source} differ")
+    context = objects({"podSecurityContext": {"enabled": False}})["StatefulSet"]["spec"]["template"]["spec"]["securityContext"]
+    expect(not context.keys() & {"runAsUser", "runAsGroup", "fsGroup"}, f"OpenShift would refuse {context}")
