@@ -81,6 +81,7 @@ serviceMonitor:
 recovery:
   member: null
   restoreFrom: "" # it begins with the newest backup at this location, not with its own data
+# If that restore asks for --backup, use generation: "2 backup from=LOCATION id=BACKUP" instead.
 
 # Keeps the names, the data directory and the user of Bitnami's chart for etcd: true for its version 9 or later, or 8.
 # docs/kubernetes.md lists the values of that chart that work here.

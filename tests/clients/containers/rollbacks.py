@@ -210,3 +210,19 @@ class Release:
         self.watch()
         self.upgrade(replicas=3)
         self.check()
+
+    def second_beginning(self) -> None:
+        """Without backups, the only pod of earlier values loses its volume, and begins again. Then the others return."""
+        self.upgrade(replicas=3, backup={}, generation="2 empty")
+        self.run_until(all, "not all pods serve")
+        self.watch()
+        kept, self.writes = self.writes, []
+        self.upgrade(replicas=1)
+        self.pods.lose_volumes(0)
+        self.run_until(all, "the pod does not begin again")
+        self.upgrade(replicas=3)
+        self.watch()
+        self.pods.lose_volumes(0)
+        self.writes = kept
+        self.run_until(all, "the first cluster does not come back")
+        expect({it.key for it in self.writes} <= self.keys(0), "it has lost writes")

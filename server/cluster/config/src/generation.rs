@@ -8,7 +8,7 @@ use quorate_founding::generation::Generation;
 /// Revisions grow with the number. Up to this one, they have at most 14 digits, which clients in Lua print exactly.
 const NUMBER_MAX: u32 = 999;
 
-const FORMS: &str = "write N, `N empty`, `N survivor=MEMBER`, `N snapshot=FILE`, or `N backup` with any of \
+const FORMS: &str = "write N, `N empty`, `N survivor=MEMBER [of=GENERATION]`, `N snapshot=FILE`, or `N backup` with any of \
                      from=LOCATION, of=GENERATION, id=BACKUP, and time=TIME or revision=REVISION";
 
 /// A generation, and what it begins with.
@@ -25,8 +25,13 @@ pub struct GenerationConfig {
 pub enum GenerationSource {
     /// No keys.
     Empty,
-    /// The newest data of the member with this name.
-    Survivor(String),
+    /// The data of a member.
+    Survivor {
+        /// Its name.
+        name: String,
+        /// The generation of that data; by default, its newest one.
+        of: Option<u32>,
+    },
     /// A snapshot file.
     Snapshot(PathBuf),
     /// A backup.
@@ -51,26 +56,34 @@ fn take<T, E: Display>(
     parsed.map_err(|error| format!("{key}: {error}"))
 }
 
-fn backup(settings: &[&str]) -> Result<GenerationSource, String> {
+fn source(is_backup: bool, settings: &[&str]) -> Result<GenerationSource, String> {
     let pairs = settings.iter().filter_map(|it| it.split_once('='));
     let words: &mut Words<'_> = &mut pairs.filter(|it| !it.1.is_empty()).collect();
     if words.len() < settings.len() || words.contains_key("time") && words.contains_key("revision")
     {
         return Err(FORMS.to_owned());
     }
-    let source = GenerationSource::Backup {
-        location: take(words, "from", str::parse)?,
-        of: take(words, "of", str::parse)?,
-        selection: Selection {
-            id: take(words, "id", str::parse)?,
-            time: take(words, "time", humantime::parse_rfc3339)?,
-            revision: take(words, "revision", |it| {
-                it.parse()
-                    .ok()
-                    .filter(|it| *it > 0)
-                    .ok_or("give a positive number")
-            })?,
-        },
+    let source = if is_backup {
+        let positive = |it: &str| {
+            it.parse()
+                .ok()
+                .filter(|it| *it > 0)
+                .ok_or("give a positive number")
+        };
+        GenerationSource::Backup {
+            location: take(words, "from", str::parse)?,
+            of: take(words, "of", str::parse)?,
+            selection: Selection {
+                id: take(words, "id", str::parse)?,
+                time: take(words, "time", humantime::parse_rfc3339)?,
+                revision: take(words, "revision", positive)?,
+            },
+        }
+    } else if let Some(name) = take(words, "survivor", str::parse)? {
+        let of = take(words, "of", str::parse)?;
+        GenerationSource::Survivor { name, of }
+    } else {
+        GenerationSource::Snapshot(words.remove("snapshot").ok_or(FORMS)?.into())
     };
     words.is_empty().then_some(source).ok_or(FORMS.to_owned())
 }
@@ -92,13 +105,8 @@ impl FromStr for GenerationConfig {
                 return Err("generation 1 has no source; use the number 2".to_owned());
             }
             ["empty"] => Some(GenerationSource::Empty),
-            ["backup", settings @ ..] => Some(backup(settings)?),
-            [word] => match word.split_once('=').filter(|it| !it.1.is_empty()) {
-                Some(("survivor", name)) => Some(GenerationSource::Survivor(name.to_owned())),
-                Some(("snapshot", file)) => Some(GenerationSource::Snapshot(file.into())),
-                _ => return Err(FORMS.to_owned()),
-            },
-            _ => return Err(FORMS.to_owned()),
+            ["backup", settings @ ..] => Some(source(true, settings)?),
+            settings => Some(source(false, settings)?),
         };
         let generation = Generation {
             number,
@@ -119,6 +127,7 @@ mod tests {
             "2",
             "2 empty",
             "3 survivor=a",
+            "3 survivor=a of=1",
             "3 snapshot=/a=b",
             "4 backup of=2 id=7.1 time=2026-01-31T10:15:00Z",
         ] {
@@ -137,6 +146,8 @@ mod tests {
             "1 backup",
             "2 empty x",
             "2 survivor=",
+            "2 of=1",
+            "2 snapshot=a of=1",
             "2 backup x",
             "2 backup x=1",
             "2 backup time=",

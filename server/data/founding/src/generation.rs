@@ -57,14 +57,15 @@ pub struct Stored {
     pub number: u32,
     /// The ID of its cluster, if that is known.
     pub cluster_id: Option<ClusterId>,
-    /// Whether it was restored as the only member of that cluster.
-    pub is_restored_alone: bool,
+    /// Whether that cluster was founded or restored with only this member.
+    pub began_alone: bool,
 }
 
 impl Stored {
-    /// Whether this directory was restored by hand, in place of the cluster of the `other`.
+    /// Whether this member has begun another cluster in the generation of the `other`. That happens in a restore by hand,
+    /// and if it loses its volume while it is the only listed member.
     pub fn replaces(self, other: Self) -> bool {
-        self.is_restored_alone
+        self.began_alone
             && self.number == other.number
             && other.cluster_id.is_some()
             && self.cluster_id != other.cluster_id
@@ -114,10 +115,10 @@ pub enum Waiting {
         next = .0.number + 1
     )]
     Superseded(Generation),
-    /// This member has the data of a cluster that was restored by hand on the named one.
+    /// The named member has begun another cluster in this generation.
     #[error(
-        "{0} was restored as another cluster; to go on with that one, empty the volume of this member; to go on with \
-         the data here, empty the volume of {0}"
+        "{0} has begun another cluster by itself; check its data; to keep that, empty the volume of this member; to keep \
+         the data here, save a snapshot of {0}, and empty its volume"
     )]
     Replaced(String),
     /// The named members have other flags.
@@ -127,7 +128,8 @@ pub enum Waiting {
     OtherFlags(String),
     /// The named member has not answered. The second text is the error.
     #[error(
-        "{0} does not answer ({1}), and may have data; a generation begins when all members in --initial-cluster run"
+        "{0} does not answer ({1}), and may have data; a generation begins when all members in --initial-cluster run; \
+         if its volume is lost, start it with an empty one (delete its claim)"
     )]
     Silent(String, String),
     /// The flag has only this number.

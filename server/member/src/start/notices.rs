@@ -34,7 +34,7 @@ const WITHOUT_FLAG: Notice = Notice {
     stored: Stored {
         number: 1,
         cluster_id: None,
-        is_restored_alone: false,
+        began_alone: false,
     },
 };
 
@@ -93,7 +93,7 @@ impl Notices {
             begun: to_wire(notice.begun),
             stored: notice.stored.number,
             cluster_id: ClusterId::or_zero(notice.stored.cluster_id),
-            is_restored_alone: notice.stored.is_restored_alone,
+            began_alone: notice.stored.began_alone,
         });
     }
 
@@ -143,7 +143,7 @@ fn from_wire(wire: NoticeResponse) -> Option<Notice> {
         stored: Stored {
             number: wire.stored,
             cluster_id: ClusterId::unless_zero(wire.cluster_id),
-            is_restored_alone: wire.is_restored_alone,
+            began_alone: wire.began_alone,
         },
     })
 }

@@ -40,7 +40,8 @@ pub(super) async fn check(
         admission.announce(config.peer_address);
         return Ok(());
     }
-    if members.len() == 1 {
+    // Single members often move without an update. In a StatefulSet they do not, and a copy would share the backups.
+    if members.len() == 1 && config.generation.is_none() {
         return Ok(());
     }
     let mut reached = pin!(admission.wait_until_reached());

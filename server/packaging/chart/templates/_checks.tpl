@@ -22,8 +22,8 @@
   {{- fail "recovery.member must be the number of a pod, which is below replicas" }}
 {{- else if and $survivor (ne $generation "1") }}
   {{- fail "recovery works only in generation 1; remove it, and set the next generation with survivor=POD or backup" }}
-{{- else if not (regexMatch "^(1|([2-9]|[1-9][0-9]{1,2})( (empty|survivor=[^ ]+|snapshot=/[^ ]+|backup( (from|of|id|time|revision)=[^ ]+)*))?)$" $generation) }}
-  {{- fail (printf "%q is no generation; give 1, or a higher number and one of: empty, survivor=POD, snapshot=/FILE, backup [from=LOCATION] [of=GENERATION] [id=BACKUP] [time=TIME | revision=REVISION]" $generation) }}
+{{- else if not (regexMatch "^(1|([2-9]|[1-9][0-9]{1,2})( (empty|survivor=[^ ]+( of=[0-9]+)?|snapshot=/[^ ]+|backup( (from|of|id|time|revision)=[^ ]+)*))?)$" $generation) }}
+  {{- fail (printf "%q is no generation; give 1, or a higher number and one of: empty, survivor=POD [of=GENERATION], snapshot=/FILE, backup [from=LOCATION] [of=GENERATION] [id=BACKUP] [time=TIME | revision=REVISION]" $generation) }}
 {{- end }}
 {{- range $key, $port := pick $values "tls" "peerTls" }}
   {{- if and (or $port.secret $port.issuer) (not $port.enabled) }}

@@ -11,7 +11,8 @@ spec:
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
 {{- end }}
-{{- if or .Values.clientsFrom $egress (.Values.networkPolicy).enabled (not .Values.peerTls.enabled) }}
+{{- $ingress := or .Values.clientsFrom (.Values.networkPolicy).enabled (not .Values.peerTls.enabled) }}
+{{- if or $ingress $egress }}
 ---
 # Without certificates, whoever reaches the peer port can read and change all data.
 apiVersion: networking.k8s.io/v1
@@ -22,7 +23,7 @@ metadata:
 spec:
   podSelector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
-  policyTypes: [Ingress{{ if $egress }}, Egress{{ end }}]
+  policyTypes: {{ list (and $ingress "Ingress") (and $egress "Egress") | compact | toJson }}
   {{- if eq $egress "open" }}
   egress: [{}]
   {{- else if $egress }}
@@ -36,6 +37,7 @@ spec:
     - {{ toJson . }}
     {{- end }}
   {{- end }}
+  {{- if $ingress }}
   ingress:
     - ports: [{ port: 2379 }]
       from: {{ toJson .Values.clientsFrom }}
@@ -44,4 +46,5 @@ spec:
       from:
         - podSelector:
             matchLabels: {{- include "quorate.selector" . | nindent 14 }}
+  {{- end }}
 {{- end }}

@@ -126,7 +126,7 @@ pub(crate) async fn assert_restored_founder_stays_alone(program: &Path, director
 }
 
 #[test]
-fn a_member_that_is_restored_alone_keeps_serving_beside_the_old_ones() {
+fn a_member_that_began_alone_keeps_serving_beside_the_old_ones() {
     run(async |directory| assert_restored_founder_stays_alone(QUORATE.as_ref(), &directory).await);
 }
 

@@ -50,7 +50,7 @@ pub fn enter<'a>(
             .map_err(|it| StartError::Generation(it.to_string()))?;
         let names = listed.members.iter().map(|it| &it.name);
         let restorer = match &wanted.source {
-            Some(GenerationSource::Survivor(name)) => name,
+            Some(GenerationSource::Survivor { name, .. }) => name,
             _ => names.min().unwrap_or(&given.name),
         };
         let mut member = Member {
@@ -138,7 +138,7 @@ impl Member {
         else {
             return Ok(waiting.to_string());
         };
-        if let GenerationSource::Survivor(name) = source
+        if let GenerationSource::Survivor { name, .. } = source
             && *name != self.restore.config.name
         {
             let has_data =
@@ -172,7 +172,7 @@ impl Member {
     async fn next_step(&mut self) -> Step {
         self.notices.publish(self.own.clone());
         let mut replies = self.notices.fetch().await;
-        // A restored member that restarts must not make room for the cluster that it replaces.
+        // A member that restarts must not make room for the cluster that it replaces.
         for (reply, last) in replies.iter_mut().zip(self.replies.drain(..)) {
             if reply.1.is_err()
                 && last
@@ -187,7 +187,7 @@ impl Member {
         let role = match self.restore.wanted.source {
             _ if self.restorer != self.restore.config.name => Role::Joins(&self.restorer),
             _ if self.has_restored => Role::HasRestored,
-            Some(GenerationSource::Survivor(_)) => Role::Survives,
+            Some(GenerationSource::Survivor { of: None, .. }) => Role::Survives,
             _ => Role::Restores,
         };
         generation::step(&self.own, role, &self.replies)

@@ -82,9 +82,16 @@ impl Restore {
             return Ok(());
         };
         let (location, next) = (&newest.location, newest.number.saturating_add(1));
+        if self.stored > 0 {
+            return Err(format!(
+        "{location} has backups already, which may be those of another cluster; use the number {next}, and of={} \
+                 for the backups of this member's generation", self.stored
+    ).into());
+        }
         Err(format!(
             "no member has its data, but {location} has backups; give the members their volumes back, or set the \
-             generation to \"{next} backup\"; for an empty store, set it to \"{next} empty\""
+             generation to \"{next} backup\"; for an empty store, set it to \"{next} empty\"; if the cluster of those \
+             backups still runs, first give this one another --backup-to, and add from={}", backup.location
         ).into())
     }
 
@@ -118,8 +125,10 @@ impl Restore {
         imported
             .data
             .bump_revision(to_floor.max(i64::from(number - 1) * DEFAULT_BUMP_REVISION));
+        // If the source is ever restored again, the cluster ID shows that.
+        let token = getrandom::u64().map_err(|it| it.to_string())?.to_string();
         let alone = Config {
-            initial: self.config.initial.alone(format!("generation-{number}")),
+            initial: self.config.initial.alone(token),
             ..self.config.clone()
         };
         let member = RestoredMember::new(&alone, imported)?;
@@ -136,7 +145,7 @@ impl Restore {
                 "an empty store".to_owned(),
                 Import::of(&StateMachine::new()).into(),
             )),
-            GenerationSource::Survivor(_) => self.read_own().await,
+            GenerationSource::Survivor { of, .. } => self.read_own(of.unwrap_or(self.stored)).await,
             GenerationSource::Snapshot(path) => {
                 let data =
                     snapshot_file::read(File::open(path).map_err(at(path))?).map_err(at(path))?;
@@ -157,11 +166,11 @@ impl Restore {
         }
     }
 
-    async fn read_own(&self) -> Result<(String, Imported)> {
+    async fn read_own(&self, number: u32) -> Result<(String, Imported)> {
         if self.stored == 0 {
             return Err("this member has no data".into());
         }
-        let path = Volume::of(&self.config).directory(self.stored);
+        let path = Volume::of(&self.config).directory(number);
         let salvage = "make a snapshot with `quorate export --salvage`";
         let (.., (state, values)) = StoppedDirectory(&path)
             .read(&AnyValues::default(), salvage)
@@ -181,13 +190,13 @@ impl Restore {
         selection: &Selection,
     ) -> Result<(String, Imported)> {
         let all = list(location).await?;
+        if of.is_none() && selection.id.is_some() && all.len() > 1 {
+            return Err("each generation numbers its own backups; add of=GENERATION".into());
+        }
         let had_begun = |it: &&Backups| {
             selection
-                .time
-                .is_none_or(|time| it.catalog.backups()[0].time <= time)
-                && selection
-                    .revision
-                    .is_none_or(|revision| first_revision(it.number) <= revision)
+                .revision
+                .is_none_or(|revision| first_revision(it.number) <= revision)
         };
         let found = all
             .iter()
@@ -201,7 +210,9 @@ impl Restore {
         } = found.ok_or(format!("{location} has no such backup"))?;
         let backups = catalog.select(selection).map_err(|error| {
             let problem = match error {
-                BackupError::NotFound => "there is no such backup; see",
+                BackupError::NotFound => {
+                    "there is no such backup; add of=GENERATION for an earlier generation, or see"
+                }
                 _ => "several clusters have written backups; add id=BACKUP from",
             };
             format!("{problem} `quorate backup list {}`", word(location))

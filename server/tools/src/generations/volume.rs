@@ -15,10 +15,7 @@ use std::{
 };
 
 use quorate_config::{Config, GenerationConfig, ids};
-use quorate_founding::{
-    InitialData,
-    generation::{Generation, Notice, Stored},
-};
+use quorate_founding::generation::{Generation, Notice, Stored};
 use quorate_runtime::disk::RealDisk;
 use quorate_storage::{Directory, MEMBER_DIRECTORY};
 
@@ -98,13 +95,12 @@ impl Volume {
                 return unknown;
             };
             if identity.is_member {
-                let (owner, data) = (&identity.owner, identity.origin_state().data());
+                let owner = identity.owner;
                 let began_alone = owner.cluster_id == ids::cluster_id([owner.member_id]);
                 return Stored {
                     number,
                     cluster_id: Some(owner.cluster_id),
-                    is_restored_alone: began_alone
-                        && matches!(data, Some(InitialData::Restored(_))),
+                    began_alone,
                 };
             }
         }
