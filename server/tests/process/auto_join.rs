@@ -4,7 +4,7 @@ use std::{fs, time::Duration};
 
 use tokio::net::TcpStream;
 
-use crate::harness::{Cluster, FAST, Member, QUORATE, eventually, peers, run};
+use crate::harness::{Cluster, FAST, Member, Process, QUORATE, eventually, peers, run};
 
 /// Connections have to be stable for 5 s before members can be changed.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -158,6 +158,7 @@ fn a_generation_begins_with_all_members_and_ends_the_earlier_one() {
         let before = second.client().put("a", "1").await.expect("written");
         restart_in(second, "2 survivor=m2");
         waits(second, "1 keys; m1 must run with the same generation").await;
+        let mut without_flag = first.command();
         restart_in(first, "2 survivor=m2");
         has_key(first).await;
         assert!(first.client().put("b", "1").await.expect("written") > before + 1);
@@ -165,5 +166,8 @@ fn a_generation_begins_with_all_members_and_ends_the_earlier_one() {
         restart_in(first, "1");
         waits(first, "older data is kept, but not served").await;
         assert!(first.files().is_dir());
+        first.kill();
+        let refused = Process::spawn(&mut without_flag, &first.data_dir().with_extension("log"));
+        assert!(!refused.end(LIMIT).await.success() && first.log().contains("has old data"));
     });
 }

@@ -94,3 +94,20 @@ fn a_copy_waits_but_a_member_with_stale_flags_starts() {
         }
     });
 }
+
+#[test]
+fn a_member_that_has_moved_starts_although_the_majority_needs_it() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 2, FAST).await;
+        let member = &mut cluster.members[0];
+        writes(member).await;
+        member.kill();
+        let url = format!("http://127.0.0.2:{}", member.peer_port());
+        member.add_flags(&[
+            &format!("--listen-peer-urls={url}"),
+            &format!("--initial-advertise-peer-urls={url}"),
+        ]);
+        member.start();
+        eventually("a status", LIMIT, async || member.status().await).await;
+    });
+}

@@ -4,6 +4,9 @@
 //! and dial its address. Only its flags differ: they have other peer URLs than the stored list of members. But so do
 //! the stale flags of a real member, after `etcdctl member update`. The difference is that calls reach the real one.
 //! So such a member announces no address, and takes part only after a call for it has arrived.
+//!
+//! No call reaches a member that has moved, either, and its cluster may need it to commit the update. So where members can
+//! move, one also starts if nothing answers in its place.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -32,27 +35,23 @@ impl Admission {
     }
 
     /// Waits until a call for this member arrives. Meanwhile it calls its own stored URLs, and the other members,
-    /// which may wait for the same.
+    /// which may wait for the same. If it `may_have_moved`, it waits only if the original answers.
     ///
     /// # Errors
     /// The member was removed.
-    pub async fn wait_until_reached(&self) -> Result<(), AdmissionError> {
+    pub async fn wait_until_reached(&self, may_have_moved: bool) -> Result<(), AdmissionError> {
         let call = async |id| {
-            let failure = self
-                .peers
-                .get(id)?
-                .rpc()
-                .version(VersionRequest {})
+            let mut rpc = self.peers.get(id)?.rpc();
+            let answer = clock::timeout(CALL_INTERVAL, rpc.version(VersionRequest {}))
                 .await
-                .err()?;
-            self.peers.failed(&failure);
-            Some(())
+                .ok()?;
+            answer.inspect_err(|it| self.peers.failed(it)).ok()
         };
+        if may_have_moved && call(self.member_id).await.is_none() {
+            return Ok(());
+        }
         loop {
-            let calls = clock::timeout(
-                CALL_INTERVAL,
-                join_all(self.peers.ids().into_iter().map(call)),
-            );
+            let calls = join_all(self.peers.ids().into_iter().map(call));
             tokio::select! {
                 biased;
                 () = self.is_reached.raised() => return Ok(()),

@@ -47,7 +47,7 @@ pub enum StartError {
         /// The directory with the data.
         found: PathBuf,
     },
-    /// The record of the generation cannot be read.
+    /// The record of the generation cannot be read, or the flag is missing.
     #[error("--generation: {0}")]
     Generation(String),
     /// The location of backups cannot be used.

@@ -68,9 +68,8 @@ pub(super) async fn open(
         admission: admission.clone(),
         notices: gates.notices.clone(),
     };
-    gates
-        .peers
-        .serve_meanwhile(peer_services.at(Stage::Identified));
+    let identified = peer_services.at(Stage::Identified);
+    gates.peers.serve_meanwhile(identified);
     let mut founded = None;
     if let Some(takeover) = takeover {
         let (cluster, with_state) = takeover
@@ -80,9 +79,7 @@ pub(super) async fn open(
     } else if let Some(initial) = &initial {
         initial.admit(&peers, &admission).await?;
     }
-    let is_forced = admission.is_forced(config.force_new_cluster).await;
-    let opening = opening(config, tuning, hooks, is_forced);
-    let storage = admission.open(&opening).await?;
+    let storage = open_storage(config, tuning, hooks, &admission).await?;
     let open = Stage::Open(storage.values.clone());
     gates.peers.serve_meanwhile(peer_services.at(open));
     let (state, election) = match founded {
@@ -110,13 +107,19 @@ pub(super) async fn open(
     })
 }
 
-fn opening(config: &Config, tuning: &Tuning, hooks: &Hooks, is_forced: bool) -> Opening {
+async fn open_storage(
+    config: &Config,
+    tuning: &Tuning,
+    hooks: &Hooks,
+    admission: &Admission,
+) -> Result<Storage, StartError> {
     let on_fatal = hooks.on_fatal.clone();
-    Opening {
+    let opening = Opening {
         log: tuning.log.clone(),
         values: tuning.values,
         on_fatal: Arc::new(move |error: &StorageError| on_fatal(error.to_string())),
         election_timeout: config.election_timeout,
-        is_forced,
-    }
+        is_forced: admission.is_forced(config.force_new_cluster).await,
+    };
+    Ok(admission.open(&opening).await?)
 }

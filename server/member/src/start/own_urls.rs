@@ -44,13 +44,15 @@ pub(super) async fn check(
     if members.len() == 1 && config.generation.is_none() {
         return Ok(());
     }
-    let mut reached = pin!(admission.wait_until_reached());
+    // These flags are for members whose URLs never change.
+    let may_have_moved = config.peer_address.is_none() && !config.auto_joins;
+    let mut reached = pin!(admission.wait_until_reached(may_have_moved));
     if let Ok(ended) = clock::timeout(WARNING_DELAY, &mut reached).await {
         return ended;
     }
     let reason = format!(
         "this member may be a copy: its cluster knows it at {}, which is not in --initial-advertise-peer-urls, and no \
-         call has reached it; if it has moved, run `etcdctl member update {id:x} --peer-urls=URL` at another member; to \
+         call has reached it; if it has moved, run `etcdctl member update {id:x} --peer-urls=URL` while a majority runs; to \
          use a copy as a separate cluster, give it another --backup-to, and restore it with `quorate export` and \
          `quorate restore`, or as the survivor of a new generation",
         stored.join(",")

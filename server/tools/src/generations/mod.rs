@@ -10,6 +10,7 @@ use quorate_founding::generation::{self, Notice, Reply, Role, Step, Waiting};
 use quorate_member::{Notices, StartError, Starting};
 use quorate_runtime::{BoxFuture, clock, task};
 
+pub use self::volume::superseded;
 use self::{sources::Restore, volume::Volume};
 use crate::{Result, backup_store};
 

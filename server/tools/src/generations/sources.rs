@@ -202,6 +202,17 @@ impl Restore {
             .iter()
             .filter(|it| of.is_none_or(|of| it.number == of))
             .find(had_begun);
+        let is_own = self
+            .config
+            .backup
+            .as_ref()
+            .is_some_and(|it| it.location == location);
+        let is_guessed = is_own && of.is_none() && selection.revision.is_none();
+        if let Some(found) = found.filter(|it| is_guessed && ![0, it.number].contains(&self.stored))
+        {
+            let (found, stored) = (found.number, self.stored);
+            return Err(format!("the newest backups are of generation {found}, but the data here is of {stored}; add of=GENERATION").into());
+        }
         let Backups {
             location,
             store,

@@ -23,6 +23,27 @@ use crate::{Result, at, data_dir, stopped::StoppedDirectory};
 
 const RECORD: &str = ".generation";
 
+/// Says so if a later generation has taken the place of this data directory.
+pub fn superseded(directory: &Path) -> Option<String> {
+    let given = directory.canonicalize().ok()?;
+    let name = given.file_name()?.to_str()?;
+    let numbered = name
+        .rsplit_once('-')
+        .and_then(|(first, number)| Some((first, number.parse::<u32>().ok()?)));
+    numbered
+        .into_iter()
+        .chain([(name, 1)])
+        .find_map(|(first, number)| {
+            let volume = Volume(given.with_file_name(first));
+            let begun = volume.begun().ok().filter(|it| it.number > number.max(1))?;
+            let (old, new) = (directory.display(), volume.directory(begun.number));
+            Some(format!(
+                "{old} has old data: generation \"{begun}\" has begun, in {}",
+                new.display()
+            ))
+        })
+}
+
 /// Has the path of the first data directory.
 pub(super) struct Volume(PathBuf);
 
@@ -54,19 +75,22 @@ impl Volume {
         self.with_suffix(".restoring")
     }
 
-    pub(super) async fn notice(&self, wanted: &Generation) -> Result<Notice> {
-        fs::create_dir_all(self.root()).map_err(at(self.root()))?;
+    fn begun(&self) -> Result<Generation> {
         let path = self.with_suffix(RECORD);
         let damaged = |_| at(&path)("damaged; copy it from another member, or empty this volume");
-        let begun = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Generation::FIRST,
-            text => {
-                text.map_err(at(&path))?
-                    .parse::<GenerationConfig>()
-                    .map_err(damaged)?
-                    .generation
-            }
-        };
+        match fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Generation::FIRST),
+            text => Ok(text
+                .map_err(at(&path))?
+                .parse::<GenerationConfig>()
+                .map_err(damaged)?
+                .generation),
+        }
+    }
+
+    pub(super) async fn notice(&self, wanted: &Generation) -> Result<Notice> {
+        fs::create_dir_all(self.root()).map_err(at(self.root()))?;
+        let begun = self.begun()?;
         Ok(Notice {
             stored: self.stored(begun.number.max(wanted.number)).await,
             wanted: wanted.clone(),

@@ -6,6 +6,7 @@ mod member;
 
 use std::{
     fs::{File, TryLockError},
+    io::{self, Write as _},
     path::Path,
     sync::Arc,
 };
@@ -23,7 +24,7 @@ pub(crate) use self::{
     log::{State, Stopped, open_values, with_remedy},
     member::{StoppedMember, state},
 };
-use crate::{Result, at};
+use crate::{Result, at, generations};
 
 const IN_USE: &str =
     "in use by another process; stop the member, or use a file from `etcdctl snapshot save`";
@@ -51,6 +52,7 @@ impl StoppedDirectory<'_> {
         values: &AnyValues,
         salvage: &str,
     ) -> Result<(MemberId, Stopped, State)> {
+        warn_if_superseded(self.0);
         log::read(self.0, values, salvage).await
     }
 
@@ -88,8 +90,15 @@ impl StoppedDirectory<'_> {
     }
 }
 
+fn warn_if_superseded(directory: &Path) {
+    if let Some(reason) = generations::superseded(directory) {
+        let _ = writeln!(io::stderr(), "warning: {reason}");
+    }
+}
+
 /// Keeps the member of a directory from starting, until the result is dropped.
 fn lock_for_reading(directory: &Path) -> Result<File> {
+    warn_if_superseded(directory);
     let lock = File::open(directory).map_err(at(directory))?;
     // A file system without locks cannot have a running member.
     if let Err(TryLockError::WouldBlock) = lock.try_lock_shared() {
