@@ -287,6 +287,11 @@ async fn start(
 ) -> Result<RunningMember, StartError> {
     placement::check_not_nested(config)?;
     let Some(generation) = &given.generation else {
+        if let Some(reason) = generations::superseded(&config.data_dir) {
+            return Err(StartError::Generation(format!(
+                "{reason}; give that generation"
+            )));
+        }
         // An earlier process may still have the ports as long as it has the directory.
         let disk = Arc::new(open_disk(&config.data_dir).await?);
         return quorate_member::start(config, disk, tuning, hooks).await;

@@ -22,6 +22,11 @@ class Services(Case):
             self.shows("Passing", within="Registered")
             self.shows("1 instance, 0 failing")
 
+    def test_it_shows_a_warning(self):
+        self.store.put_all([("/services/web/1", json.dumps({"Addr": "10.0.0.7:80", "Quorate": {"warning": "<b>busy"}}))])
+        self.open("services")
+        self.shows("Warning", "<b>busy", within="Registered")
+
     def test_it_searches_and_marks_malformed_values(self):
         self.store.put_all((f"/apps/api/{number}", INSTANCE) for number in range(130))
         self.store.put_all([(b"/apps/web/<b>\xff", b"\xff"), ("/apps/web/any", '{"Addr":"0.0.0.0:1"}')])

@@ -32,6 +32,9 @@ PATHS = """
     health/state/critical health/state/warning health/state/
     kv/a kv/a?raw kv/a/b%20c kv/a/b%20c?raw kv/a/d/e kv/a?recurse kv/a/?recurse kv/?recurse kv/?keys kv/a/?keys&separator=/
     kv/?keys&separator=/ kv/a?keys&separator=/d kv/none kv/none?recurse kv/none?keys kv/
+    kv//a kv/a//d/./f?raw kv/a?separator=/ kv/a?recurse&separator=/&filter=x kv/?keys&seperator=/ health//service/web
+    health/service/web?recurse&other=1 catalog/service/web?passing health/checks/web?tag=none health/state/unknown
+    health/node/10.0.0.1?node-meta=a:b catalog/datacenters?dc=dc2&index=x health/service/web?tag=
 """.split()  # noqa: SIM905
 
 # Revisions are no indexes of Raft, and there is no service mesh.
@@ -39,6 +42,19 @@ NOT_COMPARED = {"CreateIndex", "ModifyIndex", "Proxy", "Connect", "ServiceProxy"
 
 # The node of Consul's own server.
 SERVER_NODE = "server"
+
+CONSUL_TEMPLATE = "github.com/hashicorp/consul-template@v0.41.1"
+TEMPLATE = """{{range datacenters}}{{.}}{{end}} {{with node}}{{.Node.Address}}{{end}}
+{{range services}}{{if ne .Name "consul"}}{{.Name}} {{.Tags}}{{range service .Name "any"}}
+  {{.Node}} {{.ID}} {{.Address}}:{{.Port}} {{.Status}} {{.Tags}} {{.ServiceMeta}} {{.Weights}}{{end}}
+{{end}}{{end}}
+blue {{range service "blue.web@dc1"}}{{.ID}}{{end}}
+nodes {{range nodes}}{{if ne .Node "server"}}{{.Node}} {{.Address}} {{end}}{{end}}
+node {{with node "10.0.0.1"}}{{range .Services}}{{.ID}} {{.Service}} {{.Port}} {{end}}{{end}}
+key {{if keyExists "z"}}{{key "/z"}}{{end}} {{keyOrDefault "none" "default"}}
+ls {{range ls "a"}}{{.Key}}={{.Value}} {{end}}
+tree {{range tree "a"}}{{.Key}}={{.Value}} {{end}}
+"""
 
 
 def fetch(url, data=None, headers=None):
@@ -74,21 +90,25 @@ def answer(api, path):
             body = {name: sorted(tags) for name, tags in body.items()}
         elif path.startswith(("health/state", "health/node")):
             body.sort(key=lambda it: it["CheckID"])
-        elif path.endswith("?passing"):
+        elif path.startswith("health/") and path.endswith("?passing"):
             body.sort(key=lambda it: it["Service"]["ID"])
         body = comparable(body)
     return status, body, [name in headers for name in ("X-Consul-Index", "X-Consul-KnownLeader", "X-Consul-LastContact")]
 
 
-class Consul(Fixture):
-    def start_consul(self):
-        http, lan, server = free_ports(3)
-        ports = {"http": http, "serf_lan": lan, "server": server, "dns": -1, "serf_wan": -1, "grpc": -1}
+class WithConsul(Fixture):
+    def start_consul(self, *flags):
+        http, lan, server, dns = free_ports(4)
+        ports = {"http": http, "serf_lan": lan, "server": server, "dns": dns, "serf_wan": -1, "grpc": -1}
         config = {"bind_addr": "127.0.0.1", "disable_update_check": True, "node_name": SERVER_NODE, "ports": ports}
-        self.start(conda("consul", "1.7.3"), "agent", "-dev", "-config-file", self.write("c.json", json.dumps(config)))
+        file = self.write("c.json", json.dumps({**config, "domain": "quorate", "log_level": "warn"}))
+        self.start(conda("consul", "1.7.3"), "agent", "-dev", "-config-file", file, *flags)
         self.becomes(lambda: fetch(f"127.0.0.1:{http}/v1/catalog/node/{SERVER_NODE}")[1].startswith("{"), True)
+        self.consul_dns = str(dns)
         return f"127.0.0.1:{http}"
 
+
+class Consul(WithConsul):
     def fill(self, consul):
         for name, id_, host, port, tags, meta, weight, output in INSTANCES:
             service = {"ID": id_, "Service": name, "Address": host, "Port": port, "Tags": tags, "Meta": meta}
@@ -136,6 +156,24 @@ class Consul(Fixture):
         ]:
             with self.subTest(command):
                 self.assertEqual(run(self.apis[0], command), run(consul, command))
+
+    @unless_unavailable
+    def test_consul_template(self):
+        """Each function of the manual gives the same text as with Consul, and follows a change."""
+        clients.need("go")
+        clients.fetch("consul-template cannot be built", ["go", "install", CONSUL_TEMPLATE], {"GOBIN": str(self.directory)})
+        consul, self.maxDiff = self.start_consul(), None
+        listed = re.search(r"consul-template \| (.*?) \|", (clients.TREE / "docs/consul-api.md").read_text())[1]
+        for function in re.findall(r"\w+", listed):
+            self.assertRegex(TEMPLATE, rf"[{{ ]{function}[ }}]")
+        template, outputs = self.write("template", TEMPLATE), [self.write(it, "") for it in ("ours", "theirs")]
+        for api, output in zip([self.apis[0], consul], outputs, strict=True):
+            self.start(self.directory / "consul-template", f"-consul-addr={api}", f"-template={template}:{output}")
+        self.becomes(lambda: [it.read_text()[:13] for it in outputs], ["dc1 127.0.0.1"] * 2)
+        self.fill(consul)
+        self.becomes(lambda: "key {}" in outputs[1].read_text(), True)
+        self.becomes(lambda: set(outputs[0].read_text().splitlines()) ^ set(outputs[1].read_text().splitlines()), set())
+        self.assertIn("10.0.0.2:80 passing", outputs[0].read_text())
 
     def follows(self, start, look):
         """`start` starts a reader of the given API, and `look` returns the passing addresses that it knows."""

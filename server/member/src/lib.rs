@@ -7,6 +7,7 @@ mod metrics;
 mod pages;
 mod peer_service;
 mod port;
+mod redirect;
 pub mod registration;
 mod request_times;
 mod running;

@@ -1,9 +1,9 @@
 //! Keeps an instance of a service registered, with Quorate or etcd. This is the part of `quorate register`
 //! that also runs in the simulator.
 //!
-//! An instance has one of two keys, depending on its health. Both are watched, and corrected if they
-//! differ from what they should be. So it does not matter whether a request with an unknown outcome has
-//! taken effect, or takes effect later.
+//! An instance has one of two keys, depending on its health. They end with its ID, or with `ID@HOST` while an
+//! instance on another host has the same ID. All these keys are watched, and corrected if they differ from what they
+//! should be. So it does not matter whether a request with an unknown outcome has taken effect, or takes effect later.
 
 use std::{
     convert::Infallible,
@@ -14,10 +14,10 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::select;
+use futures_util::future::{select, select_all};
 use quorate_client::{Client, Session, WatchError, txn};
 use quorate_dns::{Health, Instance};
-use quorate_proto::etcdserverpb::WatchCreateRequest;
+use quorate_proto::{etcdserverpb::WatchCreateRequest, mvccpb::KeyValue};
 use quorate_runtime::{Changes, clock};
 use tonic::{Code, Status};
 
@@ -60,24 +60,44 @@ impl HealthCell {
 pub enum Progress {
     /// The cluster has the instance with this health.
     Stored(Health),
-    /// Another client has written the key. It is written again when that client is gone.
+    /// Another client has registered this ID for the same host. It is registered again when that client is gone.
     Replaced,
     /// A request has failed with this message, and is repeated.
     Delayed(String),
 }
 
-/// The registration of one instance.
-pub struct Registration {
-    client: Client,
+/// Where the ID of an instance is unique.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IdScope {
+    /// In its service. An instance that has moved to another host takes its key over.
+    Service,
+    /// On its host, as in Consul.
+    Host,
+}
+
+/// A place for a registration.
+struct Slot {
     /// For the passing and for the failing instance.
     keys: [Bytes; 2],
     instance: Instance,
+}
+
+/// What these two keys have.
+type Found<'a> = [Option<&'a KeyValue>; 2];
+
+/// The registration of one instance.
+pub struct Registration {
+    client: Client,
+    /// The preferred one is first.
+    slots: Vec<Slot>,
     ttl: Duration,
     session: Option<Session>,
     /// The newest lease. It may still exist after its session has ended; earlier ones have no key.
     lease: Option<i64>,
-    /// Only the first write takes the key from another lease, such as that of a process that was killed.
+    /// Only the first write takes the key from another process on its host, such as one that was killed.
     was_stored: bool,
+    /// Whether it may take the key of an instance on another host, which it does only once.
+    may_take_over: bool,
     /// Time limit of the next transaction.
     patience: Duration,
 }
@@ -87,18 +107,30 @@ impl Registration {
     pub fn new(
         client: &Client,
         folders: [String; 2],
-        id: &str,
+        (id, scope): (&str, IdScope),
         instance: Instance,
         ttl: Duration,
     ) -> Self {
+        let slot = |name: &str, id| Slot {
+            keys: folders.clone().map(|folder| (folder + name).into()),
+            instance: Instance {
+                id,
+                ..instance.clone()
+            },
+        };
+        let plain = (scope == IdScope::Service).then(|| slot(id, None));
+        // An address names its host already.
+        let needs_host = plain.is_none() || id != instance.address.to_string();
+        let with_host =
+            needs_host.then(|| slot(&format!("{id}@{}", instance.node()), Some(id.to_owned())));
         Self {
             client: client.with(|options| options.requires_leader = true),
-            keys: folders.map(|folder| (folder + id).into()),
-            instance,
+            slots: plain.into_iter().chain(with_host).collect(),
             ttl,
             session: None,
             lease: None,
             was_stored: false,
+            may_take_over: true,
             patience: PATIENCE_MIN,
         }
     }
@@ -149,7 +181,7 @@ impl Registration {
         self.patience = self.patience.saturating_mul(2);
         let is_refused = is_refusal(status) || status.code() == Code::ResourceExhausted;
         // A cluster that refuses puts still renews leases, which would keep a failing instance in DNS.
-        if status.code() == Code::NotFound || (is_refused && *health != Health::Passing) {
+        if status.code() == Code::NotFound || (is_refused && health.is_failing()) {
             (self.session, self.lease) = (None, None);
         }
         if is_refused {
@@ -177,39 +209,77 @@ impl Registration {
         let client = self
             .client
             .with(|it| it.timeout = it.timeout.min(self.patience));
-        let read = client.txn([], self.keys.each_ref().map(txn::get)).await?;
-        let found = [0, 1].map(|it| txn::found(&read, it));
-        let revision = read.header.unwrap_or_default().revision;
-        let is_foreign = |lease| lease != 0 && Some(lease) != self.lease;
-        if self.was_stored && found.iter().flatten().any(|kv| is_foreign(kv.lease)) {
+        let read = client
+            .txn([], self.keys().map(txn::get).collect::<Vec<_>>())
+            .await?;
+        let found: Vec<_> = (0..self.keys().count())
+            .map(|it| txn::found(&read, it))
+            .collect();
+        let mut revision = read.header.unwrap_or_default().revision;
+        let Some(chosen) = self.choose(found.as_chunks().0, health) else {
             (self.session, self.lease) = (None, None);
             return Ok(Some((Progress::Replaced, revision)));
-        }
-        let lease = self.live_lease().await?;
-        let (wanted, unwanted) = match health {
-            Health::Passing => (0, 1),
-            Health::Failing(_) => (1, 0),
         };
-        let value = self.instance.encode(health);
-        let is_stored = found[wanted].is_some_and(|kv| kv.value == value && kv.lease == lease);
-        let revision = if is_stored && found[unwanted].is_none() {
-            revision
-        } else {
-            let unchanged = [0, 1].map(|it| {
-                txn::is_modified_at(&self.keys[it], found[it].map_or(0, |kv| kv.mod_revision))
-            });
-            let writes = [
-                txn::put_with_lease(&self.keys[wanted], value, lease),
-                txn::delete(&self.keys[unwanted]),
-            ];
-            let response = client.txn(unchanged, writes).await?;
+        let lease = self.live_lease().await?;
+        let slot = &self.slots[chosen];
+        let (key, value) = (
+            &slot.keys[usize::from(health.is_failing())],
+            slot.instance.encode(health),
+        );
+        let present = || found.iter().flatten();
+        let unwanted = present()
+            .filter(|kv| kv.key != key && (kv.lease == lease || slot.keys.contains(&kv.key)));
+        let mut writes: Vec<_> = unwanted.map(|kv| txn::delete(&kv.key)).collect();
+        if !present().any(|kv| kv.key == key && kv.value == value && kv.lease == lease) {
+            // First, so that a watcher never lacks an instance that only changes its key.
+            writes.insert(0, txn::put_with_lease(key, value, lease));
+        }
+        if !writes.is_empty() {
+            let unchanged = self
+                .keys()
+                .zip(&found)
+                .map(|(key, kv)| txn::is_modified_at(key, kv.map_or(0, |kv| kv.mod_revision)));
+            let response = client.txn(unchanged.collect::<Vec<_>>(), writes).await?;
             if !response.succeeded {
                 return Ok(None);
             }
-            response.header.unwrap_or_default().revision
-        };
+            revision = response.header.unwrap_or_default().revision;
+        }
         self.was_stored = true;
+        // An instance that has moved may fail at first, and takes its key over when it passes.
+        self.may_take_over &= chosen > 0 && health.is_failing();
         Ok(Some((Progress::Stored(health.clone()), revision)))
+    }
+
+    fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.slots.iter().flat_map(|it| &it.keys)
+    }
+
+    /// Returns the position of the slot to use, given what each one has.
+    fn choose(&self, found: &[Found<'_>], health: &Health) -> Option<usize> {
+        let own = &self.slots[0].instance;
+        let decode = |kv: &KeyValue| Some(Instance::decode(&kv.value, false).ok()?.0);
+        let is_foreign = |kv: &KeyValue| kv.lease != 0 && Some(kv.lease) != self.lease;
+        // A failing instance never displaces a passing one at another address.
+        let is_protected = |[passing, _]: &Found<'_>| {
+            let other = passing
+                .filter(|kv| Some(kv.lease) != self.lease)
+                .and_then(decode);
+            health.is_failing() && other.is_some_and(|it| it.address != own.address)
+        };
+        let is_on_own_host =
+            |kv: &&KeyValue| is_foreign(kv) && decode(kv).is_none_or(|it| it.node() == own.node());
+        // On one host, the later process has the ID.
+        if let Some(at) = found
+            .iter()
+            .position(|it| it.iter().flatten().any(is_on_own_host))
+        {
+            return (!self.was_stored && !is_protected(&found[at])).then_some(at);
+        }
+        found.iter().position(|it| {
+            !is_protected(it)
+                && (self.may_take_over || !it.iter().flatten().any(|kv| is_foreign(kv)))
+        })
     }
 
     /// Leases outlast an outage of the cluster. Resuming one needs no write, so it also works without space.
@@ -247,8 +317,7 @@ impl Registration {
         tokio::select! {
             biased;
             () = ended => {}
-            () = changed(&self.keys[0]) => {}
-            () = changed(&self.keys[1]) => {}
+            _ = select_all(self.keys().map(|it| Box::pin(changed(it))).collect::<Vec<_>>()) => {}
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `quorate services`: lists instances and their health.
 
 use quorate_client::Client;
-use quorate_dns::{Instance, InstanceKey, Malformed, Prefix};
+use quorate_dns::{Health, Instance, InstanceKey, Malformed, Prefix};
 use quorate_proto::mvccpb::KeyValue;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
@@ -18,7 +18,7 @@ use super::{
 struct Row<'a> {
     key: InstanceKey<'a>,
     instance: Instance,
-    output: String,
+    health: Health,
 }
 
 pub(crate) async fn run(command: ServicesCommand) -> Result {
@@ -97,24 +97,41 @@ async fn read(
 impl<'a> Row<'a> {
     fn of(kv: &'a KeyValue, prefix: &Prefix) -> std::result::Result<Self, Malformed> {
         let key = prefix.split(&kv.key)?;
-        let (instance, output) = Instance::decode(&kv.value)?;
+        let (instance, health) = Instance::decode(&kv.value, key.is_failing)?;
         Ok(Self {
             key,
             instance,
-            output,
+            health,
         })
+    }
+
+    fn id(&self) -> String {
+        escape(
+            self.instance
+                .id
+                .as_ref()
+                .map_or(self.key.id, String::as_bytes),
+        )
+    }
+
+    fn state(&self) -> &'static str {
+        match self.health {
+            Health::Passing => "passing",
+            Health::Warning(_) => "warning",
+            Health::Failing(_) => "failing",
+        }
     }
 
     fn cells(&self) -> [String; 6] {
         [
             self.key.service.to_string(),
-            escape(self.key.id),
+            self.id(),
             self.instance.address.to_string(),
             escape(self.instance.tags.join(",").as_bytes()),
             self.instance.weight.to_string(),
-            match self.key.is_failing {
-                true => format!("failing: {}", escape(self.output.as_bytes())),
-                false => "passing".to_owned(),
+            match &self.health {
+                Health::Passing => self.state().to_owned(),
+                other => format!("{}: {}", self.state(), escape(other.output().as_bytes())),
             },
         ]
     }
@@ -122,13 +139,14 @@ impl<'a> Row<'a> {
     fn to_json(&self) -> Value {
         json!({
             "service": self.key.service.as_str(),
-            "id": escape(self.key.id),
+            "id": self.id(),
+            "node": self.instance.node(),
             "address": self.instance.address.to_string(),
             "tags": self.instance.tags,
             "meta": self.instance.meta,
             "weight": self.instance.weight,
-            "health": if self.key.is_failing { "failing" } else { "passing" },
-            "output": self.output,
+            "health": self.state(),
+            "output": self.health.output(),
         })
     }
 }

@@ -13,8 +13,8 @@ use hickory_proto::{
     rr::{Name, RData, RecordType},
 };
 use madsim::time::{Instant, timeout};
-use quorate_dns::{DEFAULT_WEIGHT, Health, Instance, Prefix};
-use quorate_member::registration::{HealthCell, Progress, Registration};
+use quorate_dns::{Health, Instance, Prefix};
+use quorate_member::registration::{HealthCell, IdScope, Progress, Registration};
 use quorate_net::dns::exchange_by_tcp;
 
 use super::{Code, Node, Result, consul};
@@ -25,6 +25,9 @@ pub(super) const SERVICE: &str = "web";
 /// The instance that is always healthy, and the time to live that `quorate register` has by default.
 const STEADY: &str = "steady";
 const STEADY_TTL_S: u64 = 10;
+
+/// All other instances have one ID, and must coexist.
+const SHARED_ID: &str = "shared";
 
 /// The name of a service, and of its only instance, which appears after some time.
 const NEWCOMER: &str = "newcomer";
@@ -98,18 +101,18 @@ fn address(node: &str) -> String {
 }
 
 fn registration(node: &Node, service: &str, ttl_s: u64) -> Result<Registration> {
-    let instance = Instance {
-        address: address(node.name()).parse()?,
-        tags: Vec::new(),
-        meta: BTreeMap::new(),
-        weight: DEFAULT_WEIGHT,
-    };
+    let instance = Instance::at(address(node.name()).parse()?);
     let folders = "/services/".parse::<Prefix>()?.folders(&service.parse()?);
     let (client, ttl) = (node.client(), Duration::from_secs(ttl_s));
+    let id = if node.name() == STEADY {
+        STEADY
+    } else {
+        SHARED_ID
+    };
     Ok(Registration::new(
         &client,
         folders,
-        node.name(),
+        (id, IdScope::Service),
         instance,
         ttl,
     ))

@@ -41,6 +41,31 @@ pub struct ConsulConfig {
     pub user: Option<String>,
 }
 
+impl ConsulFlags {
+    /// Returns a warning for each flag that has no effect.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let is_served = self
+            .listen_consul
+            .as_ref()
+            .is_some_and(|it| !it.0.is_empty());
+        let flags = [
+            ("consul-kv-prefix", &self.consul_kv_prefix),
+            ("consul-user", &self.consul_user),
+        ];
+        let warn = |(flag, value): (&str, &Option<String>)| match (
+            is_served,
+            value.as_ref()?.is_empty(),
+        ) {
+            (false, false) => Some(format!("--{flag} has no effect without --listen-consul")),
+            (true, true) if flag == flags[0].0 => Some(format!(
+                "an empty --{flag} serves no keys; give one such as /consul/"
+            )),
+            _ => None,
+        };
+        flags.into_iter().filter_map(warn).collect()
+    }
+}
+
 impl ConsulConfig {
     /// Returns `None` if the API is not served.
     pub(super) fn new(flags: ConsulFlags, dns: &DnsFlags, listen: Vec<Listen>) -> Option<Self> {

@@ -40,6 +40,8 @@ pub use reporting::{LogFormat, LogLevel, SlowRequestLimits, TraceConfig};
 pub use retention::{Retention, RetentionError};
 pub use timing::{CorruptionCheckConfig, KeepAlive, ProgressInterval};
 
+pub use urls::default_address;
+
 use port::Ports;
 use urls::Urls;
 
@@ -365,11 +367,11 @@ impl Config {
             locks_memory: options.memory_mlock,
             traces,
             backup: BackupConfig::new(options.backup)?,
+            warnings: [ports.warnings, options.consul.warnings()].concat(),
             consul: ConsulConfig::new(options.consul, &options.dns, ports.consul),
             dns: DnsConfig::new(options.dns)?,
             has_gateway,
             wants_console: options.enable_console,
-            warnings: ports.warnings,
         })
     }
 

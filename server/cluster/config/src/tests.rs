@@ -486,3 +486,22 @@ fn only_overlapping_listeners_share_their_port() {
     assert_eq!(shared(""), [false; 3]);
     assert_eq!(shared("--socket-reuse-port"), [true, true, false]);
 }
+
+#[test]
+fn flags_for_consul_without_an_effect_cause_a_warning() {
+    let warnings = |flags: &str| {
+        Config::from_flags(flags.split(' '))
+            .unwrap()
+            .warnings
+            .concat()
+    };
+    assert!(warnings("--consul-user=a").contains("without --listen-consul"));
+    assert!(warnings("--consul-kv-prefix=a").contains("without --listen-consul"));
+    assert!(
+        warnings("--listen-consul=127.0.0.1:8500 --consul-kv-prefix=").contains("serves no keys")
+    );
+    assert_eq!(
+        warnings("--listen-consul=127.0.0.1:8500 --consul-kv-prefix=a"),
+        ""
+    );
+}

@@ -124,7 +124,7 @@ fn of_default_route(
 }
 
 /// Returns the address that the default route has on this machine. Connecting a UDP socket sends nothing.
-fn default_address() -> Option<IpAddr> {
+pub fn default_address() -> Option<IpAddr> {
     let any = [
         IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, iter};
 
 use crate::{
-    MayRead, Registry,
+    MayRead, Registry, digest,
     registry::{Selection, Version},
     shapes::{self, Shapes},
     to_json,
@@ -14,6 +14,16 @@ use crate::{
 pub struct CatalogQuery {
     pub(crate) shape: Shape,
     pub(crate) selection: Selection,
+}
+
+impl CatalogQuery {
+    /// `agent/self` names a member as the node of the reader, so that name must be found. `find` returns the
+    /// name and the host of the member that has a given name in any letter case.
+    pub fn resolve_member(&mut self, find: impl FnOnce(&str) -> Option<(String, String)>) {
+        if let Some((name, host)) = self.selection.node.as_deref().and_then(find) {
+            (self.selection.node, self.selection.member_host) = (Some(name), Some(host));
+        }
+    }
 }
 
 /// What a result says about the selected instances.
@@ -42,6 +52,8 @@ pub struct Answer {
     pub index: i64,
     /// The JSON.
     pub body: Vec<u8>,
+    /// The [`digest`] of what else the index depends on.
+    pub hidden: u64,
 }
 
 impl Registry {
@@ -49,16 +61,34 @@ impl Registry {
     pub fn answer(&self, query: &CatalogQuery, may_read: MayRead<'_>) -> Answer {
         let (versions, horizon) = self.versions(&query.selection, may_read);
         let shapes = Shapes(self.datacenter.as_str());
+        let mut hidden = 0;
         let (body, changed) = match query.shape {
             Shape::Nodes => {
-                let (hosts, changed) = union(&versions, |it| iter::once(it.host.as_str()));
+                let (hosts, changed) = union(&versions, |it| iter::once(it.node.as_str()));
                 let nodes: Vec<_> = hosts.into_iter().map(|it| shapes.node(it)).collect();
                 (to_json(&nodes), changed)
             }
-            Shape::Services => services(&versions),
+            Shape::Services => {
+                // Spring Cloud takes this index as the sign that an instance has come or gone.
+                let (instances, moved) = union(&versions, |it| {
+                    iter::once((
+                        &it.service,
+                        &it.id,
+                        &it.node,
+                        &it.host,
+                        it.instance.address.port(),
+                    ))
+                });
+                hidden = digest(&instances);
+                let (body, changed) = services(&versions);
+                (body, changed.max(moved))
+            }
             Shape::Node => {
                 let (current, changed) = current(versions);
-                (to_json(&shapes.node_with_services(&current)), changed)
+                (
+                    to_json(&shapes.node_with_services(&query.selection, &current)),
+                    changed,
+                )
             }
             Shape::Instances => list(versions, |it| shapes.instance(it)),
             Shape::Health => list(versions, |it| shapes.health(it)),
@@ -66,7 +96,11 @@ impl Registry {
             Shape::Targets => list(versions, |it| shapes.target(it)),
         };
         let index = horizon.max(changed);
-        Answer { index, body }
+        Answer {
+            index,
+            body,
+            hidden,
+        }
     }
 }
 
@@ -75,7 +109,7 @@ fn current(mut versions: Vec<&Version>) -> (Vec<&Version>, i64) {
     let changes = versions.iter().map(|it| it.ended.unwrap_or(it.began));
     let changed = changes.max().unwrap_or(0);
     versions.retain(|it| it.ended.is_none());
-    versions.sort_by_key(|it| (&it.host, &it.id));
+    versions.sort_by_key(|it| (&it.node, &it.id));
     (versions, changed)
 }
 

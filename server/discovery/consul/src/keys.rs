@@ -120,7 +120,14 @@ impl KeyQuery {
     pub(crate) fn new(key: Bytes, parameters: &mut Parameters) -> Result<Self, Refusal> {
         let [keys, recurse, raw] = ["keys", "recurse", "raw"].map(|it| parameters.take_flag(it));
         let form = match (keys, recurse, raw) {
-            (true, ..) => Form::Names(parameters.take("separator")),
+            (true, ..) => {
+                // Consul accepts both spellings.
+                Form::Names(
+                    parameters
+                        .take("separator")
+                        .or(parameters.take("seperator")),
+                )
+            }
             (_, true, _) => Form::Entries,
             _ if key.is_empty() => return Err(Refusal::Invalid("Missing key name".into())),
             (.., true) => Form::Raw,
@@ -201,6 +208,11 @@ impl KeyQuery {
 }
 
 impl Listing {
+    /// Whether no key was found.
+    pub fn is_empty(&self) -> bool {
+        self.kvs.is_empty()
+    }
+
     /// See [`digest`].
     pub fn digest(&self) -> u64 {
         let has_values = !matches!(self.form, Form::Names(_));

@@ -1,4 +1,4 @@
-//! The parameters of a request. A call takes those that it knows, and the rest is refused.
+//! The parameters of a request. A call takes those that it knows, and [`Rest`] decides about the others.
 
 use std::time::Duration;
 
@@ -9,6 +9,15 @@ const WITHOUT_EFFECT: [&str; 4] = ["cached", "merge-central-config", "near", "to
 
 /// These may name the only one that there is.
 const SCOPES: [&str; 2] = ["ns", "partition"];
+
+/// Which of the parameters that a call has not taken are refused.
+#[derive(Clone, Copy)]
+pub(crate) enum Rest {
+    /// Those that would change Consul's answer. It ignores all others.
+    Only(&'static [&'static str]),
+    /// All, because Consul does not have this call.
+    All,
+}
 
 pub(crate) struct Parameters(Vec<(String, String)>);
 
@@ -59,10 +68,11 @@ impl Parameters {
     }
 
     /// Refuses what was not taken, because the reader would get more than it has asked for.
-    pub(crate) fn finish(self) -> Result<(), Refusal> {
+    pub(crate) fn finish(self, rest: Rest) -> Result<(), Refusal> {
         let is_harmless = |(name, value): &&(String, String)| match name.as_str() {
+            name if matches!(rest, Rest::Only(refused) if !refused.contains(&name)) => true,
             name if SCOPES.contains(&name) => value.is_empty() || value == "default",
-            "filter" | "peer" | "node-meta" => value.is_empty(),
+            "filter" | "peer" | "node-meta" | "sameness-group" => value.is_empty(),
             name => WITHOUT_EFFECT.contains(&name),
         };
         match self.0.iter().find(|it| !is_harmless(it)) {

@@ -22,7 +22,9 @@ pub enum Refusal {
     )]
     UnknownCall,
     /// No keys are served.
-    #[error("this member serves no keys; start it with --consul-kv-prefix")]
+    #[error(
+        "this member serves no keys; start it with a --consul-kv-prefix that is not empty, such as /consul/"
+    )]
     NoKeys,
     /// The request is for another data centre than this one.
     #[error("No path to datacenter: this is {0}; ask for that, or change --datacenter")]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use quorate_core::kv::KeyValue;
-use quorate_dns::{Datacenter, Instance, Prefix};
+use quorate_dns::{Datacenter, Health, Instance, Prefix};
 use serde::Serialize;
 
 use crate::MayRead;
@@ -39,7 +39,9 @@ struct Service {
 pub(crate) struct Version {
     pub(crate) service: String,
     pub(crate) id: String,
-    /// Also the name of its node.
+    /// The name and the address of its node.
+    pub(crate) node: String,
+    /// The host in its own address.
     pub(crate) host: String,
     pub(crate) instance: Instance,
     pub(crate) status: Status,
@@ -54,9 +56,10 @@ pub(crate) struct Version {
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Status {
     Passing,
-    /// Readers may ask for it, but no instance has it.
     Warning,
     Critical,
+    /// Any other word that a reader asks for. No instance has it.
+    Other,
 }
 
 /// The instances that fulfil all given conditions. Letter case does not matter.
@@ -65,6 +68,8 @@ pub(crate) struct Selection {
     /// In lower case.
     pub(crate) service: Option<String>,
     pub(crate) node: Option<String>,
+    /// If that node is a member, its host, whose instances count as its own.
+    pub(crate) member_host: Option<String>,
     pub(crate) tags: Vec<String>,
     pub(crate) status: Option<Status>,
 }
@@ -72,7 +77,8 @@ pub(crate) struct Selection {
 impl Selection {
     fn contains(&self, it: &Version) -> bool {
         let has = |tag: &String| (it.instance.tags.iter()).any(|it| it.eq_ignore_ascii_case(tag));
-        (self.node.as_ref()).is_none_or(|node| node.eq_ignore_ascii_case(&it.host))
+        let mut nodes = self.node.iter().chain(&self.member_host);
+        (self.node.is_none() || nodes.any(|node| node.eq_ignore_ascii_case(&it.node)))
             && self.status.is_none_or(|status| status == it.status)
             && self.tags.iter().all(has)
     }
@@ -133,17 +139,22 @@ impl Registry {
 
     fn decode(&self, kv: &KeyValue, value: &[u8]) -> Option<Version> {
         let key = self.prefix.split(&kv.key).ok()?;
-        let (instance, output) = Instance::decode(value).ok()?;
+        let (mut instance, health) = Instance::decode(value, key.is_failing).ok()?;
         Some(Version {
             service: key.service.to_string(),
-            id: String::from_utf8_lossy(key.id).into(),
+            id: instance
+                .id
+                .take()
+                .unwrap_or_else(|| String::from_utf8_lossy(key.id).into()),
+            node: instance.node(),
             host: instance.address.host(),
             instance,
-            status: match key.is_failing {
-                true => Status::Critical,
-                false => Status::Passing,
+            status: match health {
+                Health::Passing => Status::Passing,
+                Health::Warning(_) => Status::Warning,
+                Health::Failing(_) => Status::Critical,
             },
-            output,
+            output: health.output().to_owned(),
             created: kv.create_revision,
             began: kv.mod_revision,
             ended: None,

@@ -8,7 +8,7 @@ use quorate_dns::Datacenter;
 use crate::{
     AgentCall, CatalogQuery, KeyQuery, Refusal,
     catalog::Shape,
-    parameters::Parameters,
+    parameters::{Parameters, Rest},
     registry::{Selection, Status},
 };
 
@@ -71,17 +71,42 @@ impl Request {
             )));
         }
         let mut parameters = Parameters::parse(parameters);
+        let (call, is_pretty) = (call(path, &mut parameters)?, parameters.take_flag("pretty"));
+        // Consul reads no other parameter of these calls.
+        if let Call::Agent(AgentCall::Own | AgentCall::Datacenters) = call {
+            parameters = Parameters::parse("");
+        }
         let request = Self {
-            call: call(path, &mut parameters)?,
+            call,
             demand: demand(&mut parameters)?,
-            is_pretty: parameters.take_flag("pretty"),
+            is_pretty,
         };
         let (own, mut asked) = (datacenter.as_str(), parameters.take_all("dc"));
         asked.extend(parameters.take_all("datacenter"));
         if (asked.iter()).any(|it| !it.is_empty() && !it.eq_ignore_ascii_case(own)) {
             return Err(Refusal::OtherDatacenter(own.to_owned()));
         }
-        parameters.finish().map(|()| request)
+        parameters.finish(rest(&request.call)).map(|()| request)
+    }
+}
+
+/// Includes what later versions of Consul have added.
+fn rest(call: &Call) -> Rest {
+    match call {
+        Call::Agent(_) => Rest::Only(&[]),
+        Call::Query(Query::Keys(_)) => Rest::Only(&["ns", "partition"]),
+        Call::Query(Query::Catalog(query)) => match (query.shape, &query.selection.node) {
+            (Shape::Targets, _) => Rest::All,
+            (_, Some(_)) => Rest::Only(&["ns", "partition", "peer", "filter"]),
+            (_, None) => Rest::Only(&[
+                "ns",
+                "partition",
+                "peer",
+                "filter",
+                "node-meta",
+                "sameness-group",
+            ]),
+        },
     }
 }
 
@@ -161,16 +186,12 @@ fn state(text: &str) -> Result<Selection, Refusal> {
         "passing" => Some(Status::Passing),
         "warning" => Some(Status::Warning),
         "critical" => Some(Status::Critical),
-        _ => {
-            let problem = if text.is_empty() {
-                "Missing"
-            } else {
-                "Unknown"
-            };
-            return Err(Refusal::Invalid(format!(
-                "{problem} check state: give any, passing, warning or critical"
-            )));
+        "" => {
+            return Err(Refusal::Invalid(
+                "Missing check state: give any, passing, warning or critical".into(),
+            ));
         }
+        _ => Some(Status::Other),
     };
     Ok(Selection {
         status,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::registry::{Status, Version};
+use crate::registry::{Selection, Status, Version};
 
 /// Nodes have no key, so nothing changes them.
 const NODE_INDEXES: Indexes = Indexes {
@@ -150,8 +150,12 @@ impl<'a> Shapes<'a> {
         }
     }
 
-    /// All versions have the same host.
-    pub(crate) fn node_with_services(&self, all: &[&'a Version]) -> Option<NodeWithServices<'a>> {
+    /// `all` are the instances of the selected node. A member is a node even without any.
+    pub(crate) fn node_with_services(
+        &self,
+        selection: &'a Selection,
+        all: &[&'a Version],
+    ) -> Option<NodeWithServices<'a>> {
         let mut services = BTreeMap::new();
         for it in all {
             // Our IDs differ only within a service.
@@ -161,13 +165,22 @@ impl<'a> Shapes<'a> {
             }
             services.insert(key, service(it));
         }
-        let node = self.node(&all.first()?.host);
+        let node = match (&selection.node, &selection.member_host) {
+            (Some(name), Some(host)) => Node {
+                host: Host {
+                    node: name,
+                    ..self.host(host)
+                },
+                ..self.node(host)
+            },
+            _ => self.node(&all.first()?.node),
+        };
         Some(NodeWithServices { node, services })
     }
 
     pub(crate) fn health(&self, it: &'a Version) -> Health<'a> {
         Health {
-            node: self.node(&it.host),
+            node: self.node(&it.node),
             service: service(it),
             checks: [check(it)],
         }
@@ -176,7 +189,7 @@ impl<'a> Shapes<'a> {
     pub(crate) fn instance(&self, it: &'a Version) -> Instance<'a> {
         let service = service(it);
         Instance {
-            host: self.host(&it.host),
+            host: self.host(&it.node),
             node_meta: Empty {},
             service_kind: "",
             service_id: service.id,
@@ -195,10 +208,10 @@ impl<'a> Shapes<'a> {
     pub(crate) fn target(&self, it: &Version) -> Target {
         let address = &it.instance.address;
         let labels = [
-            ("address", json!(it.host)),
+            ("address", json!(it.node)),
             ("dc", json!(self.0)),
             ("health", json!(it.status)),
-            ("node", json!(it.host)),
+            ("node", json!(it.node)),
             ("service", json!(it.service)),
             ("service_address", json!(it.host)),
             ("service_id", json!(it.id)),
@@ -235,7 +248,7 @@ fn service(it: &Version) -> Service<'_> {
         port: it.instance.address.port(),
         weights: Weights {
             passing: it.instance.weight,
-            warning: 1,
+            warning: it.instance.warning_weight,
         },
         enable_tag_override: false,
         indexes: indexes(it),
@@ -244,7 +257,7 @@ fn service(it: &Version) -> Service<'_> {
 
 pub(crate) fn check(it: &Version) -> Check<'_> {
     Check {
-        node: &it.host,
+        node: &it.node,
         check_id: format!("service:{}:{}", it.service, it.id),
         name: format!("Service '{}' check", it.service),
         status: it.status,

@@ -1,4 +1,7 @@
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use quorate_core::{
     Command, Entry, StateMachine, Valid,
@@ -135,17 +138,29 @@ const QUERIES: [&str; 12] = [
     "/v1/kv/?keys",
 ];
 
+/// That of `catalog/services` also follows the instances.
 /// The reader of the second pass does not notice what it may not read.
 #[test]
 fn the_index_is_the_revision_of_the_last_change_of_the_result() {
     for may_read in [ALL, &|key| key.ends_with(b"1")] {
         let (mut member, mut random) = (Member::new(), SmallRng::seed_from_u64(1));
         let mut known = QUERIES.map(|url| member.get(url, may_read));
+        let instances = |member: &Member| {
+            let checks = member.json("/v1/health/state/any", may_read);
+            let named = |it: &Value| format!("{} {}", it["Node"], it["CheckID"]);
+            checks
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(named)
+                .collect::<BTreeSet<_>>()
+        };
         for _ in 0..ENDED_MAX {
+            let before = instances(&member);
             let changed = change_at_random(&mut member, &mut random);
             for (url, known) in QUERIES.iter().zip(&mut known) {
                 let (index, page) = member.get(url, may_read);
-                if page != known.1 {
+                if page != known.1 || *url == QUERIES[0] && instances(&member) != before {
                     assert!(changed.concerns(&query(url).subject()), "{url}");
                     *known = (member.machine.revision(), page);
                 }
@@ -273,18 +288,16 @@ fn a_parameter_works_or_is_refused() {
     for (url, status, text) in [
         ("/v1/health/service/web?filter=a", 400, "?filter"),
         ("/v1/catalog/nodes?node-meta=a:b", 400, "?node-meta"),
-        ("/v1/catalog/service/web?passing", 400, "?passing"),
-        ("/v1/health/checks/web?tag=a", 400, "?tag"),
+        ("/http_sd?tags=a", 400, "?tags"),
         ("/v1/catalog/services?ns=team", 400, "?ns"),
         ("/v1/catalog/services?peer=other", 400, "?peer"),
-        ("/v1/kv/a?recurse&separator=/", 400, "?separator"),
         ("/v1/health/service/web?passing=yes", 400, "Invalid value"),
         ("/v1/catalog/services?index=-1", 400, "Invalid index"),
         ("/v1/catalog/services?wait=5", 400, "Invalid wait time"),
         ("/v1/catalog/services?stale&consistent", 400, "conflicting"),
         ("/v1/catalog/services?dc=dc2", 500, "No path to datacenter"),
         ("/v1/health/service/", 400, "Missing service name"),
-        ("/v1/health/state/ill", 400, "critical"),
+        ("/v1/health/state/", 400, "critical"),
         ("/v1/kv/", 400, "Missing key name"),
         ("/v1/health/connect/web", 501, "service mesh"),
         (&long, 400, "2048 bytes"),
@@ -300,4 +313,17 @@ fn a_parameter_works_or_is_refused() {
         wait: Duration::from_secs(600),
     };
     assert_eq!(parse(url).unwrap().demand, expected);
+}
+
+#[test]
+fn what_consul_ignores_is_ignored() {
+    for url in [
+        "/v1/health/service/web?recurse",
+        "/v1/catalog/service/web?passing",
+        "/v1/kv/a?separator=/&filter=a",
+        "/v1/health/node/a?node-meta=a:b",
+        "/v1/agent/self?dc=other&index=x",
+    ] {
+        assert_eq!(parse(url), parse(url.split_once('?').unwrap().0), "{url}");
+    }
 }

@@ -98,7 +98,10 @@ impl Catalog {
         };
         let Settings { domain, ttl_s, .. } = &self.settings;
         let entry = match &owner {
-            Owner::Service(_) => Entry::of(Instance::decode(value?)?.0, domain, *ttl_s),
+            Owner::Service(_) => {
+                let (instance, health) = Instance::decode(value?, false)?;
+                Entry::of(instance, &health, domain, *ttl_s)
+            }
             Owner::Record(name) => skydns::entry(name, value?, *ttl_s)?,
         };
         let (index, name) = self.index(owner);

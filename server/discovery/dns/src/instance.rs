@@ -1,8 +1,13 @@
 //! The value of a registration, in the format of etcd's Go package `naming/endpoints`.
 
-use std::{collections::BTreeMap, fmt, net::IpAddr, str::FromStr};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    net::{IpAddr, SocketAddr},
+    str::FromStr,
+};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{Malformed, json, names::Host};
@@ -28,6 +33,12 @@ pub struct Instance {
     pub meta: BTreeMap<String, String>,
     /// Its share of the requests, relative to the other instances.
     pub weight: u16,
+    /// Its weight while a check warns.
+    pub warning_weight: u16,
+    /// Its ID, if that is not the last part of its key.
+    pub id: Option<String>,
+    /// The host that runs it, if that is not the one in its address.
+    pub node: Option<String>,
 }
 
 /// The result of the checks of an instance.
@@ -35,8 +46,25 @@ pub struct Instance {
 pub enum Health {
     /// Clients may use it.
     Passing,
+    /// A check warns with this output. The instance stays in DNS.
+    Warning(String),
     /// A check has failed with this output.
     Failing(String),
+}
+
+impl Health {
+    /// Whether clients must not use the instance.
+    pub fn is_failing(&self) -> bool {
+        matches!(self, Self::Failing(_))
+    }
+
+    /// The output of the check; empty if all pass.
+    pub fn output(&self) -> &str {
+        match self {
+            Self::Passing => "",
+            Self::Warning(output) | Self::Failing(output) => output,
+        }
+    }
 }
 
 #[derive(Deserialize)]
@@ -48,6 +76,22 @@ struct Stored {
     metadata: Value,
     #[serde(default)]
     output: String,
+    #[serde(default)]
+    quorate: Value,
+}
+
+/// The fields that only Quorate reads. They are no metadata, because gRPC reconnects when that changes.
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+struct Extension {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning_weight: Option<u16>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
 }
 
 /// Other programs may use these fields in their own way, which must not take an instance out of DNS.
@@ -90,11 +134,29 @@ impl Metadata {
 }
 
 impl Instance {
-    /// Returns the instance in a value, and the output of its check, which is empty if it passes.
+    /// An instance without tags and metadata.
+    pub fn at(address: Address) -> Self {
+        Self {
+            address,
+            tags: Vec::new(),
+            meta: BTreeMap::new(),
+            weight: DEFAULT_WEIGHT,
+            warning_weight: DEFAULT_WEIGHT,
+            id: None,
+            node: None,
+        }
+    }
+
+    /// The host that runs it.
+    pub fn node(&self) -> String {
+        self.node.clone().unwrap_or_else(|| self.address.host())
+    }
+
+    /// Returns the instance in a value, and its health. Its key says whether it `is_failing`.
     ///
     /// # Errors
     /// The value has another format.
-    pub fn decode(value: &[u8]) -> Result<(Self, String), Malformed> {
+    pub fn decode(value: &[u8], is_failing: bool) -> Result<(Self, Health), Malformed> {
         let stored: Stored = json::parse(value)?;
         if stored.op != 0 {
             return Err(Malformed::new("Op is not 0"));
@@ -107,13 +169,21 @@ impl Instance {
             // etcd allows any type.
             _ => Metadata::default(),
         };
+        let extension = Extension::deserialize(stored.quorate).unwrap_or_default();
         let instance = Self {
             address: stored.addr.parse()?,
             tags: metadata.tags(),
             meta: metadata.meta(),
             weight: metadata.weight().unwrap_or(DEFAULT_WEIGHT),
+            warning_weight: extension.warning_weight.unwrap_or(DEFAULT_WEIGHT),
+            id: extension.id,
+            node: extension.node,
         };
-        Ok((instance, stored.output))
+        let health = match is_failing {
+            true => Health::Failing(stored.output),
+            false => extension.warning.map_or(Health::Passing, Health::Warning),
+        };
+        Ok((instance, health))
     }
 
     /// Returns the value for the key of this instance.
@@ -136,11 +206,31 @@ impl Instance {
         if let Health::Failing(output) = health {
             value["Output"] = json!(output);
         }
+        let extension = Extension {
+            id: self.id.clone(),
+            node: self.node.clone(),
+            warning_weight: Some(self.warning_weight).filter(|it| *it != DEFAULT_WEIGHT),
+            warning: matches!(health, Health::Warning(_)).then(|| health.output().to_owned()),
+        };
+        if extension != Extension::default() {
+            value["Quorate"] = json!(extension);
+        }
         value.to_string()
     }
 }
 
 impl Address {
+    /// Combines an IP address without brackets, or a host name, with a port.
+    ///
+    /// # Errors
+    /// Clients could not connect to it.
+    pub fn new(host: &str, port: u16) -> Result<Self, Malformed> {
+        match host.parse::<IpAddr>() {
+            Ok(ip) => SocketAddr::new(ip, port).to_string().parse(),
+            Err(_) => format!("{host}:{port}").parse(),
+        }
+    }
+
     /// The IP address, without brackets, or the host name.
     pub fn host(&self) -> String {
         match &self.host {

@@ -9,7 +9,7 @@ use hickory_proto::rr::{
 use rand::{Rng, RngExt as _};
 
 use crate::{
-    Domain, Instance,
+    Domain, Health, Instance,
     names::{Host, is_word},
 };
 
@@ -52,7 +52,7 @@ pub(crate) struct Server {
 }
 
 impl Entry {
-    pub(crate) fn of(instance: Instance, domain: &Domain, ttl_s: u32) -> Self {
+    pub(crate) fn of(instance: Instance, health: &Health, domain: &Domain, ttl_s: u32) -> Self {
         let target = match &instance.address.host {
             Host::Ip(ip) => domain.below(&[&label_of(*ip), ADDRESSES]),
             Host::Name(name) => name.clone(),
@@ -62,7 +62,10 @@ impl Entry {
             target,
             port: instance.address.port,
             priority: PRIORITY,
-            weight: instance.weight,
+            weight: match health {
+                Health::Warning(_) => instance.warning_weight,
+                _ => instance.weight,
+            },
             takes_mail: false,
         };
         let mut tags = instance.tags;

@@ -171,13 +171,20 @@ fn instances_are_decoded_as_they_were_encoded() {
             tags: vec!["a".into()],
             meta: [("Version".into(), "1,2".into())].into(),
             weight: 0,
+            warning_weight: 7,
+            id: Some("a".into()),
+            node: Some("b".into()),
         };
         assert_eq!(instance.address.to_string(), address);
-        let value = instance.encode(&Health::Failing("\"\n".into()));
-        assert_eq!(
-            Instance::decode(value.as_bytes()),
-            Ok((instance, "\"\n".into()))
-        );
+        for health in [
+            Health::Passing,
+            Health::Warning(String::new()),
+            Health::Failing("\"\n".into()),
+        ] {
+            let decoded =
+                Instance::decode(instance.encode(&health).as_bytes(), health.is_failing());
+            assert_eq!(decoded, Ok((instance.clone(), health)));
+        }
     }
 }
 

@@ -6,7 +6,6 @@ mod debug;
 mod health;
 mod metrics;
 mod peer_port;
-mod redirect;
 mod starting;
 mod version;
 
@@ -34,6 +33,7 @@ pub(crate) use self::{
 use crate::{
     metrics::Metrics,
     pages::{TEXT, text_error, text_headers},
+    redirect,
 };
 
 /// The part of `--memory-limit` that the gateway may use, besides it, for large messages of streams (1/16).

@@ -260,3 +260,31 @@ fn no_port_has_data_before_root_has_its_password() {
         );
     });
 }
+
+#[test]
+fn a_second_instance_wakes_the_list_of_services_and_each_name_can_be_looked_up() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FLAGS).await;
+        let (member, instance) = (&cluster.members[0], r#"{"Addr":"127.0.0.1:1"}"#);
+        put(member, "/services/web/1", instance).await;
+        let waiting = block(member, "GET /v1/catalog/services?recurse").await;
+        let revision = put(member, "/services/web/2", instance).await;
+        assert_eq!(answer(waiting).await.index, revision);
+
+        let node = get(member, "GET /v1/catalog/node/m1").await.json();
+        assert_eq!(
+            node["Node"]["Node"],
+            get(member, "GET /v1/agent/self").await.json()["Config"]["NodeName"]
+        );
+        assert_eq!(node["Services"]["2"]["Port"], 1);
+        put(member, "/kv/a//b", "1").await;
+        for (request, status) in [
+            ("GET /v1/kv/a//b", 200),
+            ("GET /v1/kv//a", 301),
+            ("GET //v1/agent/self", 301),
+            ("PUT /v1/kv//a", 405),
+        ] {
+            assert_eq!(get(member, request).await.status, status, "{request}");
+        }
+    });
+}

@@ -1,6 +1,7 @@
 //! Service discovery. `ci/discovery` adds tests with the programs of others.
 
 mod consul;
+mod meanings;
 mod names;
 mod register;
 

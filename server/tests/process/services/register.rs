@@ -7,7 +7,7 @@ use quorate_proto::etcdserverpb::LeaseLeasesRequest;
 use super::*;
 use crate::harness::{FAST, Port, Signal, programs, run, skip};
 
-fn services(cluster: &Cluster) -> String {
+pub(super) fn services(cluster: &Cluster) -> String {
     let output = tool(cluster, "services").output().expect("it runs");
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout)
@@ -16,14 +16,14 @@ fn services(cluster: &Cluster) -> String {
         .join(" ")
 }
 
-async fn lists(cluster: &Cluster, text: &str) {
+pub(super) async fn lists(cluster: &Cluster, text: &str) {
     eventually(text, LIMIT, async || {
         services(cluster).contains(text).then_some(())
     })
     .await;
 }
 
-async fn logs(directory: &Path, text: &str) {
+pub(super) async fn logs(directory: &Path, text: &str) {
     let log = async || {
         fs::read_to_string(directory.join("register.log"))
             .ok()
@@ -158,7 +158,7 @@ fn a_program_gets_signals_and_is_deregistered_before_it_stops() {
 }
 
 #[test]
-fn two_processes_with_one_id_take_turns() {
+fn two_processes_with_one_id_on_one_host_take_turns() {
     run(async |directory| {
         let cluster = Cluster::start(&directory, 1, FAST).await;
         let start = |address| {
@@ -179,11 +179,11 @@ fn two_processes_with_one_id_take_turns() {
             .expect("leases")
             .leases;
         client.revoke(leases[0].id).await.expect("revoked");
-        let second = start("--address=b:1");
-        lists(&cluster, "same b:1").await;
+        let second = start("--address=a:2");
+        lists(&cluster, "same a:2").await;
         first.signal(Signal::CONT);
         logs(&directory, "was replaced").await;
-        assert!(services(&cluster).contains("same b:1"));
+        assert!(services(&cluster).contains("same a:2"));
         // Without a program, this signal has no effect.
         first.signal(Signal::HUP);
         second.signal(Signal::TERM);

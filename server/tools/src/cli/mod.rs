@@ -31,6 +31,7 @@ pub use migrate::MigrateCommand;
 pub use quota::{QuotaAction, QuotaCommand};
 pub(crate) use restore::DEFAULT_BUMP_REVISION;
 pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
+pub(crate) use services::time as service_time;
 pub use services::{RegisterCommand, ServiceFlags, ServicesCommand};
 pub use subcommand::{
     ConfigCommand, Ignored, MemberCommand, MemberFlags, Subcommand, help, similar,

@@ -35,9 +35,12 @@ pub struct RegisterCommand {
     /// The service, unless there is a file
     #[command(flatten)]
     pub service: Option<ServiceFlags>,
-    /// YAML file with several services, in place of NAME and the flags above
+    /// A file or a directory with services, in YAML or in Consul's JSON, in place of NAME and the flags above
     #[arg(long, value_name = "FILE", conflicts_with = "ServiceFlags")]
     pub file: Option<PathBuf>,
+    /// This host, for Consul's files [default: the address of each service, or that of the default route]
+    #[arg(long, value_name = "HOST", conflicts_with = "ServiceFlags", value_parser = host)]
+    pub node_address: Option<String>,
     /// The --services-prefix of the members
     #[arg(long, default_value = SERVICES_PREFIX)]
     pub prefix: Prefix,
@@ -97,6 +100,10 @@ pub struct ServiceFlags {
     #[arg(long, value_name = "BOOL", default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true")]
     pub check_skip_verify: bool,
+    /// HTTP checks follow up to 10 redirects, and judge the last response
+    #[arg(long, value_name = "BOOL", default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
+          require_equals = true, default_missing_value = "true")]
+    pub check_follow_redirects: bool,
     /// Time between the starts of two checks
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = time)]
     pub interval: Duration,
@@ -136,7 +143,14 @@ pub struct ServicesCommand {
     pub connection: ConnectionFlags,
 }
 
-fn time(text: &str) -> Result<Duration, String> {
+fn host(text: &str) -> Result<String, String> {
+    Address::new(text, 1)
+        .map(|it| it.host())
+        .map_err(|_| "give an IP address or a host name, without a port".to_owned())
+}
+
+/// Parses a time of a service.
+pub(crate) fn time(text: &str) -> Result<Duration, String> {
     let GoDuration(time) = text
         .parse::<GoDuration>()
         .map_err(|error| error.to_string())?;

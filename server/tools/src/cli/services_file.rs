@@ -10,7 +10,7 @@ use yaml_serde::Value;
 use super::{ServiceFlags, verbatim};
 
 /// The keys of a service in a file, besides `name`, with their flags.
-const KEYS: [(&str, &str); 18] = [
+const KEYS: [(&str, &str); 19] = [
     ("address", "address"),
     ("id", "id"),
     ("tags", "tag"),
@@ -24,6 +24,7 @@ const KEYS: [(&str, &str); 18] = [
     ("check-server-name", "check-server-name"),
     ("check-headers", "check-header"),
     ("check-skip-verify", "check-skip-verify"),
+    ("check-follow-redirects", "check-follow-redirects"),
     ("interval", "interval"),
     ("timeout", "timeout"),
     ("fall", "fall"),
@@ -32,7 +33,13 @@ const KEYS: [(&str, &str); 18] = [
 ];
 
 /// The values of these keys have YAML's meaning. The others are text as it is written, such as the ID 0x1F.
-const TYPED: [&str; 4] = ["weight", "fall", "rise", "check-skip-verify"];
+const TYPED: [&str; 5] = [
+    "weight",
+    "fall",
+    "rise",
+    "check-skip-verify",
+    "check-follow-redirects",
+];
 
 /// These keys may have a map. Its pairs are joined with this character.
 const MAPS: [(&str, char); 2] = [("meta", '='), ("check-headers", ':')];

@@ -111,7 +111,8 @@ fn check_against(imported: &Imported, prefix: &Bytes, seen: &State, prunes: bool
         && !prefix.is_empty()
         && names.clone().all(|it| it.starts_with(prefix))
     {
-        let advice = "import it below '' without --prune, or take a dump of Consul's ?recurse";
+        let advice = "import it without --prune below the --consul-kv-prefix of the members (below '' if they \
+                      have none), or take a dump of Consul's ?recurse";
         if prunes && names.any(|it| seen.keys.contains_key(it)) {
             return Err(format!(
                 "the names include this prefix, so this would move its keys; {advice}"

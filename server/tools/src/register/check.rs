@@ -9,8 +9,8 @@ use std::{
 };
 
 use futures_util::future::{join, select};
-use http::HeaderMap;
-use quorate_dns::{Address, Health};
+use http::{HeaderMap, Method, StatusCode};
+use quorate_dns::Address;
 use quorate_net::{Channel, ChannelOptions, Endpoint, url::Url};
 use quorate_proto::health::{
     HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
@@ -34,6 +34,9 @@ const OUTPUT_BYTES_MAX: usize = 1024;
 /// How long output is read after a command has exited. A process that it has detached may keep the pipe open.
 const OUTPUT_GRACE: Duration = Duration::from_millis(20);
 
+/// As in Consul and Kubernetes.
+const REDIRECTS_MAX: usize = 10;
+
 /// Commands do not get these variables, because their output is stored in the cluster.
 const SECRETS: [&str; 2] = ["ETCDCTL_USER", "ETCDCTL_PASSWORD"];
 
@@ -44,19 +47,43 @@ const ADVICE: [(&str, &str); 2] = [
 ];
 
 pub(super) enum Check {
-    Http(reqwest::Url, Caller),
+    Http(HttpRequest, Caller),
     Tcp(Address),
     /// With the name of the gRPC service, which is empty for the whole server.
     Grpc(Endpoint, String, Caller),
-    Command(String),
+    /// A program and its arguments.
+    Command(String, Vec<String>),
 }
+
+pub(super) struct HttpRequest {
+    pub(super) url: reqwest::Url,
+    pub(super) method: Method,
+    pub(super) body: String,
+    pub(super) follows_redirects: bool,
+}
+
+/// What an attempt has found. Our checks and those in Consul's files judge the middle two differently.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Success,
+    /// A status from 300 to 399.
+    Redirect,
+    /// The status 429, or the exit code 1.
+    Warning,
+    Failure,
+}
+
+/// An outcome with its output.
+type Attempt = Result<(Outcome, String)>;
+
+const SUCCESS: Attempt = Ok((Outcome::Success, String::new()));
 
 /// How HTTP and gRPC checks call.
 pub(super) struct Caller {
-    tls: Arc<Tls>,
+    pub(super) tls: Arc<Tls>,
     /// With TLS, this replaces the host in everything but the connection.
-    server_name: Option<String>,
-    headers: HeaderMap,
+    pub(super) server_name: Option<String>,
+    pub(super) headers: HeaderMap,
 }
 
 impl Caller {
@@ -81,16 +108,19 @@ impl Caller {
         self
     }
 
-    async fn get(&self, url: &reqwest::Url) -> Result<reqwest::Response> {
+    async fn send(&self, request: &HttpRequest) -> Result<reqwest::Response> {
         // The same validation of certificates as for members, which accepts what private CAs often issue.
         let mut tls = (*self.tls.client()).clone();
         tls.alpn_protocols = vec![b"http/1.1".into()];
         let mut client = reqwest::Client::builder()
             .no_proxy()
-            .redirect(Policy::none())
+            .redirect(match request.follows_redirects {
+                true => Policy::limited(REDIRECTS_MAX),
+                false => Policy::none(),
+            })
             .user_agent("quorate-register")
             .tls_backend_preconfigured(tls);
-        let mut url = url.clone();
+        let mut url = request.url.clone();
         if let (Some(name), "https", Some(host)) = (&self.server_name, url.scheme(), url.host_str())
         {
             // The port is that of the URL.
@@ -98,15 +128,27 @@ impl Caller {
             client = client.resolve_to_addrs(name, &addrs);
             url.set_host(Some(name))?;
         }
-        let request = client.build()?.get(url).headers(self.headers.clone());
-        Ok(request.send().await.map_err(reqwest::Error::without_url)?)
+        let call = client.build()?.request(request.method.clone(), url);
+        let call = call
+            .headers(self.headers.clone())
+            .body(request.body.clone());
+        Ok(call.send().await.map_err(reqwest::Error::without_url)?)
     }
 }
 
 impl Check {
     pub(super) fn new(text: &str, flags: &ServiceFlags) -> Result<Self> {
         let address = &flags.address;
-        let http = |url: &str| Ok(Self::Http(url.parse()?, Caller::new(flags)?));
+        let http = |url: &str| {
+            let request = HttpRequest {
+                url: url.parse()?,
+                method: Method::GET,
+                body: String::new(),
+                follows_redirects: flags.check_follow_redirects,
+            };
+            Ok(Self::Http(request, Caller::new(flags)?))
+        };
+        let grpc = |scheme, target| Self::grpc(scheme, target, Caller::new(flags)?);
         let (kind, rest) = text.split_once(':').unwrap_or((text, ""));
         let check: Result<Self> = match (kind, rest.strip_prefix("//")) {
             _ if text.starts_with('/') => http(&format!("http://{address}{text}")),
@@ -115,17 +157,20 @@ impl Check {
             }
             ("http" | "https", Some(_)) => http(text),
             ("tcp", Some(address)) => address.parse().map(Self::Tcp).map_err(Into::into),
-            ("grpc", Some(target)) => Self::grpc("http", target, flags),
-            ("grpcs", Some(target)) => Self::grpc("https", target, flags),
-            ("cmd", _) if !rest.trim().is_empty() => Ok(Self::Command(rest.to_owned())),
+            ("grpc", Some(target)) => grpc("http", target),
+            ("grpcs", Some(target)) => grpc("https", target),
+            ("cmd", _) if !rest.trim().is_empty() => Ok(Self::Command(
+                "/bin/sh".into(),
+                vec!["-c".into(), rest.into()],
+            )),
             _ => Err("write /PATH, http://URL, tcp, grpc or cmd:COMMAND; see --help".into()),
         };
         check.map_err(|error| format!("the check {text:?}: {}", root_cause(&*error)).into())
     }
 
-    fn grpc(scheme: &str, target: &str, flags: &ServiceFlags) -> Result<Self> {
+    pub(super) fn grpc(scheme: &str, target: &str, caller: Caller) -> Result<Self> {
         let (address, service) = target.split_once('/').unwrap_or((target, ""));
-        let (address, caller) = (address.parse::<Address>()?, Caller::new(flags)?);
+        let address: Address = address.parse()?;
         let endpoint = |authority: String| -> Result<_> {
             let url = Url::parse(&format!("{scheme}://{authority}"))?;
             Ok(Endpoint::of(&url, Some(&caller.tls))?)
@@ -149,38 +194,45 @@ impl Check {
             )
         } else if !flags.check_headers.is_empty() && !checks.iter().any(calls) {
             Err("--check-header needs a check with HTTP or gRPC".into())
+        } else if flags.check_follow_redirects
+            && !checks.iter().any(|it| matches!(it, Self::Http(..)))
+        {
+            Err("--check-follow-redirects needs a check with HTTP".into())
         } else {
             Ok(())
         }
     }
 
-    pub(super) async fn run(&self, timeout: Duration) -> Health {
-        let reason = match clock::timeout(timeout, self.attempt()).await {
-            Ok(Ok(())) => return Health::Passing,
-            Ok(Err(error)) => root_cause(&*error),
-            Err(clock::Elapsed) => format!("no result within {timeout:?}"),
+    pub(super) async fn run(&self, timeout: Duration) -> (Outcome, String) {
+        let (outcome, reason) = match clock::timeout(timeout, self.attempt()).await {
+            Ok(Ok(found)) => found,
+            Ok(Err(error)) => (Outcome::Failure, root_cause(&*error)),
+            Err(clock::Elapsed) => (Outcome::Failure, format!("no result within {timeout:?}")),
         };
         let advice = ADVICE.iter().find(|(cause, _)| reason.contains(cause));
         let advice = advice.map_or("", |(_, advice)| advice);
         let mut output = format!("{}: {reason}{advice}", self.title());
         output.truncate(output.floor_char_boundary(OUTPUT_BYTES_MAX));
-        Health::Failing(output)
+        (outcome, output)
     }
 
     /// This is stored in the cluster, so it omits the parts that may have secrets.
     fn title(&self) -> String {
         match self {
-            Self::Http(url, _) => format!("GET {}", url.path()),
+            Self::Http(request, _) => format!("{} {}", request.method, request.url.path()),
             Self::Tcp(address) => format!("TCP {address}"),
             Self::Grpc(endpoint, ..) => format!("gRPC {endpoint}"),
-            Self::Command(_) => "command".to_owned(),
+            Self::Command(..) => "command".to_owned(),
         }
     }
 
-    async fn attempt(&self) -> Result {
+    async fn attempt(&self) -> Attempt {
         match self {
-            Self::Http(url, caller) => judge(caller.renewed().get(url).await?).await,
-            Self::Tcp(address) => Ok(TcpStream::connect(address.to_string()).await.map(drop)?),
+            Self::Http(request, caller) => Ok(judge(caller.renewed().send(request).await?).await),
+            Self::Tcp(address) => {
+                TcpStream::connect(address.to_string()).await?;
+                SUCCESS
+            }
             Self::Grpc(endpoint, service, caller) => {
                 let channel = Channel::new(endpoint.clone(), ChannelOptions::for_clients());
                 let mut request = tonic::Request::new(HealthCheckRequest {
@@ -193,33 +245,36 @@ impl Check {
                     with_output(format!("{:?}", it.code()), it.message().as_bytes())
                 })?;
                 match response.get_ref().status() {
-                    ServingStatus::Serving => Ok(()),
+                    ServingStatus::Serving => SUCCESS,
                     other => Err(other.as_str_name().into()),
                 }
             }
-            Self::Command(script) => execute(script).await,
+            Self::Command(program, arguments) => execute(program, arguments).await,
         }
     }
 }
 
-async fn judge(mut response: reqwest::Response) -> Result {
+async fn judge(mut response: reqwest::Response) -> (Outcome, String) {
     let (status, mut body) = (response.status(), Vec::new());
-    if status.is_success() || status.is_redirection() {
-        return Ok(());
-    }
+    let outcome = match status {
+        _ if status.is_success() => return (Outcome::Success, String::new()),
+        _ if status.is_redirection() => return (Outcome::Redirect, status.to_string()),
+        StatusCode::TOO_MANY_REQUESTS => Outcome::Warning,
+        _ => Outcome::Failure,
+    };
     while body.len() < OUTPUT_BYTES_MAX
         && let Ok(Some(chunk)) = response.chunk().await
     {
         body.extend(chunk);
     }
-    Err(with_output(status.to_string(), &body).into())
+    (outcome, with_output(status.to_string(), &body))
 }
 
-async fn execute(script: &str) -> Result {
+async fn execute(program: &str, arguments: &[String]) -> Attempt {
     let (reader, writer) = io::pipe()?;
-    let mut command = Command::new("/bin/sh");
+    let mut command = Command::new(program);
     command
-        .args(["-c", script])
+        .args(arguments)
         .stdin(Stdio::null())
         .stdout(writer.try_clone()?)
         .stderr(writer);
@@ -250,10 +305,12 @@ async fn execute(script: &str) -> Result {
         select(pin!(reading), pin!(too_late)).await;
     })
     .await;
-    match status {
-        status if status.success() => Ok(()),
-        status => Err(with_output(status.to_string(), &output).into()),
-    }
+    let outcome = match status.code() {
+        Some(0) => Outcome::Success,
+        Some(1) => Outcome::Warning,
+        _ => Outcome::Failure,
+    };
+    Ok((outcome, with_output(status.to_string(), &output)))
 }
 
 fn with_output(status: String, output: &[u8]) -> String {

@@ -2,28 +2,31 @@
 
 mod check;
 mod children;
+mod consul_checks;
+mod consul_fields;
+mod consul_services;
+mod definition;
+mod files;
 mod health;
 mod program;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     convert::Infallible,
-    fs::File,
-    io::{self, Read as _, Write as _},
+    io::{self, Write as _},
     process::ExitCode,
 };
 
 use futures_util::future::{join_all, select_all};
 use quorate_client::Client;
-use quorate_config::cli::FILE_BYTES_MAX;
-use quorate_dns::{Health, Instance, Prefix};
+use quorate_dns::{Health, Prefix};
 use quorate_member::registration::{HealthCell, Progress, Registration};
 use quorate_runtime::clock;
 use rustix::process::Signal;
 
-use self::{health::Monitor, program::Program};
-use super::{Result, at, connection::Connection, text::escape};
-use crate::cli::{RegisterCommand, ServiceFlags};
+use self::{definition::Definition, health::Monitor, program::Program};
+use super::{Result, connection::Connection, text::escape};
+use crate::cli::RegisterCommand;
 
 /// Maximum size of a registration without the output of a check, which needs room, too.
 const INSTANCE_BYTES_MAX: usize = 8 << 10;
@@ -32,7 +35,7 @@ struct Service {
     /// `NAME/ID`, for messages.
     title: String,
     folders: [String; 2],
-    monitor: Monitor,
+    monitors: Vec<Monitor>,
     registration: Registration,
 }
 
@@ -60,44 +63,49 @@ pub(crate) async fn run(command: RegisterCommand) -> Result<ExitCode> {
 }
 
 fn services(command: &RegisterCommand, client: &Client) -> Result<Vec<Service>> {
-    let mut all = Vec::from_iter(command.service.clone());
-    if let Some(path) = &command.file {
-        let mut content = Vec::new();
-        let file = File::open(path).map_err(at(path))?;
-        file.take(FILE_BYTES_MAX as u64 + 1)
-            .read_to_end(&mut content)
-            .map_err(at(path))?;
-        all = ServiceFlags::of_file(&content).map_err(at(path))?;
-    }
-    let all = all
-        .into_iter()
-        .map(|flags| Service::new(flags, &command.prefix, client));
-    let (all, mut titles) = (all.collect::<Result<Vec<_>>>()?, BTreeSet::new());
-    match all.iter().find(|it| !titles.insert(it.title.clone())) {
-        Some(twice) => Err(format!(
+    let definitions = match &command.file {
+        Some(path) => files::read(path, command.node_address.as_deref())?,
+        None => command
+            .service
+            .iter()
+            .map(Definition::of_flags)
+            .collect::<Result<_>>()?,
+    };
+    let mut titles = BTreeSet::new();
+    if let Some(twice) = definitions.iter().find(|it| !titles.insert(it.title())) {
+        return Err(format!(
             "{} occurs twice; give each instance its own id",
-            twice.title
+            twice.title()
         )
-        .into()),
-        None => Ok(all),
+        .into());
     }
+    definitions
+        .into_iter()
+        .map(|it| Service::new(it, &command.prefix, client))
+        .collect()
 }
 
 impl Service {
-    fn new(flags: ServiceFlags, prefix: &Prefix, client: &Client) -> Result<Self> {
-        let id = flags
-            .id
-            .clone()
-            .unwrap_or_else(|| flags.address.to_string());
-        let title = format!("{}/{}", flags.name, escape(id.as_bytes()));
-        let monitor = Monitor::new(&flags).map_err(|error| format!("{title}: {error}"))?;
-        let instance = instance(&flags).map_err(|error| format!("{title}: {error}"))?;
-        let folders = prefix.folders(&flags.name);
-        let registration = Registration::new(client, folders.clone(), &id, instance, flags.ttl);
+    fn new(definition: Definition, prefix: &Prefix, client: &Client) -> Result<Self> {
+        let title = definition.title();
+        let Definition {
+            name,
+            id,
+            scope,
+            instance,
+            ttl,
+            monitors,
+        } = definition;
+        let bytes = instance.encode(&Health::Passing).len();
+        if bytes > INSTANCE_BYTES_MAX {
+            return Err(format!("{title}: with its tags and metadata, it needs {bytes} bytes, of at most {INSTANCE_BYTES_MAX}; remove some").into());
+        }
+        let folders = prefix.folders(&name);
+        let registration = Registration::new(client, folders.clone(), (&id, scope), instance, ttl);
         Ok(Self {
             title,
             folders,
-            monitor,
+            monitors,
             registration,
         })
     }
@@ -109,17 +117,22 @@ impl Service {
             Progress::Stored(Health::Failing(output)) => {
                 log(title, &format!("is failing: {output}"))
             }
+            Progress::Stored(Health::Warning(output)) => {
+                log(title, &format!("is registered with a warning: {output}"))
+            }
             Progress::Replaced => log(
                 title,
-                "was replaced by another process; give each instance its own --id",
+                "was replaced by another process with its ID and host, or leaves the ID to one that passes; give each \
+                 instance its own --id, or each host its --node-address",
             ),
             Progress::Delayed(reason) => {
                 log(title, &format!("cannot be updated, retrying: {reason}"))
             }
         };
+        let warn = |text: &str| log(title, text);
         let status = tokio::select! {
             biased;
-            never = self.monitor.run(&health) => match never {},
+            never = health::follow(&mut self.monitors, &health, &warn) => match never {},
             Err(status) = self.registration.maintain(&health, report) => status,
         };
         let ([passing, failing], reason) = (&self.folders, escape(status.message().as_bytes()));
@@ -139,28 +152,6 @@ impl Service {
                 &format!("stays until its lease expires: {}", status.message()),
             ),
         }
-    }
-}
-
-fn instance(flags: &ServiceFlags) -> Result<Instance> {
-    let mut meta = BTreeMap::new();
-    for (name, value) in &flags.meta {
-        if meta.insert(name.clone(), value.clone()).is_some() {
-            return Err(format!("the metadata {name:?} is given twice; remove one").into());
-        }
-    }
-    let instance = Instance {
-        address: flags.address.clone(),
-        tags: flags.all_tags(),
-        meta,
-        weight: flags.weight,
-    };
-    match instance.encode(&Health::Passing).len() {
-        ..=INSTANCE_BYTES_MAX => Ok(instance),
-        bytes => Err(format!(
-            "with its tags and metadata, it needs {bytes} bytes, of at most {INSTANCE_BYTES_MAX}; remove some"
-        )
-        .into()),
     }
 }
 

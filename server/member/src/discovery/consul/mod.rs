@@ -17,7 +17,7 @@ use axum::{Router, response::Response};
 use futures_util::future::join3;
 use http::{Method, StatusCode, Uri};
 use quorate_config::{AccessConfig, Config, ConsulConfig};
-use quorate_consul::{Agent, AgentCall, Call, Refusal, Request};
+use quorate_consul::{Agent, AgentCall, Call, Query, Refusal, Request};
 use quorate_core::members::Member;
 use quorate_dns::Prefix;
 use quorate_net::{PortSignals, url::Url};
@@ -29,7 +29,7 @@ use super::{
     freshness::{CONFIRMATION_INTERVAL, Freshness},
     rights::Rights,
 };
-use crate::pages::refuse_host;
+use crate::{pages::refuse_host, redirect::clean_location};
 
 const USER_FLAG: &str = "--consul-user";
 
@@ -85,11 +85,12 @@ impl ConsulServer {
         Router::new().fallback(move |request: axum::extract::Request| {
             // The headers are dropped here, because a query may wait for long.
             let refusal = refuse_host(&server.access, &request);
+            let clean = clean_location(request.uri());
             let parsed = server.parse(request.method(), request.uri());
             async move {
                 let response = match refusal {
                     Some(refusal) => refusal,
-                    None => server.respond(parsed).await,
+                    None => server.respond(parsed, clean).await,
                 };
                 *server.responses().entry(response.status()).or_default() += 1;
                 response
@@ -133,11 +134,42 @@ impl ConsulServer {
             return Err(Refusal::ReadOnly);
         }
         let parameters = uri.query().unwrap_or_default();
-        Request::parse(uri.path(), parameters, &self.config.datacenter)
+        let mut request = Request::parse(uri.path(), parameters, &self.config.datacenter)?;
+        if let Call::Query(Query::Catalog(query)) = &mut request.call {
+            query.resolve_member(|name| {
+                let members = self.node.members();
+                let member = members
+                    .iter()
+                    .find(|it| it.name.eq_ignore_ascii_case(name))?;
+                let url = Url::parse(member.peer_urls.first()?).ok()?;
+                Some((member.name.clone(), url.host()?.to_owned()))
+            });
+        }
+        Ok(request)
     }
 
-    async fn respond(&self, request: Result<Request, Refusal>) -> Response {
+    /// Consul redirects each path with `//` or dots. Here, keys can have such names, and are served if they exist.
+    async fn is_literal(&self, request: &Result<Request, Refusal>) -> Result<bool, Refusal> {
+        match request {
+            Ok(Request {
+                call: Call::Query(query @ Query::Keys(_)),
+                demand,
+                ..
+            }) => self.finds_keys(query, demand).await,
+            // Clients follow the redirect with GET, and would take a write for done.
+            Err(Refusal::ReadOnly) => Ok(true),
+            _ => Ok(false),
+        }
+    }
+
+    /// `clean` is the clean form of the path, if that differs.
+    async fn respond(&self, request: Result<Request, Refusal>, clean: Option<String>) -> Response {
         let responding = async {
+            if let Some(location) = clean
+                && !Box::pin(self.is_literal(&request)).await?
+            {
+                return Ok(response::redirect(location));
+            }
             let request = request?;
             match &request.call {
                 Call::Agent(call) => Ok(response::json(self.describe(*call, request.is_pretty))),

@@ -22,7 +22,7 @@ pub(super) struct Found {
 }
 
 pub(super) enum Content {
-    Catalog(Vec<u8>),
+    Catalog(Answer),
     Keys(Listing),
 }
 
@@ -82,6 +82,20 @@ impl ConsulServer {
         }
     }
 
+    /// Whether a query finds a key now.
+    pub(super) async fn finds_keys(&self, query: &Query, wanted: &Demand) -> Result<bool, Refusal> {
+        let found = self
+            .read(
+                query,
+                &Demand {
+                    index: 0,
+                    ..*wanted
+                },
+            )
+            .await?;
+        Ok(matches!(found.content, Content::Keys(listing) if !listing.is_empty()))
+    }
+
     async fn look_up(&self, query: &Query) -> Result<Found, Refusal> {
         let (index, content) = match query {
             Query::Catalog(query) => {
@@ -89,8 +103,8 @@ impl ConsulServer {
                     let rights = self.rights(&self.config.services)?;
                     Ok(copy.registry.answer(query, &|key| rights.allow(key)))
                 });
-                let Answer { index, body } = answer.await??;
-                (index, Content::Catalog(body))
+                let answer = answer.await??;
+                (answer.index, Content::Catalog(answer))
             }
             Query::Keys(query) => {
                 let prefix = self.config.keys.as_ref().ok_or(Refusal::NoKeys)?;
@@ -114,7 +128,7 @@ impl ConsulServer {
 impl Content {
     fn digest(&self) -> u64 {
         match self {
-            Self::Catalog(body) => quorate_consul::digest(body),
+            Self::Catalog(answer) => quorate_consul::digest(&(&answer.body, answer.hidden)),
             Self::Keys(listing) => listing.digest(),
         }
     }

@@ -24,6 +24,14 @@ pub(super) fn json(body: impl Into<Body>) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], body.into()).into_response()
 }
 
+pub(super) fn redirect(location: String) -> Response {
+    (
+        StatusCode::MOVED_PERMANENTLY,
+        [(header::LOCATION, location)],
+    )
+        .into_response()
+}
+
 pub(super) fn refusal(refusal: &Refusal) -> Response {
     let status = StatusCode::from_u16(refusal.status()).expect("a status of HTTP");
     let mut response = text_error(status, &refusal.to_string());
@@ -37,7 +45,7 @@ pub(super) fn refusal(refusal: &Refusal) -> Response {
 impl ConsulServer {
     pub(super) async fn send(&self, found: Found, is_pretty: bool) -> Result<Response, Refusal> {
         let (page, reservation) = match found.content {
-            Content::Catalog(body) => (Page::Json(body), None),
+            Content::Catalog(answer) => (Page::Json(answer.body), None),
             Content::Keys(mut listing) => {
                 let reservation = self.reserve(listing.memory_bytes())?;
                 for kv in listing.values() {

@@ -89,7 +89,7 @@ function instances(page, title, folder, { pairs, count }) {
     return [
       h("a", { href: page.route.with({ name: `${service}/` }) }, keyText(service)),
       h("a", { href: address("key", { key }) }, keyText(id.join("/") || key)),
-      it ? badge(isFailing ? "Failing" : "Passing", isFailing ? "bad" : "good") : badge("Malformed", "warning"),
+      it ? health(isFailing, it.warning) : badge("Malformed", "warning"),
       it && h("span", { class: "key" }, nameText(it.addr)),
       it && nameText(it.tags.join(", ")),
       it && number(it.weight),
@@ -108,18 +108,28 @@ function instances(page, title, folder, { pairs, count }) {
 }
 
 /**
+ * @param {boolean} isFailing
+ * @param {string | null} warning The output of a check that warns.
+ */
+function health(isFailing, warning) {
+  if (isFailing) return badge("Failing", "bad");
+  return warning === null ? badge("Passing", "good") : h("span", {}, badge("Warning", "warning"), " ", nameText(warning));
+}
+
+/**
  * Returns `null` if the value does not have the form of a registration.
  * @param {Bytes} value
  */
 function parse(value) {
   if (value.length > VALUE_BYTES_MAX) return null;
   try {
-    const { op = 0, addr, metadata, output = "" } = fields(json(decode(value) ?? ""));
+    const { op = 0, addr, metadata, output = "", quorate } = fields(json(decode(value) ?? ""));
     if (op !== 0 || typeof addr !== "string" || typeof output !== "string" || !isAddress(addr)) return null;
     const { tags, weight } = fields(typeof metadata === "string" ? json(metadata) : metadata);
     return {
       addr,
       output,
+      warning: typeof quorate?.warning === "string" ? quorate.warning : null,
       tags: [tags].flat().filter((it) => typeof it === "string"),
       weight: /^\d+$/.test(weight) && weight <= 0xffff ? Number(weight) : 1,
     };

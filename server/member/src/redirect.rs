@@ -5,7 +5,18 @@ use axum::response::{IntoResponse as _, Response};
 use http::{StatusCode, Uri, header};
 
 /// Returns `None` if the path is clean.
-pub(super) fn to_clean_path(uri: &Uri) -> Option<Response> {
+pub(crate) fn to_clean_path(uri: &Uri) -> Option<Response> {
+    Some(
+        (
+            StatusCode::TEMPORARY_REDIRECT,
+            [(header::LOCATION, clean_location(uri)?)],
+        )
+            .into_response(),
+    )
+}
+
+/// The target of that redirect.
+pub(crate) fn clean_location(uri: &Uri) -> Option<String> {
     let clean = clean(uri.path());
     if clean == uri.path() {
         return None;
@@ -13,13 +24,7 @@ pub(super) fn to_clean_path(uri: &Uri) -> Option<Response> {
     // Browsers take `/\host` for another host.
     let mut location = clean.replace('\\', "%5C");
     location.extend(uri.query().map(|query| format!("?{query}")));
-    Some(
-        (
-            StatusCode::TEMPORARY_REDIRECT,
-            [(header::LOCATION, location)],
-        )
-            .into_response(),
-    )
+    Some(location)
 }
 
 /// Removes empty segments, `.` and `..`, but keeps a final slash.

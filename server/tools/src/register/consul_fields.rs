@@ -1,0 +1,98 @@
+//! An object in one of Consul's files. `tls_skip_verify` and `TLSSkipVerify` are the same key.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::{Result, cli::service_time};
+
+/// The fields that are not taken yet, by their normal key, each with its key as it was written.
+#[derive(Clone)]
+pub(super) struct Fields(BTreeMap<String, (String, Value)>);
+
+fn normal(key: &str) -> String {
+    key.replace('_', "").to_ascii_lowercase()
+}
+
+/// Programs in Go write these for fields that are not set.
+fn is_unset(value: &Value) -> bool {
+    match value {
+        Value::Null | Value::Bool(false) => true,
+        Value::String(text) => text.is_empty(),
+        Value::Array(items) => items.is_empty(),
+        Value::Object(fields) => fields.is_empty(),
+        Value::Bool(true) | Value::Number(_) => false,
+    }
+}
+
+impl Fields {
+    pub(super) fn of(value: Value) -> Result<Self> {
+        let Value::Object(object) = value else {
+            return Err(format!("expected an object, but found {value}").into());
+        };
+        let mut fields = BTreeMap::new();
+        for (key, value) in object.into_iter().filter(|it| !is_unset(&it.1)) {
+            if let Some((key, _)) = fields.insert(normal(&key), (key, value)) {
+                return Err(format!("{key:?} occurs twice, in two spellings; remove one").into());
+            }
+        }
+        Ok(Self(fields))
+    }
+
+    pub(super) fn has(&self, key: &str) -> bool {
+        self.0.contains_key(&normal(key))
+    }
+
+    pub(super) fn take<T: DeserializeOwned>(&mut self, key: &str) -> Result<Option<T>> {
+        let convert = |(key, value)| {
+            serde_json::from_value(value).map_err(|it| format!("{key:?}: {it}").into())
+        };
+        self.0.remove(&normal(key)).map(convert).transpose()
+    }
+
+    pub(super) fn take_or_default<T: DeserializeOwned + Default>(
+        &mut self,
+        key: &str,
+    ) -> Result<T> {
+        Ok(self.take(key)?.unwrap_or_default())
+    }
+
+    /// A number counts nanoseconds, and zero is the same as none.
+    pub(super) fn take_time(&mut self, key: &str) -> Result<Option<Duration>> {
+        let text = match self.take(key)? {
+            None => return Ok(None),
+            Some(Value::String(text)) => text,
+            Some(number) => format!("{number}ns"),
+        };
+        let time = (!["0", "0s", "0ns"].contains(&&*text)).then(|| service_time(&text));
+        Ok(time.transpose().map_err(|it| format!("{key:?}: {it}"))?)
+    }
+
+    /// Takes the objects of `key` and of its plural. Each may have one, or a list.
+    pub(super) fn take_objects(&mut self, key: &str) -> Result<Vec<Self>> {
+        let values = [self.take(key)?, self.take(&format!("{key}s"))?];
+        let items = values.into_iter().flatten().flat_map(|value| match value {
+            Value::Array(items) => items,
+            single => vec![single],
+        });
+        let objects = items.filter(|it| !is_unset(it)).map(Self::of);
+        Ok(objects
+            .collect::<Result<_>>()
+            .map_err(|it| format!("{key:?}: {it}"))?)
+    }
+
+    /// Returns the remaining keys.
+    pub(super) fn rest(self) -> impl Iterator<Item = String> {
+        self.0.into_values().map(|(key, _)| key)
+    }
+
+    /// Like [`Self::rest`], but refuses keys that are not `harmless`.
+    pub(super) fn finish(self, harmless: &[&str], advice: &str) -> Result<Vec<String>> {
+        let judge = |key: String| match harmless.iter().any(|it| normal(it) == normal(&key)) {
+            true => Ok(key),
+            false => Err(format!("{key:?} is not supported; {advice}").into()),
+        };
+        self.rest().map(judge).collect()
+    }
+}
