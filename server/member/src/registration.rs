@@ -60,7 +60,7 @@ impl HealthCell {
 pub enum Progress {
     /// The cluster has the instance with this health.
     Stored(Health),
-    /// Another client has registered this ID for the same host. It is registered again when that client is gone.
+    /// Another client has registered this ID for the same host. It is registered again when that one fails or is gone.
     Replaced,
     /// A request has failed with this message, and is repeated.
     Delayed(String),
@@ -94,8 +94,8 @@ pub struct Registration {
     session: Option<Session>,
     /// The newest lease. It may still exist after its session has ended; earlier ones have no key.
     lease: Option<i64>,
-    /// Only the first write takes the key from another process on its host, such as one that was killed.
-    was_stored: bool,
+    /// The time of the first write. That one takes the key from another process on its host, which may have been killed.
+    stored_at: Option<clock::Instant>,
     /// Whether it may take the key of an instance on another host, which it does only once.
     may_take_over: bool,
     /// Time limit of the next transaction.
@@ -129,7 +129,7 @@ impl Registration {
             ttl,
             session: None,
             lease: None,
-            was_stored: false,
+            stored_at: None,
             may_take_over: true,
             patience: PATIENCE_MIN,
         }
@@ -164,8 +164,12 @@ impl Registration {
                     )
                     .await;
                 }
-                Err(status) if !self.was_stored && is_refusal(&status) => {
-                    return Err(status);
+                Err(status) if self.stored_at.is_none() && is_refusal(&status) => {
+                    if status.code() != Code::PermissionDenied || self.slots.len() == 1 {
+                        return Err(status);
+                    }
+                    // A role may have only the keys of the plain ID.
+                    self.slots.pop();
                 }
                 Err(status) => {
                     report(Progress::Delayed(status.message().to_owned()));
@@ -245,7 +249,7 @@ impl Registration {
             }
             revision = response.header.unwrap_or_default().revision;
         }
-        self.was_stored = true;
+        self.stored_at.get_or_insert_with(clock::now);
         // An instance that has moved may fail at first, and takes its key over when it passes.
         self.may_take_over &= chosen > 0 && health.is_failing();
         Ok(Some((Progress::Stored(health.clone()), revision)))
@@ -269,16 +273,20 @@ impl Registration {
         };
         let is_on_own_host =
             |kv: &&KeyValue| is_foreign(kv) && decode(kv).is_none_or(|it| it.node() == own.node());
-        // On one host, the later process has the ID.
+        // On one host, the later process has the ID, until it fails and the other one passes.
         if let Some(at) = found
             .iter()
             .position(|it| it.iter().flatten().any(is_on_own_host))
         {
-            return (!self.was_stored && !is_protected(&found[at])).then_some(at);
+            let is_later = self.stored_at.is_none() && !is_protected(&found[at]);
+            let is_healthier = !health.is_failing() && found[at][0].is_none();
+            return (is_later || is_healthier).then_some(at);
         }
+        // After that time, the key of a predecessor has expired.
+        let may_take_over =
+            self.may_take_over && self.stored_at.is_none_or(|it| it.elapsed() < self.ttl);
         found.iter().position(|it| {
-            !is_protected(it)
-                && (self.may_take_over || !it.iter().flatten().any(|kv| is_foreign(kv)))
+            !is_protected(it) && (may_take_over || !it.iter().flatten().any(|kv| is_foreign(kv)))
         })
     }
 

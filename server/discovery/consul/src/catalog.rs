@@ -70,15 +70,7 @@ impl Registry {
             }
             Shape::Services => {
                 // Spring Cloud takes this index as the sign that an instance has come or gone.
-                let (instances, moved) = union(&versions, |it| {
-                    iter::once((
-                        &it.service,
-                        &it.id,
-                        &it.node,
-                        &it.host,
-                        it.instance.address.port(),
-                    ))
-                });
+                let (instances, moved) = union(&versions, |it| iter::once(it.identity));
                 hidden = digest(&instances);
                 let (body, changed) = services(&versions);
                 (body, changed.max(moved))

@@ -6,7 +6,7 @@ use quorate_core::kv::KeyValue;
 use quorate_dns::{Datacenter, Health, Instance, Prefix};
 use serde::Serialize;
 
-use crate::MayRead;
+use crate::{MayRead, digest};
 
 /// Maximum number of versions that are kept after they were replaced or deleted.
 pub(crate) const ENDED_MAX: usize = 1024;
@@ -37,6 +37,8 @@ struct Service {
 /// An instance between two changes of its key.
 #[derive(Debug)]
 pub(crate) struct Version {
+    /// Equal for the versions of one instance at one address.
+    pub(crate) identity: u64,
     pub(crate) service: String,
     pub(crate) id: String,
     /// The name and the address of its node.
@@ -140,14 +142,21 @@ impl Registry {
     fn decode(&self, kv: &KeyValue, value: &[u8]) -> Option<Version> {
         let key = self.prefix.split(&kv.key).ok()?;
         let (mut instance, health) = Instance::decode(value, key.is_failing).ok()?;
+        let id = instance
+            .id
+            .take()
+            .unwrap_or_else(|| String::from_utf8_lossy(key.id).into());
+        let (service, node, host) = (
+            key.service.to_string(),
+            instance.node(),
+            instance.address.host(),
+        );
         Some(Version {
-            service: key.service.to_string(),
-            id: instance
-                .id
-                .take()
-                .unwrap_or_else(|| String::from_utf8_lossy(key.id).into()),
-            node: instance.node(),
-            host: instance.address.host(),
+            identity: digest(&(&service, &id, &node, &host, instance.address.port())),
+            service,
+            id,
+            node,
+            host,
             instance,
             status: match health {
                 Health::Passing => Status::Passing,

@@ -61,6 +61,25 @@ fn hosts_share_an_id_and_an_instance_that_has_moved_takes_its_key_over() {
 }
 
 #[test]
+fn of_two_processes_with_one_id_on_one_host_the_passing_one_is_registered() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, &[LISTEN]).await;
+        let start = |port: u8| {
+            let flags = format!(
+                "pg,--id=main,--interval=50ms,--address=a:{port},--check=cmd:test -e {port}"
+            );
+            register(&cluster, &directory, &Vec::from_iter(flags.split(',')))
+        };
+        let _first = start(1);
+        lists(&cluster, "main a:1 1 failing").await;
+        let _second = start(2);
+        lists(&cluster, "main a:2 1 failing").await;
+        fs::write(directory.join("1"), "").expect("written");
+        lists(&cluster, "main a:1 1 passing").await;
+    });
+}
+
+#[test]
 fn redirects_and_exit_codes_mean_what_their_format_says() {
     run(async |directory| {
         let cluster = Cluster::start(&directory, 1, &[LISTEN]).await;

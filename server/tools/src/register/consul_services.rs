@@ -25,6 +25,9 @@ const HARMLESS: [&str; 4] = [
     "token",
 ];
 
+/// With these, Consul's agent chooses the address of services that have none.
+const ADDRESS_KEYS: [&str; 2] = ["advertise_addr", "bind_addr"];
+
 /// What the files of one host define.
 #[derive(Default)]
 pub(super) struct Agent {
@@ -60,6 +63,14 @@ impl Agent {
                     .into_iter()
                     .map(|it| (path.into(), it)),
             );
+            if self.node_address.is_none()
+                && let Some(key) = ADDRESS_KEYS.iter().find(|it| fields.has(it))
+            {
+                return Err(format!(
+                    "{key:?} is not read; give the address of this host with --node-address"
+                )
+                .into());
+            }
             ignored.extend(fields.rest());
             services
         };

@@ -116,6 +116,15 @@ fn has_our_address(service: &Value) -> bool {
 mod tests {
     use super::*;
 
+    #[test]
+    fn the_address_of_an_agent_is_not_guessed() {
+        let added = Agent::new(None).add_file(
+            Path::new(""),
+            serde_json::json!({ "bind_addr": "10.0.0.1" }),
+        );
+        assert!(added.unwrap_err().to_string().ends_with("--node-address"));
+    }
+
     /// Each line has a file, and a part of its summary or of its error.
     #[test]
     fn files_of_consul_are_read_or_refused_by_name() {

@@ -127,10 +127,13 @@ impl Thresholds {
             true => (0, self.failures.saturating_add(1)),
             false => (self.successes.saturating_add(1), 0),
         };
+        let is_in_use = self.accepted.as_ref().is_some_and(|it| !it.0.is_failing());
         let health = match result {
             _ if self.accepted.is_none() => result,
             Health::Failing(_) if self.failures >= self.fall => result,
-            Health::Failing(output) if self.failures >= self.warn => Health::Warning(output),
+            Health::Failing(output) if is_in_use && self.failures >= self.warn => {
+                Health::Warning(output)
+            }
             Health::Passing | Health::Warning(_) if self.successes >= self.rise => result,
             _ => return None,
         };
@@ -178,6 +181,6 @@ mod tests {
     #[test]
     fn a_check_of_consul_warns_before_it_fails() {
         let thresholds = &mut Thresholds::new([2, 2, 3]);
-        assert_eq!(changes(thresholds, "-+?+---", Instant::START), "-.?+.?-");
+        assert_eq!(changes(thresholds, "--+?+---", Instant::START), "-..?+.?-");
     }
 }

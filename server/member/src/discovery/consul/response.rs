@@ -28,6 +28,8 @@ pub(super) fn redirect(location: String) -> Response {
     (
         StatusCode::MOVED_PERMANENTLY,
         [(header::LOCATION, location)],
+        // A key may get that very name later.
+        [(header::CACHE_CONTROL, "no-store")],
     )
         .into_response()
 }
