@@ -140,6 +140,7 @@ impl BackupStore {
         let leadership = Leadership {
             cluster_id: real.series.cluster_id,
             origin: Some(1),
+            forced_from: None,
             term: FOREIGN_TERM,
         };
         let policy = Policy {

@@ -7,7 +7,8 @@
 //! 000007_cdf818194e3a8c32_5/0_8f1c55d0a7be3042.origin
 //! ```
 //!
-//! The second file is empty. It marks the series with the random number in the origin of its cluster.
+//! The second file is empty. It marks the series with the random number in the origin of its cluster. After
+//! `--force-new-cluster`, `_` and the previous one follow.
 
 use std::{collections::BTreeSet, fmt, num::ParseIntError, str::FromStr, time::SystemTime};
 
@@ -43,11 +44,16 @@ impl Series {
 pub(crate) struct Marker {
     pub(crate) series: Series,
     pub(crate) origin: u64,
+    pub(crate) forced_from: Option<u64>,
 }
 
 impl Marker {
     pub(crate) fn name(self) -> String {
-        format!("{}/0_{:016x}.origin", self.series.name(), self.origin)
+        let (series, origin) = (self.series.name(), self.origin);
+        match self.forced_from {
+            Some(previous) => format!("{series}/0_{origin:016x}_{previous:016x}.origin"),
+            None => format!("{series}/0_{origin:016x}.origin"),
+        }
     }
 
     fn parse(name: &str) -> Option<Self> {
@@ -55,6 +61,7 @@ impl Marker {
         let marker = Self {
             series: Series::parse(&mut words)?,
             origin: u64::from_str_radix(words.nth(1)?, 16).ok()?,
+            forced_from: words.next().and_then(|it| u64::from_str_radix(it, 16).ok()),
         };
         (marker.name() == name).then_some(marker)
     }
@@ -197,10 +204,29 @@ impl Catalog {
     /// The origins that a series is marked with. One of release 0.2.0 or earlier has none. It can have two if two
     /// clusters tried to begin it at once.
     pub fn origins(&self, series: Series) -> impl Iterator<Item = u64> {
-        let with = |origin| Marker { series, origin };
+        self.markers_of(series).map(|it| it.origin)
+    }
+
+    fn markers_of(&self, series: Series) -> impl Iterator<Item = &Marker> {
+        let first = Marker {
+            series,
+            origin: 0,
+            forced_from: None,
+        };
         self.markers
-            .range(with(0)..=with(u64::MAX))
-            .map(|it| it.origin)
+            .range(first..)
+            .take_while(move |it| it.series == series)
+    }
+
+    /// Whether the origin of these series, newest first, changes only where a forced cluster has succeeded its source.
+    fn is_one_history(&self, series: &[&[Backup]]) -> bool {
+        let marked = series
+            .iter()
+            .flat_map(|files| self.markers_of(files[0].series).map(move |it| (it, files)));
+        marked.is_sorted_by(|(new, new_files), (old, old_files)| {
+            let has_ended = old_files.iter().all(|it| it.time <= new_files[0].time);
+            new.origin == old.origin || (new.forced_from == Some(old.origin) && has_ended)
+        })
     }
 
     /// The highest number of a series, even of one that has no backup.
@@ -235,8 +261,7 @@ impl Catalog {
         if candidates.iter().any(|it| cluster(it) != cluster(oldest)) {
             return Err(BackupError::SeveralClusters);
         }
-        let origins = candidates.iter().flat_map(|it| self.origins(it[0].series));
-        if candidates.len() > 1 && origins.collect::<BTreeSet<_>>().len() > 1 {
+        if candidates.len() > 1 && !self.is_one_history(&candidates) {
             return Err(BackupError::SeveralOrigins);
         }
         // A series that began after the revision contains it only if it was not compacted then.

@@ -84,6 +84,7 @@ impl Leader {
         let leadership = Leadership {
             cluster_id,
             origin,
+            forced_from: None,
             term: 2,
         };
         Self {
@@ -325,6 +326,26 @@ fn a_cluster_with_the_same_id_neither_hides_nor_removes_nor_stops_backups() {
         ..Selection::default()
     };
     assert_eq!(first.restore(own).unwrap().revision(), 5);
+}
+
+#[test]
+fn a_forced_cluster_continues_the_backups_of_its_source_unless_that_goes_on() {
+    let mut leader = Leader::new(Arc::default(), 1);
+    leader.run(2);
+    let forced = Leadership {
+        cluster_id: 1,
+        origin: Some(7),
+        forced_from: Some(1),
+        term: 3,
+    };
+    let source = leader.writer;
+    leader.writer = Writer::new(leader.store.clone(), POLICY, forced);
+    leader.run(1);
+    assert_eq!(leader.restore(Selection::default()).unwrap().revision(), 4);
+    leader.writer = source;
+    leader.run(1);
+    let ambiguous = leader.restore(Selection::default());
+    assert!(matches!(ambiguous, Err(BackupError::SeveralOrigins)));
 }
 
 #[test]

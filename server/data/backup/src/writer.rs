@@ -36,6 +36,8 @@ pub struct Leadership {
     pub cluster_id: u64,
     /// The random number in its origin. A cluster of an early release has none until it is upgraded.
     pub origin: Option<u64>,
+    /// That of its previous origin, if `--force-new-cluster` has begun this one.
+    pub forced_from: Option<u64>,
     /// The term.
     pub term: u64,
 }
@@ -218,8 +220,13 @@ impl Writer {
 
     async fn write(&mut self, backup: &Backup, export: Export) -> Result<(), BackupError> {
         if let Some(origin) = self.leadership.origin.filter(|_| backup.is_full()) {
-            let series = backup.series;
-            self.mark(Marker { series, origin }).await?;
+            let (series, forced_from) = (backup.series, self.leadership.forced_from);
+            self.mark(Marker {
+                series,
+                origin,
+                forced_from,
+            })
+            .await?;
         }
         let name = backup.name();
         self.store.write(&name, Box::new(export)).await?;

@@ -10,7 +10,7 @@ use std::{
 use futures_util::FutureExt as _;
 use quorate_backup::{Leadership, Store, Writer};
 use quorate_config::BackupConfig;
-use quorate_founding::OriginState;
+use quorate_founding::{InitialData, OriginState};
 use quorate_node::Node;
 use quorate_runtime::{clock, task};
 
@@ -64,12 +64,17 @@ async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
 }
 
 fn leadership(node: &Node) -> Option<Leadership> {
+    let state = node.peers().origin_state();
     Some(Leadership {
         term: node.consensus().leading_term()?.get(),
         cluster_id: node.cluster_id().get(),
-        origin: match node.peers().origin_state() {
+        origin: match state {
             OriginState::Known(origin) => Some(origin.nonce),
             OriginState::Undecided(_) | OriginState::Missing => None,
+        },
+        forced_from: match state.data() {
+            Some(InitialData::Forced(previous)) => Some(previous),
+            _ => None,
         },
     })
 }
