@@ -100,7 +100,7 @@ pub struct ServiceFlags {
     #[arg(long, value_name = "BOOL", default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true")]
     pub check_skip_verify: bool,
-    /// HTTP checks follow up to 10 redirects, and judge the last response
+    /// HTTP checks follow up to nine redirects, and judge the last response
     #[arg(long, value_name = "BOOL", default_value_t = false, action = ArgAction::Set, num_args = 0..=1,
           require_equals = true, default_missing_value = "true")]
     pub check_follow_redirects: bool,

@@ -34,8 +34,8 @@ const OUTPUT_BYTES_MAX: usize = 1024;
 /// How long output is read after a command has exited. A process that it has detached may keep the pipe open.
 const OUTPUT_GRACE: Duration = Duration::from_millis(20);
 
-/// As in Consul and Kubernetes.
-const REDIRECTS_MAX: usize = 10;
+/// Consul and Kubernetes stop at the tenth.
+const REDIRECTS_MAX: usize = 9;
 
 /// Commands do not get these variables, because their output is stored in the cluster.
 const SECRETS: [&str; 2] = ["ETCDCTL_USER", "ETCDCTL_PASSWORD"];

@@ -82,6 +82,13 @@ impl Fields {
             .map_err(|it| format!("{key:?}: {it}"))?)
     }
 
+    /// Returns a key whose object, or whose first one, has the field `inner`.
+    pub(super) fn key_with(&self, inner: &str) -> Option<&str> {
+        let has =
+            |it: &Value| Self::of(it.get(0).unwrap_or(it).clone()).is_ok_and(|it| it.has(inner));
+        self.0.values().find(|it| has(&it.1)).map(|it| &*it.0)
+    }
+
     /// Returns the remaining keys.
     pub(super) fn rest(self) -> impl Iterator<Item = String> {
         self.0.into_values().map(|(key, _)| key)

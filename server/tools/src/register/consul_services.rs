@@ -63,14 +63,7 @@ impl Agent {
                     .into_iter()
                     .map(|it| (path.into(), it)),
             );
-            if self.node_address.is_none()
-                && let Some(key) = ADDRESS_KEYS.iter().find(|it| fields.has(it))
-            {
-                return Err(format!(
-                    "{key:?} is not read; give the address of this host with --node-address"
-                )
-                .into());
-            }
+            check_settings(&fields, self.node_address.is_some())?;
             ignored.extend(fields.rest());
             services
         };
@@ -117,6 +110,21 @@ impl Agent {
         });
         Ok((self.services, notes.collect()))
     }
+}
+
+/// Refuses the settings of the agent without which clients would reach other instances.
+fn check_settings(fields: &Fields, has_node_address: bool) -> Result {
+    let reason = if let Some(key) = fields.key_with("interval").or(fields.key_with("port")) {
+        format!("{key:?} is not known; use service, services, check or checks")
+    } else if fields.key_with("only_passing").is_some() {
+        "\"only_passing\" is not supported; remove it, and let checks fail with exit code 2"
+            .to_owned()
+    } else if !has_node_address && let Some(key) = ADDRESS_KEYS.iter().find(|it| fields.has(it)) {
+        format!("{key:?} is not read; give the address of this host with --node-address")
+    } else {
+        return Ok(());
+    };
+    Err(reason.into())
 }
 
 fn service(

@@ -122,8 +122,8 @@ impl Service {
             }
             Progress::Replaced => log(
                 title,
-                "was replaced by another process with its ID and host, or leaves the ID to one that passes; give each \
-                 instance its own --id, or each host its --node-address",
+                "was replaced by another process with its ID and host, or leaves the ID to one that passes; if both \
+                 still run, give each its own ID, or with Consul's files, each host its --node-address",
             ),
             Progress::Delayed(reason) => {
                 log(title, &format!("cannot be updated, retrying: {reason}"))
