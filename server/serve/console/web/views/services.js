@@ -113,7 +113,9 @@ function instances(page, title, folder, { pairs, count }) {
  */
 function health(isFailing, warning) {
   if (isFailing) return badge("Failing", "bad");
-  return warning === null ? badge("Passing", "good") : h("span", {}, badge("Warning", "warning"), " ", nameText(warning));
+  return warning === null
+    ? badge("Passing", "good")
+    : h("span", {}, badge("Warning", "warning"), " ", nameText(warning));
 }
 
 /**
