@@ -14,10 +14,12 @@
 //! also refuse to end leases while a CORRUPT alarm is raised; the leader repeats its proposal every
 //! few seconds.
 //!
-//! Slow disks can do the same. A leader does not know a lease before it has applied the grant, and it
-//! appends nothing while a majority takes longer than the election timeout to answer. Its reports show both.
+//! Slow disks can do the same. A leader does not know a lease before it has applied the grant and the
+//! entries of earlier terms, and it appends nothing while a majority takes longer than the election timeout to answer.
+//! Its reports show all this.
 //!
-//! Gaps and reports are the server's own behaviour, so they excuse only times of [trouble](Troubles).
+//! Gaps and reports are the server's own behaviour, so they excuse only times of [trouble](Troubles), and
+//! those in which the leader repairs its values.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -26,7 +28,7 @@ use super::{
     clocks::Clocks,
     ledger::{Ledger, LogEntry},
     seconds,
-    troubles::Troubles,
+    troubles::{Cause, Troubles},
 };
 use crate::{
     history::{DiskFault, History, Incident, LeaseChange, ProcessEvent, Record, Told, What},
@@ -52,6 +54,10 @@ const RETRY_NS: u64 = 4_000_000_000;
 /// normal time between two time stamps may mean that the log could not grow.
 const FULL_DISK_SILENCE_NS: u64 = 1_000_000_000;
 
+/// How long a member may need to fetch and write its values after it has found damage. Some plans give each
+/// value a file of its own.
+const REPAIR_NS: u64 = 15_000_000_000;
+
 /// The period from the last renewal of a lease to its end in the log.
 pub(super) struct Life {
     pub(super) lease: i64,
@@ -75,6 +81,8 @@ pub(super) struct Lateness<'a> {
     /// Each start of a member: its number and the time in nanoseconds.
     starts: Vec<(u64, u64)>,
     hindered: Vec<Hindered>,
+    /// Each time at which a member has found damaged values. `logs` checks that the plan has caused this.
+    damages: Vec<(u64, u64)>,
     /// See [`reports`].
     reports: Vec<Report>,
 }
@@ -94,13 +102,22 @@ impl<'a> Lateness<'a> {
             What::Started { member } => Some((member, record.at_ns)),
             _ => None,
         };
+        let damage = |record: &Record| match &record.what {
+            What::Told {
+                member,
+                told: Told::Logs { code, .. },
+            } if code == "value-file-damaged" => Some((*member, record.at_ns)),
+            _ => None,
+        };
         let records = history.records().iter();
         let (reports, mut hindered) = (reports(history), hindered(history));
         hindered.extend(without_appends(&reports, clocks));
+        hindered.extend(catching_up(&reports, &ledger.log));
         Self {
             ledger,
             clocks,
             troubles,
+            damages: records.clone().filter_map(damage).collect(),
             starts: records.clone().filter_map(start).collect(),
             leaders: records.rev().filter_map(leader).collect(),
             hindered,
@@ -111,6 +128,12 @@ impl<'a> Lateness<'a> {
     pub(super) fn ends_in_time(&self, life: &Life, tally: &mut Tally) -> Result<(), Finding> {
         if let Some(cause) = self.troubles.slowing_all(life.renewed_ns..=life.ended_ns) {
             tally.excuse(cause.name(), 1);
+        } else if self
+            .repairing(life.renewed_ns..life.ended_ns)
+            .next()
+            .is_some()
+        {
+            tally.excuse(Cause::ValueDamage.name(), 1);
         }
         // The founders wrote the first entry without a leader, so the first leader has no predecessor.
         let log = match self.ledger.log.split_first() {
@@ -182,7 +205,9 @@ impl<'a> Lateness<'a> {
         let counted_ns = |from_ns, to_ns| self.clocks.counted_ns(*leader, from_ns, to_ns);
         if self.is_replaced(entry.term, to_ns) || self.has_restarted(*leader, *since_ns..to_ns) {
             0
-        } else if self.troubles.slowing_all(from_ns..=to_ns).is_none() {
+        } else if self.troubles.slowing_all(from_ns..=to_ns).is_none()
+            && !self.repairing(from_ns..to_ns).any(|it| it == *leader)
+        {
             counted_ns(life.renewed_ns.clamp(from_ns, to_ns), to_ns)
         } else if from_ns < life.renewed_ns.max(in_charge_ns.start)
             || self.is_hindered(from_ns, to_ns)
@@ -192,6 +217,15 @@ impl<'a> Lateness<'a> {
         } else {
             counted_ns(from_ns, in_charge_ns.end.clamp(from_ns, to_ns))
         }
+    }
+
+    /// The members that may repair values in this time.
+    fn repairing(&self, during_ns: Range<u64>) -> impl Iterator<Item = u64> {
+        let found_ns = during_ns.start.saturating_sub(REPAIR_NS)..during_ns.end;
+        self.damages
+            .iter()
+            .filter(move |it| found_ns.contains(&it.1))
+            .map(|it| it.0)
     }
 
     /// The term and index of the entry with this record.
@@ -331,4 +365,21 @@ fn without_appends(reports: &[Report], clocks: &Clocks) -> Vec<Hindered> {
     };
     let runs = reports.chunk_by(|a, b| (a.term, a.last) == (b.term, b.last));
     runs.filter_map(period).collect()
+}
+
+/// The periods in which a leader had not applied all entries of earlier terms, for example during a repair.
+fn catching_up(reports: &[Report], log: &[LogEntry<'_>]) -> Vec<Hindered> {
+    let period = |same: &[Report]| {
+        let first = same.first()?;
+        let inherited = log.iter().rfind(|it| it.term < first.term)?.index;
+        Some(Hindered {
+            from_ns: first.at_ns,
+            to_ns: same.iter().rfind(|it| it.applied < inherited)?.at_ns,
+            silence_ns: 0,
+        })
+    };
+    reports
+        .chunk_by(|a, b| a.term == b.term)
+        .filter_map(period)
+        .collect()
 }
