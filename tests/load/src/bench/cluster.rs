@@ -89,6 +89,8 @@ struct Member {
     place: Place,
     dns_port: Port,
     consul_port: Port,
+    /// If etcd serves HTTP and gRPC with TLS on one port, it needs up to twice the CPU time.
+    http_port: Port,
     /// The port at which it listens behind a slow link.
     link: Option<(Port, Background)>,
     server: Option<Process>,
@@ -273,6 +275,10 @@ impl Cluster {
             if let Some((port, _)) = &member.link {
                 command.arg(format!("--listen-peer-urls={}", member.place.url(port)));
             }
+            if self.program.is_etcd() && member.place.has_tls {
+                let url = member.place.url(&member.http_port);
+                command.arg(format!("--listen-client-http-urls={url}"));
+            }
             if self.program.has_dns {
                 command.arg(format!("--listen-dns={}", member.dns_port.addr()));
             }
@@ -319,6 +325,7 @@ impl Member {
             link,
             dns_port: Port::reserve()?,
             consul_port: Port::reserve()?,
+            http_port: Port::reserve()?,
             server: None,
         })
     }

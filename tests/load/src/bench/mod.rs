@@ -11,6 +11,7 @@ mod crowd;
 mod delay;
 mod dns;
 mod failover;
+mod go_client;
 mod history;
 mod large;
 mod largest;
@@ -44,7 +45,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `consul`, `dns`, `largest`, `leases`, `turns` and those with large values]
+    /// Workloads [default: all but `attacks`, `consul`, `dns`, `go-client`, `largest`, `leases`, `turns` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -116,6 +117,9 @@ pub struct Options {
     /// The binary of Consul, for `consul` and `dns`
     #[arg(long, value_name = "PATH")]
     consul: Option<PathBuf>,
+    /// The binary of `tests/etcd/go-load`, for `go-client`
+    #[arg(long, value_name = "PATH", requires = "tls")]
+    go_load: Option<PathBuf>,
     /// The reason to print if there is no `--peer`
     #[arg(long, value_name = "REASON", default_value = "no binary is given")]
     no_peer: String,

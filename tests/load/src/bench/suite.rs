@@ -3,7 +3,8 @@
 use clap::ValueEnum;
 
 use super::{
-    attacks, crowd, dns, failover, history, large, largest, leases, meanwhile, members, million,
+    attacks, crowd, dns, failover, go_client, history, large, largest, leases, meanwhile, members,
+    million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
     snapshot,
     trial::{Trial, load_keys, megabytes},
@@ -36,6 +37,8 @@ pub(super) enum Suite {
     LeaseKeepalive,
     /// New connections with one read each
     Connect,
+    /// The official Go client with TLS, on one member and on three, beside the current etcd
+    GoClient,
     /// A million keys: load time, memory, disk usage, restart time
     Million,
     /// Restart time after a million keys were written twice and the server was killed
@@ -127,6 +130,7 @@ impl Suite {
                     | Self::Consul
                     | Self::Attacks
                     | Self::Turns
+                    | Self::GoClient
             )
         };
         all.filter(|suite| !is_long(suite)).collect()
@@ -156,6 +160,7 @@ impl Suite {
             Self::Kubernetes => return single(large::KUBERNETES, large::kubernetes),
             Self::Largest => return largest::cells(members, &largest::LEASE_BYTES),
             Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
+            Self::GoClient => return go_client::cells(),
             Self::Dns => return dns_cells(),
             Self::Consul => return single(dns::BLOCKING, dns::blocking_queries),
             Self::Attacks => return attacks::cells(&[]),

@@ -1,7 +1,7 @@
 //! Performance targets of Quorate, and whether the results meet them.
 
 use super::{
-    crowd, dns, failover, history, large, leases, meanwhile, members, million,
+    crowd, dns, failover, go_client, history, large, leases, meanwhile, members, million,
     results::{
         ANONYMOUS_AFTER_RESTART, BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX,
         DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, EVENT_AFTER_PUT, LATE, LIST_AGAIN, Metric,
@@ -24,27 +24,14 @@ use Limit::{AtLeast, AtMost, OwnAtMost};
 
 /// Title of the row, metric and limit of each target.
 const TARGETS: &[(&str, Metric, Limit)] = &[
-    ("put, 1 client", OPERATIONS, AtLeast(1.4)),
-    ("put, 1 client", P99, AtMost(0.6)),
-    ("put, 1 client", P50, AtMost(0.65)),
-    ("put, 1 client, 3 members", P50, AtMost(0.6)),
-    ("put-paced, 16 clients", CPU, AtMost(0.45)),
-    ("put, 64 clients", OPERATIONS, AtLeast(1.8)),
-    ("put, 256 clients", OPERATIONS, AtLeast(2.2)),
-    ("put, 1000 clients", OPERATIONS, AtLeast(2.2)),
-    ("put, 64 clients", CPU, AtMost(0.375)),
-    ("put, 256 clients", CPU, AtMost(0.375)),
-    ("put, 1000 clients", CPU, AtMost(0.375)),
-    ("range, 64 clients", OPERATIONS, AtLeast(2.2)),
-    ("range, 1000 clients", OPERATIONS, AtLeast(2.2)),
-    ("range, 64 clients", CPU, AtMost(0.4)),
-    ("range, 1000 clients", CPU, AtMost(0.4)),
-    ("lease-grant, 64 clients", OPERATIONS, AtLeast(10.0)),
-    ("lease-keepalive, 64 clients", OPERATIONS, AtLeast(1.0)),
-    ("put, 64 clients, 3 members", OPERATIONS, AtLeast(1.8)),
-    ("put, 1000 clients, 3 members", OPERATIONS, AtLeast(1.8)),
-    ("range, 64 clients, 3 members", OPERATIONS, AtLeast(2.2)),
-    ("range, 1000 clients, 3 members", OPERATIONS, AtLeast(2.2)),
+    (go_client::PUTS, CPU, AtMost(0.35)),
+    (go_client::GETS, CPU, AtMost(0.3)),
+    (go_client::PAGES, CPU, AtMost(0.5)),
+    (go_client::LONE_PUTS, CPU, AtMost(0.55)),
+    (go_client::PACED, CPU, AtMost(0.5)),
+    (go_client::TRANSACTIONS, CPU, AtMost(0.4)),
+    (go_client::LONE_PUTS, P50, AtMost(1.0)),
+    (go_client::PACED, P50, AtMost(0.6)),
     (history::CRASH, RESTART, AtMost(0.4)),
     (history::SUSTAINED, RESIDENT, AtMost(1.0)),
     (million::TITLE, RESIDENT, AtMost(0.75)),

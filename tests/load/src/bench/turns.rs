@@ -23,7 +23,7 @@ const QUIET_CALLERS: usize = 100;
 /// A shorter time has too few puts for a p99.
 const SECONDS_MIN: f64 = 5.0;
 
-/// A new member needs a few seconds to measure a slow disk or link.
+/// With a slow disk or link, the writers need a few seconds to reach a steady rate.
 const SLOW_WARMUP_S: f64 = 3.0;
 
 /// The busy writers.
