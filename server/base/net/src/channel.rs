@@ -29,6 +29,7 @@ use tracing::{info, warn};
 use super::{
     deadline,
     endpoint::Endpoint,
+    gathered::Gathered,
     hyper_rt::{Executor, Timer},
     meter::{Meter, Metered},
     net, page,
@@ -435,7 +436,8 @@ impl Shared {
     async fn dial(&self) -> Result<Connection, Arc<str>> {
         let (stream, endpoint) = self.connect().await?;
         let silence_max = self.options.keep_alive_interval + self.options.keep_alive_timeout;
-        let stream = Metered::new(stream, self.meter.clone()).with_silence_max(silence_max);
+        let stream =
+            Metered::new(Gathered::new(stream), self.meter.clone()).with_silence_max(silence_max);
         let handshake = self.http_settings().handshake(TokioIo::new(stream));
         match clock::timeout(self.options.connect_timeout, handshake).await {
             Ok(Ok((sender, connection))) => {

@@ -22,6 +22,7 @@ mod frames;
 mod framing;
 #[cfg(any(fuzzing, all(test, not(madsim))))]
 pub mod fuzz;
+mod gathered;
 mod grpc_status;
 mod huffman;
 mod hyper_rt;

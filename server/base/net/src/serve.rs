@@ -18,6 +18,7 @@ use super::{
     authority_fix::AuthorityFix,
     connections::{CONNECTIONS_WAITING_MAX, ConnectionLimit, Open},
     frames,
+    gathered::Gathered,
     hyper_rt::{Executor, Timer},
     meter::{Meter, Metered},
     net::{Accepted, Listener},
@@ -215,6 +216,7 @@ impl Connection {
         if !self.wait_until_ready(&mut stream).await? {
             return Ok(());
         }
+        let stream = Gathered::new(stream);
         let stream = AuthorityFix::new(Metered::new(stream, self.options.meter.clone()));
         let stream = PingLimiter::new(stream, self.options.keep_alive_min_time);
         let (builder, disconnect) = (http_settings(&self.options), Disconnect::default());

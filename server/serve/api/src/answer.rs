@@ -227,7 +227,7 @@ pub(super) async fn steps(
     let bytes = u32::try_from(encoding.bytes()).map_err(|_| ApiError::ResponseTooLarge)?;
     let encoding = check_values(context, encoding, effort.is_write).await?;
     let (memory, needed) = (context.node.memory(), encoding.memory_bytes());
-    let is_slow = effort.memory.is_some();
+    let is_slow = effort.memory.is_some() && !encoding.has_keys_at_most(INLINE_KEYS_MAX);
     let mut reservation = effort.memory.unwrap_or_else(|| memory.take(needed));
     reservation.adapt(needed, encoding.bytes());
     // The memory is released when the response was sent, or is dropped.

@@ -222,6 +222,17 @@ impl Encoding {
         self.size.bytes
     }
 
+    /// Whether encoding it touches no more keys than this.
+    pub(in super::super) fn has_keys_at_most(&self, limit: usize) -> bool {
+        let keys = self.parts.iter().map(|part| match part {
+            Part::Pairs(pairs) => Some(pairs.items().take(limit + 1).count()),
+            Part::Events(events, _) => Some(events.len()),
+            Part::Encoded(_) | Part::Shared(_) => Some(0),
+            Part::Deferred { .. } => None,
+        });
+        keys.sum::<Option<usize>>().is_some_and(|it| it <= limit)
+    }
+
     /// Whether the message contains stored values.
     pub(in super::super) fn has_references(&self) -> bool {
         self.size.stored_max > 0
