@@ -157,7 +157,7 @@ fn a_client_whose_writes_wait_is_named_and_loses_none() {
     run(async |directory| {
         let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
         let member = &cluster.members[0];
-        let writers = Writers::start(&cluster.clients(), 900, "w/");
+        let writers = Writers::start(&cluster.clients(), 3_500, "w/");
         doctor::finds(member, "note busy-clients").await;
         assert!(member.client().metric("quorate_flow_waiting_writes").await > 0.0);
         assert_eq!(writers.failures(), [""; 0]);

@@ -43,8 +43,8 @@ pub const SEGMENT_BYTES: u64 = 64 << 10;
 /// What a small write costs in the window of a member.
 const WRITE_COST: u64 = 4 << 10;
 
-/// The window of plans that do not lower it.
-const WINDOW_WRITES: u64 = 4_096;
+/// The window of production, for plans that do not lower it.
+const WINDOW_WRITES: u64 = 2_560;
 
 /// The longest probation is 64 times this, which is less than the time to recover.
 const LEADER_PROBATION: Duration = Duration::from_millis(200);

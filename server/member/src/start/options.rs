@@ -41,8 +41,9 @@ const APPEND_ENTRIES_MAX: u64 = 1024;
 /// The state may use three quarters of `--memory-limit`, but in any case this much.
 const STATE_MEMORY_BYTES_MIN: u64 = 64 << 20;
 
-/// See [`NodeOptions::log_window_max`]. It leaves a part of the 5,000 proposals of a member to those that wait.
-const LOG_WINDOW_MAX: u64 = 16 << 20;
+/// See [`NodeOptions::log_window_max`]. About 2,300 small writes keep slow disks and links busy, and leave half
+/// of the 5,000 proposals of a member to those that wait.
+const LOG_WINDOW_MAX: u64 = 10 << 20;
 
 /// See [`Tuning::leader_probation`].
 const LEADER_PROBATION: Duration = Duration::from_secs(5);

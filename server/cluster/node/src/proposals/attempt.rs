@@ -61,13 +61,8 @@ impl Attempt {
         };
         let heard = async move {
             let heard = heard.await;
-            if let Some(turn) = turn.get() {
-                if let Some(at) = turn.waited_until {
-                    stages::begin_at(CONSENSUS, at);
-                }
-                if !matches!(heard, Ok(Ok(_))) {
-                    turn.note_lost();
-                }
+            if let Some(at) = turn.get().and_then(|it| it.waited_until) {
+                stages::begin_at(CONSENSUS, at);
             }
             heard
         };

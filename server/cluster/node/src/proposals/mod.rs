@@ -103,7 +103,7 @@ impl Proposer {
             consensus: setup.consensus.clone(),
             log,
             forwarder: Forwarder::new(setup),
-            turns: Turns::new(setup.replica.clock.clone(), setup.options.log_window_max),
+            turns: Turns::new(setup.options.log_window_max),
             max_request_bytes: setup.options.limits.max_request_bytes,
             request_timeout: setup.options.limits.request_timeout,
             stopping: setup.stopping.clone(),

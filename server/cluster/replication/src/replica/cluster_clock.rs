@@ -71,8 +71,8 @@ impl ClusterClock {
         *self.inner() = Inner::default();
     }
 
-    /// The newest timestamp in the state. It advances on all members at about the same time.
-    pub fn applied_ms(&self) -> u64 {
+    /// The newest timestamp in the state.
+    fn applied_ms(&self) -> u64 {
         self.applied_ms.load(Ordering::Acquire)
     }
 

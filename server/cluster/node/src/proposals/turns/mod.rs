@@ -13,15 +13,11 @@ mod window;
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
 use quorate_proto::insight::Flow;
-use quorate_replication::replica::ClusterClock;
 use quorate_runtime::{
     clock::{self, Instant},
     turns::ConnectionId,
@@ -56,7 +52,6 @@ pub(super) fn cost(encoded_bytes: usize, keys: usize) -> u64 {
 
 /// The turns of one member, and the writes `T` that wait for one.
 pub(super) struct Turns<T> {
-    cluster_clock: Arc<ClusterClock>,
     inner: Mutex<Inner<T>>,
     /// Notified when writes wait and the window has room for a batch.
     due: Notify,
@@ -87,7 +82,6 @@ struct Busiest {
 pub(super) struct Turn<T> {
     turns: Arc<Turns<T>>,
     share: Share,
-    is_lost: AtomicBool,
     /// `None` if the write did not wait.
     pub(super) waited_until: Option<Instant>,
 }
@@ -102,14 +96,13 @@ pub(super) enum Admission<T> {
 }
 
 impl<T> Turns<T> {
-    pub(super) fn new(cluster_clock: Arc<ClusterClock>, window_max: u64) -> Arc<Self> {
+    pub(super) fn new(window_max: u64) -> Arc<Self> {
         let inner = Mutex::new(Inner {
             window: Window::new(window_max),
             waiting: Scheduler::new(QUANTUM.min(window_max)),
             busiest: None,
         });
         Arc::new(Self {
-            cluster_clock,
             inner,
             due: Notify::new(),
         })
@@ -130,7 +123,7 @@ impl<T> Turns<T> {
             window, waiting, ..
         } = &mut *self.inner();
         if waiting_max > 0 && waiting.len() == 0 && window.has_room() {
-            return Admission::Now(self.turn(window.take(write.cost, clock::now), None), item);
+            return Admission::Now(self.turn(window.take(write.cost), None), item);
         }
         let path = (write.user.map(str::to_owned), (write.connection, ()));
         let is_next = waiting.push(path, write.cost, item);
@@ -160,7 +153,7 @@ impl<T> Turns<T> {
             && let Some((cost, item)) = inner.waiting.pop()
         {
             if let Some(item) = filter(item) {
-                granted.push((self.turn(inner.window.take(cost, || now), Some(now)), item));
+                granted.push((self.turn(inner.window.take(cost), Some(now)), item));
             }
         }
         granted
@@ -170,7 +163,6 @@ impl<T> Turns<T> {
         Turn {
             turns: self.clone(),
             share,
-            is_lost: AtomicBool::new(false),
             waited_until,
         }
     }
@@ -188,7 +180,7 @@ impl<T> Turns<T> {
         let (mut inner, mut over) = (self.inner(), Vec::new());
         inner.waiting.remove(&is_over, &mut over);
         inner.note_busiest(now);
-        inner.window.give_up_late_round(now);
+        inner.window.give_up_lost_writes(now);
         self.notify_if_due(inner);
         over
     }
@@ -209,21 +201,11 @@ impl<T> Turns<T> {
     }
 }
 
-impl<T> Turn<T> {
-    /// Notes that the write was not applied. Its time then says nothing about the speed of the log.
-    pub(super) fn note_lost(&self) {
-        self.is_lost.store(true, Relaxed);
-    }
-}
-
 impl<T> Drop for Turn<T> {
     fn drop(&mut self) {
         let turns = &self.turns;
         let mut inner = turns.inner();
-        let clocks = || (clock::now(), turns.cluster_clock.applied_ms());
-        inner
-            .window
-            .release(self.share, *self.is_lost.get_mut(), clocks);
+        inner.window.release(self.share);
         turns.notify_if_due(inner);
     }
 }
@@ -302,7 +284,7 @@ mod tests {
     }
 
     fn one_at_a_time<T>() -> Arc<Turns<T>> {
-        Turns::new(Arc::new(ClusterClock::new(0)), WRITE_COST)
+        Turns::new(WRITE_COST)
     }
 
     #[test]
