@@ -3,7 +3,10 @@
 use std::{
     collections::BTreeMap,
     iter,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, SystemTime},
 };
 
@@ -219,17 +222,24 @@ impl Writer {
     }
 
     async fn write(&mut self, backup: &Backup, export: Export) -> Result<(), BackupError> {
-        if let Some(origin) = self.leadership.origin.filter(|_| backup.is_full()) {
-            let (series, forced_from) = (backup.series, self.leadership.forced_from);
-            self.mark(Marker {
-                series,
-                origin,
-                forced_from,
-            })
-            .await?;
+        let origin = self.leadership.origin.filter(|_| backup.is_full());
+        let marker = origin.map(|origin| Marker {
+            series: backup.series,
+            origin,
+            forced_from: self.leadership.forced_from,
+        });
+        if let Some(marker) = marker {
+            self.mark(marker).await?;
         }
-        let name = backup.name();
-        self.store.write(&name, Box::new(export)).await?;
+        let (name, is_broken) = (backup.name(), Arc::new(AtomicBool::new(false)));
+        let noted = is_broken.clone();
+        let parts = export.inspect(move |it| _ = noted.fetch_or(it.is_err(), Relaxed));
+        let written = self.store.write(&name, Box::new(parts)).await;
+        // After any other error, the file may still arrive, and needs its marker.
+        if let Some(marker) = marker.filter(|_| is_broken.load(Relaxed)) {
+            let _ = self.store.remove(&marker.name()).await;
+        }
+        written?;
         let verified = load::read(&*self.store, backup, &mut |_| Ok(())).await;
         if verified.is_err() {
             // If the file cannot be removed, no later backup depends on it.
