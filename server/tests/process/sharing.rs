@@ -8,8 +8,8 @@ use tonic::{Code, Status};
 use crate::{
     doctor,
     harness::{
-        Client, Cluster, FAST, FAST_ALONE, Member, QUORATE, Writers, assert_kept, eventually,
-        peers, run,
+        Client, Cluster, FAST, FAST_ALONE, InProcess, Member, QUORATE, Writers, assert_kept,
+        eventually, peers, run,
     },
     membership::machines::with_spare,
     snapshots::{create, execute, round_trip::restore, save, text},
@@ -155,13 +155,16 @@ fn quotas_are_in_snapshots_and_backups_and_etcd_ignores_them() {
 #[test]
 fn a_client_whose_writes_wait_is_named_and_loses_none() {
     run(async |directory| {
-        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let cluster = Cluster::stopped(&directory, 1, FAST_ALONE);
         let member = &cluster.members[0];
-        let writers = Writers::start(&cluster.clients(), 3_500, "w/");
+        let running = InProcess::start(member, |_| {});
+        member.serves().await;
+        let writers = Writers::start(&cluster.clients(), 900, "w/");
         doctor::finds(member, "note busy-clients").await;
         assert!(member.client().metric("quorate_flow_waiting_writes").await > 0.0);
         assert_eq!(writers.failures(), [""; 0]);
         assert_kept(&writers.stop().await, member).await;
+        running.stop().await;
     });
 }
 

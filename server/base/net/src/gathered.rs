@@ -78,8 +78,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathered<S> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.owes_flush {
-            // The other side may read only after it has written, so this must not wait.
-            let _ = self.poll_flush_now(cx)?;
+            // The other side may read only after it has written, so this must not wait. An error must not hide what
+            // has arrived; the next flush reports it.
+            let _ = self.poll_flush_now(cx);
         }
         Pin::new(&mut self.io).poll_read(cx, buf)
     }

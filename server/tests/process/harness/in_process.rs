@@ -14,6 +14,9 @@ use tokio::sync::oneshot;
 
 use super::Member;
 
+/// About 30 small writes. Clients of an unoptimized member cannot fill the window of production.
+const LOG_WINDOW: u64 = 128 << 10;
+
 /// Calls a function before an entry is applied.
 struct Applying<F>(F);
 
@@ -65,6 +68,7 @@ impl InProcess {
             let config = Config::from_flags(flags.iter().map(String::as_str)).expect("valid flags");
             let tuning = Tuning {
                 inline_command_keys: 1,
+                log_window_max: LOG_WINDOW,
                 ..Tuning::production().expect("random numbers are available")
             };
             let hooks = Hooks {

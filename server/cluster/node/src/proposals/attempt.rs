@@ -61,8 +61,13 @@ impl Attempt {
         };
         let heard = async move {
             let heard = heard.await;
-            if let Some(at) = turn.get().and_then(|it| it.waited_until) {
-                stages::begin_at(CONSENSUS, at);
+            if let Some(turn) = turn.get() {
+                if let Some(at) = turn.waited_until {
+                    stages::begin_at(CONSENSUS, at);
+                }
+                if matches!(heard, Ok(Ok(_))) {
+                    turn.note_applied();
+                }
             }
             heard
         };

@@ -13,7 +13,10 @@ mod window;
 use std::{
     cmp::Reverse,
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -82,6 +85,7 @@ struct Busiest {
 pub(super) struct Turn<T> {
     turns: Arc<Turns<T>>,
     share: Share,
+    was_applied: AtomicBool,
     /// `None` if the write did not wait.
     pub(super) waited_until: Option<Instant>,
 }
@@ -163,6 +167,7 @@ impl<T> Turns<T> {
         Turn {
             turns: self.clone(),
             share,
+            was_applied: AtomicBool::new(false),
             waited_until,
         }
     }
@@ -201,11 +206,19 @@ impl<T> Turns<T> {
     }
 }
 
+impl<T> Turn<T> {
+    pub(super) fn note_applied(&self) {
+        self.was_applied.store(true, Relaxed);
+    }
+}
+
 impl<T> Drop for Turn<T> {
     fn drop(&mut self) {
         let turns = &self.turns;
         let mut inner = turns.inner();
-        inner.window.release(self.share);
+        inner
+            .window
+            .release(self.share, *self.was_applied.get_mut());
         turns.notify_if_due(inner);
     }
 }

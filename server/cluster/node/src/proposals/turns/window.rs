@@ -9,7 +9,7 @@ use super::WRITE_COST;
 /// What quiet flows may have in the log beside the window.
 const RESERVE: u64 = 64 * WRITE_COST;
 
-/// If no write of the window ends for this long, all of them count as lost.
+/// If no write of the window is applied for this long, all of them count as lost.
 const PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -63,6 +63,9 @@ impl Window {
     }
 
     pub(super) fn take(&mut self, cost: u64) -> Share {
+        if self.used == 0 {
+            self.stalled_since = None;
+        }
         self.used += cost;
         Share {
             cost,
@@ -71,7 +74,10 @@ impl Window {
         }
     }
 
-    pub(super) fn release(&mut self, share: Share) {
+    pub(super) fn release(&mut self, share: Share, was_applied: bool) {
+        if was_applied && !share.is_reserve {
+            self.stalled_since = None;
+        }
         if share.generation != self.generation {
             return;
         }
@@ -79,7 +85,6 @@ impl Window {
             self.reserve_used -= share.cost;
         } else {
             self.used -= share.cost;
-            self.stalled_since = None;
         }
     }
 
@@ -102,15 +107,18 @@ mod tests {
     #[test]
     fn lost_writes_free_the_window_but_slow_ones_do_not() {
         let mut window = Window::new(2);
-        let [slow, lost] = [1, 2].map(|cost| window.take(cost));
+        let [slow, cancelled, late] = [1, 1, 2].map(|cost| window.take(cost));
         window.give_up_lost_writes(Instant::START);
-        window.release(slow);
+        window.release(slow, true);
         window.give_up_lost_writes(Instant::START + PATIENCE);
         assert!(!window.has_room());
+        window.release(cancelled, false);
         window.give_up_lost_writes(Instant::START + 2 * PATIENCE);
         assert!(window.has_room_for_batch());
         window.take(2);
-        window.release(lost);
+        window.give_up_lost_writes(Instant::START + 3 * PATIENCE);
+        window.release(late, true);
+        window.give_up_lost_writes(Instant::START + 4 * PATIENCE);
         assert!(!window.has_room());
     }
 }
