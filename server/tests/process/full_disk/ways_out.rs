@@ -1,13 +1,15 @@
 //! A full disk stops no more than it must, and deletes make room on it.
 
-use std::io::Write as _;
+use std::{cell::OnceCell, io::Write as _};
 
 use quorate_proto::etcdserverpb::DefragmentRequest;
 
 use super::*;
 use crate::{
+    doctor::doctor,
     harness::{FAST, Member},
     membership::machines::{add_second, with_spare},
+    snapshots::execute,
 };
 
 /// Takes all free space, as another program would.
@@ -188,24 +190,35 @@ fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
         let full = cluster.members[2].client().requiring_leader();
         let mut watch =
             eventually("a watch", LIMIT, async || full.watch("other", 0).await.ok()).await;
-        // Until the queue of its log is full, the member applies what it cannot store.
-        eventually("the member stalls", 3 * LIMIT, async || {
+        // Until the queue of its log is full, the member applies what it cannot store. So it can recover from a
+        // stall, and the writes must go on until the watch has ended.
+        let end = OnceCell::new();
+        let receive = async {
+            let ended = watch.end(3 * LIMIT).await;
+            end.get_or_init(|| ended)
+        };
+        let write = eventually("the member stalls", 3 * LIMIT, async || {
             let _ = cluster.members[0]
                 .client()
                 .put("k", &"x".repeat(1 << 20))
                 .await;
-            full.http_get("/readyz/progress")
-                .await
-                .0
-                .contains("503")
-                .then_some(())
-        })
-        .await;
-        let end = watch.events(1).await.expect_err("it ends");
+            let (status, _) = full.http_get("/readyz/progress").await;
+            end.get().filter(|_| status.contains("503"))
+        });
+        let (end, _) = tokio::join!(receive, write);
         assert_eq!(end.message(), "etcdserver: no leader");
         cluster.members[1].kill();
         crate::doctor::finds(&cluster.members[0], "failure full-disk").await;
-        crate::doctor::loses(&cluster.members[0], "slow-disk").await;
+        // The disk of the other member may really have been slow with these writes.
+        eventually("a full disk that is not called slow", LIMIT, async || {
+            let report = execute(doctor(&cluster.members[0].client_url(), &[]))
+                .await
+                .err()?;
+            let is_right =
+                report.contains("the disk of m3 is full") && !report.contains("member m3 is slow");
+            is_right.then_some(())
+        })
+        .await;
         drop(cluster);
     });
 }

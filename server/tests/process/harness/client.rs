@@ -232,6 +232,14 @@ impl Watch {
         response.unwrap_or_else(|_| Err(Status::deadline_exceeded("no response on the watch")))
     }
 
+    /// Waits for the end of a watch that gets no events.
+    pub(crate) async fn end(&mut self, limit: Duration) -> Status {
+        let response = tokio::time::timeout(limit, self.0.message()).await;
+        response
+            .expect("the watch ends")
+            .expect_err("no response comes first")
+    }
+
     /// Waits for at least `count` events.
     pub(crate) async fn events(&mut self, count: usize) -> Result<Vec<Event>, Status> {
         let start = Instant::now();
