@@ -1,7 +1,7 @@
 //! The load of the largest Kubernetes clusters, as three API servers send it.
 //!
 //! At the scale 1, it is that of 130,000 nodes: each second, 13,000 Leases are updated, and 1,000 pods
-//! are created and deleted. The scale changes only these rates.
+//! are created and deleted. The calls are those of Kubernetes 1.34 and later.
 
 mod link;
 mod requests;
@@ -46,7 +46,7 @@ const OBJECT_BYTES: RangeInclusive<usize> = 1_000..=10_000;
 const FILL_PUTS: u64 = 100;
 const FILL_CALLS: usize = 4;
 
-/// What stays the same at all scales.
+/// What the store contains, and how it is compacted.
 #[derive(Clone, Copy, Debug)]
 pub struct Shape {
     /// Number of objects in the store.

@@ -16,9 +16,7 @@ use crate::{LoadError, channel::Channel, data};
 
 const NAMESPACES: u64 = 1_000;
 
-/// A list has this many pages of this many objects.
-const LIST_PAGES: usize = 10;
-const PAGE_OBJECTS: i64 = 500;
+const PAGE_OBJECTS: i64 = 10_000;
 
 /// A kind of object. Each has a prefix, and a connection of each API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -131,7 +129,7 @@ pub(super) async fn count(link: &Link<'_>, kind: Kind) -> Result<i64, LoadError>
     Ok(answer.into_inner().header.map_or(0, |it| it.revision))
 }
 
-/// Reads the first pages of a list, all at the same revision.
+/// Reads all objects of a kind in pages, at one revision. Gives up if that is compacted meanwhile.
 pub(super) async fn list(link: &Link<'_>, kind: Kind) -> Result<(), LoadError> {
     let read = async |channel: Channel| {
         let mut kv = KvClient::new(channel).max_decoding_message_size(usize::MAX);
@@ -141,8 +139,11 @@ pub(super) async fn list(link: &Link<'_>, kind: Kind) -> Result<(), LoadError> {
             limit: PAGE_OBJECTS,
             ..data::get(key)
         };
-        for _ in 0..LIST_PAGES {
-            let page = kv.range(request.clone()).await?.into_inner();
+        loop {
+            let page = match kv.range(request.clone()).await {
+                Err(status) if status.code() == Code::OutOfRange => break,
+                page => page?.into_inner(),
+            };
             let Some(last) = page.kvs.last().filter(|_| page.more) else {
                 break;
             };

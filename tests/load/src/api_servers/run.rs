@@ -24,9 +24,8 @@ const API_SERVERS: usize = 3;
 const LEASES_PER_S: f64 = 13_000.0;
 const PODS_PER_S: f64 = 1_000.0;
 
-/// Each API server counts each kind once a minute.
-const COUNTS_PER_S: f64 = (API_SERVERS * Kind::OBJECTS.len()) as f64 / 60.0;
-const LISTS_PER_S: f64 = 0.2;
+/// An API server answers lists and counts from its cache. To check the cache, it lists each kind every 300 to 450 s.
+const LISTS_PER_S: f64 = (API_SERVERS * Kind::OBJECTS.len()) as f64 / 375.0;
 
 /// Limit of the pending writes of Leases, and of those of pods.
 const PENDING_MAX: usize = 1_500;
@@ -127,17 +126,9 @@ impl<'a> Run<'a> {
         let pending_leases = PENDING_MAX.min(self.servers.leases.borrow().len());
         let rounds_per_s = 1.0 / self.servers.shape.compaction_interval.as_secs_f64();
         // The API servers and the kinds take turns.
-        let reader = |turn: usize| {
+        let list = async |turn: usize, _| {
             let kind = Kind::OBJECTS[turn % Kind::OBJECTS.len()];
-            (self.link(turn / Kind::OBJECTS.len(), kind), kind)
-        };
-        let count = async |turn, _| {
-            let (link, kind) = reader(turn);
-            requests::count(link, kind).await.map(drop)
-        };
-        let list = async |turn, _| {
-            let (link, kind) = reader(turn);
-            requests::list(link, kind).await
+            requests::list(self.link(turn / Kind::OBJECTS.len(), kind), kind).await
         };
         let renew = async |turn, due| self.renew_lease(turn, due).await;
         let replace = async |turn, due| self.replace_pod(turn, due).await;
@@ -145,7 +136,6 @@ impl<'a> Run<'a> {
             self.observe(),
             self.paced(LEASES_PER_S * self.scale, pending_leases, renew),
             self.paced(PODS_PER_S * self.scale, PENDING_MAX, replace),
-            self.paced(COUNTS_PER_S, 1, count),
             self.paced(LISTS_PER_S, 1, list),
             self.paced(rounds_per_s, 1, async |_, due| self.compact(due).await),
         )?;

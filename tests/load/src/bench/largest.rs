@@ -30,6 +30,7 @@ const MISSED: Metric = "missed events";
 const SCALE_MIN: f64 = 1.0 / 64.0;
 const SCALE_MAX: f64 = 64.0;
 const BISECTIONS: usize = 3;
+const FIRST_SCALE: f64 = 1.0 / 8.0;
 
 /// The leader is killed at this part of the highest scale, so that the others can catch up.
 const FAILOVER_SHARE: f64 = 0.5;
@@ -53,25 +54,38 @@ pub(super) fn cells(members: usize, lease_bytes: &[usize]) -> Vec<Cell> {
     lease_bytes.iter().map(cell).collect()
 }
 
-fn measure(trial: &mut Trial<'_>, members: usize, lease_bytes: usize) -> Result<(), LoadError> {
+/// Starts members with the objects of a cluster of this scale.
+fn prepare(
+    trial: &Trial<'_>,
+    members: usize,
+    lease_bytes: usize,
+    scale: f64,
+) -> Result<(Cluster, ApiServers), LoadError> {
     let (cluster, options) = (trial.start(members)?, trial.options);
     let shape = Shape {
-        objects: options.keys,
+        objects: (options.keys as f64 * scale).ceil() as u64,
         lease_bytes,
         compaction_interval: Duration::from_secs(options.compaction_seconds),
     };
-    let target = cluster.target();
-    let servers = ApiServers::fill(&target, shape)?;
+    let servers = ApiServers::fill(&cluster.target(), shape)?;
+    Ok((cluster, servers))
+}
+
+fn measure(trial: &mut Trial<'_>, members: usize, lease_bytes: usize) -> Result<(), LoadError> {
+    let options = trial.options;
     let mut attempt = |scale| {
-        let report = servers.run(&target, scale, None)?;
+        let (cluster, servers) = prepare(trial, members, lease_bytes, scale)?;
+        let report = servers.run(&cluster.target(), scale, None)?;
         show(trial, scale, &report);
-        Ok(report.holds().then_some(report))
+        let disk_bytes = allocated_bytes(&cluster.data_dir());
+        Ok(report.holds().then_some((report, disk_bytes)))
     };
     let found = match options.scale {
         Some(scale) => attempt(scale)?.map(|report| (scale, report)),
         None => highest(attempt)?,
     };
-    let (scale, report) = found.ok_or_else(|| LoadError("the load does not hold".to_owned()))?;
+    let (scale, (report, disk_bytes)) =
+        found.ok_or_else(|| LoadError("the load does not hold".to_owned()))?;
     let (usage, writes) = (report.usage, report.writes.operations() as f64);
     let sample = [
         (SCALE, scale),
@@ -81,12 +95,16 @@ fn measure(trial: &mut Trial<'_>, members: usize, lease_bytes: usize) -> Result<
         (CPU, usage.server_cpu_s * 1e6 / writes),
         (GENERATOR_CPU, usage.client_cpu_s * 100.0 / usage.seconds),
         (RESIDENT, megabytes(usage.resident_bytes)),
-        (DISK, megabytes(allocated_bytes(&cluster.data_dir()))),
+        (DISK, megabytes(disk_bytes)),
     ];
     trial.add(Section::Largest, trial.title, &sample);
     match members {
         1 => Ok(()),
-        _ => kill_leader(trial, &cluster, &servers, scale * FAILOVER_SHARE),
+        _ => {
+            let scale = scale * FAILOVER_SHARE;
+            let (cluster, servers) = prepare(trial, members, lease_bytes, scale)?;
+            kill_leader(trial, &cluster, &servers, scale)
+        }
     }
 }
 
@@ -136,7 +154,7 @@ fn highest<T>(
     mut attempt: impl FnMut(f64) -> Result<Option<T>, LoadError>,
 ) -> Result<Option<(f64, T)>, LoadError> {
     let (mut best, mut too_high, mut bisections) = (None, None, 0);
-    let mut scale = 1.0_f64;
+    let mut scale = FIRST_SCALE;
     while (SCALE_MIN..=SCALE_MAX).contains(&scale) && bisections <= BISECTIONS {
         match attempt(scale)? {
             Some(result) => best = Some((scale, result)),
