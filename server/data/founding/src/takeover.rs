@@ -11,7 +11,8 @@
 //! 4. The member whose log wins among the reports proposes its directory ID as the nonce of the origin
 //!    `etcd`. The founders agree on one nonce as for any other origin, but with the majorities of that log.
 //! 5. The member with that directory ID stores its data as the first checkpoint, in a term above its term in
-//!    etcd. The others begin with an empty log, and get the state as a snapshot.
+//!    etcd. The others begin with an empty log, and get the state as a snapshot. Meanwhile, they copy the large
+//!    values of their committed entries from their own database, which shortens that transfer.
 //!
 //! A member that comes after the choice waits in step 2 until the leader has answered and called it. A voter
 //! also needs answers from more than half of the other voters: one of these would know if it had taken part

@@ -65,6 +65,20 @@ impl Snapshot {
         Self::default().append(source)
     }
 
+    /// Reads only [`Self::applied_index`].
+    ///
+    /// # Errors
+    /// See [`FileError`].
+    pub fn read_applied_index(source: impl Read + Seek) -> Result<u64, FileError> {
+        let (mut database, mut found) = (Database::open(source)?, Self::default());
+        for (name, root) in database.buckets()? {
+            if name == buckets::META.as_bytes() {
+                database.for_each(&root, |it| found.read_meta(it.key, it.value).ok_or(INVALID))?;
+            }
+        }
+        Ok(found.applied_index)
+    }
+
     /// Begins a snapshot whose values of more than `bytes` are left in their files. [`Self::append`]
     /// reads the first file, too.
     pub fn with_threshold(bytes: usize) -> Self {

@@ -8,10 +8,14 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::future::join;
 use quorate_founding::takeover::{EtcdLog, Mark};
 use quorate_ids::Term;
 use quorate_replication::raft::FOUNDING_TERM;
-use quorate_runtime::disk::{Disk, DiskFile};
+use quorate_runtime::{
+    disk::{Disk, DiskFile},
+    task,
+};
 use quorate_snapshot::{
     EtcdMembers, FileError, ImportError, Snapshot, V2Store, Wal, WalOwner, WalPosition,
 };
@@ -148,7 +152,12 @@ impl EtcdDirectory {
         }
         // The list may have changed while etcd had the lock.
         let segments = find_log(disk, paths).await?;
-        let mut database = match read_database(&*file, threshold).await {
+        let applied_index = read_applied_index(&*file)
+            .await
+            .map_err(unreadable(disk, &name))?;
+        let database = task::run_reading(read_database(file.clone(), threshold));
+        let (database, wal) = join(database, read_log(disk, &segments, applied_index)).await;
+        let mut database = match database {
             // etcd creates the file before it has found its cluster.
             Err(ImportError::NoKeys) if segments.is_empty() => return Ok(None),
             read => read.map_err(unreadable(disk, &name))?,
@@ -159,19 +168,14 @@ impl EtcdDirectory {
                 false => Err(ReadError::NoLog(disk.path(paths.wal))),
             };
         };
-        let mut wal = Wal::new(database.applied_index);
-        for name in &segments {
-            let content = read_all(disk, name).await?;
-            wal.read(&content, name == last_segment)
-                .map_err(unreadable(disk, name))?;
-        }
+        let wal = wal?;
         // etcd may have stopped while it installed a snapshot from its leader.
         let received = format!("{}/{:016x}.snap.db", paths.snap, wal.snapshot_index());
         let mut source = file.clone();
         if wal.snapshot_index() > database.applied_index
             && let Ok(file) = disk.open(&received, false).await
         {
-            database = read_database(&*file, threshold)
+            database = read_database(file.clone(), threshold)
                 .await
                 .map_err(unreadable(disk, &received))?;
             source = file;
@@ -309,13 +313,26 @@ async fn read_all(disk: &dyn Disk, name: &str) -> Result<Bytes, ReadError> {
     read.await.map_err(at(disk, name))
 }
 
-async fn read_database(file: &dyn DiskFile, threshold: usize) -> Result<Snapshot, ImportError> {
-    let (bytes, offset) = (file.size_bytes().await.map_err(FileError::Io)?, 0);
-    Snapshot::with_threshold(threshold).append(Cursor {
-        file,
-        bytes,
-        offset,
-    })
+async fn read_log(
+    disk: &dyn Disk,
+    segments: &[String],
+    applied_index: u64,
+) -> Result<Wal, ReadError> {
+    let mut wal = Wal::new(applied_index);
+    for name in segments {
+        let content = read_all(disk, name).await?;
+        wal.read(&content, Some(name) == segments.last())
+            .map_err(unreadable(disk, name))?;
+    }
+    Ok(wal)
+}
+
+async fn read_applied_index(file: &dyn DiskFile) -> Result<u64, FileError> {
+    Snapshot::read_applied_index(Cursor::new(file).await?)
+}
+
+async fn read_database(file: Arc<dyn DiskFile>, threshold: usize) -> Result<Snapshot, ImportError> {
+    Snapshot::with_threshold(threshold).append(Cursor::new(&*file).await?)
 }
 
 /// A position in a file.
@@ -323,6 +340,17 @@ struct Cursor<'a> {
     file: &'a dyn DiskFile,
     bytes: u64,
     offset: u64,
+}
+
+impl<'a> Cursor<'a> {
+    async fn new(file: &'a dyn DiskFile) -> Result<Self, FileError> {
+        let (bytes, offset) = (file.size_bytes().await?, 0);
+        Ok(Self {
+            file,
+            bytes,
+            offset,
+        })
+    }
 }
 
 impl Read for Cursor<'_> {

@@ -161,6 +161,50 @@ fn a_member_waits_for_a_majority_of_voters_and_can_go_back() {
 }
 
 #[test]
+fn the_leader_sends_only_the_values_that_a_member_lacks() {
+    const VALUE_BYTES: usize = 100_000;
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let mut cluster = etcd.start(&directory, 3, &[]).await;
+        let keys = ["a", "b", "c", "d"];
+        let put = async |member: &Member, key: &str| {
+            let value = key.repeat(VALUE_BYTES);
+            eventually("a put", LIMIT, async || {
+                member.client().put(key, &value).await.ok()
+            })
+            .await
+        };
+        let mut shared = 0;
+        for key in &keys[..3] {
+            shared = put(&cluster.members[0], key).await;
+        }
+        cluster.members[0].stop().await;
+        let lacking = (put(&cluster.members[1], keys[3]).await - shared) as usize;
+        cluster.members[1].kill();
+        for member in &mut cluster.members[..2] {
+            member.set_program(QUORATE.as_ref());
+            member.start();
+        }
+        cluster.members[1]
+            .wait_for_log("sent database snapshot")
+            .await;
+        let log = cluster.members[1].log();
+        let line = log
+            .lines()
+            .find(|it| it.contains("sent_bytes"))
+            .expect("logged");
+        let line: serde_json::Value = serde_json::from_str(line).expect("JSON");
+        let sent_values = line["sent_bytes"].as_u64().expect("a number") as usize / VALUE_BYTES;
+        assert!(sent_values <= lacking, "{line}");
+        cluster.members[0].serves().await;
+        for key in keys {
+            let read = cluster.members[0].client().get(key).await.expect("read");
+            assert!(read.expect("kept").value == key.repeat(VALUE_BYTES));
+        }
+    });
+}
+
+#[test]
 fn a_member_that_was_removed_meanwhile_changes_nothing() {
     let Some(etcd) = Etcd::find() else { return };
     run(async |directory| {

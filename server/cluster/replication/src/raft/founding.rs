@@ -154,7 +154,11 @@ pub fn found_with<'a>(
         let configuration = configuration(state.members().iter())?;
         let membership = StoredMembership::new(Some(first), configuration);
         let membership = convert::stored_membership_to_wire(&membership);
-        let large = store_values(&files.values, &state, read).await?;
+        files.values.import(&state, state.revision(), read).await?;
+        let large = match state.stored_value_bytes() {
+            0 => LargeValues::Included,
+            _ => LargeValues::InFiles,
+        };
         let begun = snapshot::begin(&files.checkpoints, Some(first), &membership, large);
         let mut writer = begun.await?;
         writer.sync_once();
@@ -164,29 +168,6 @@ pub fn found_with<'a>(
         writer.commit().await?;
         Ok(state)
     })
-}
-
-/// Copies the values of a state to files, without holding all of them in memory.
-async fn store_values(
-    values: &Values,
-    state: &StateMachine,
-    read: &(dyn Fn(Reference) -> io::Result<Bytes> + Sync),
-) -> io::Result<LargeValues> {
-    if state.stored_value_bytes() == 0 {
-        return Ok(LargeValues::Included);
-    }
-    values.use_files();
-    values.sync_once();
-    for reference in values.claim(state) {
-        if !values.supply(reference, read(reference)?) {
-            return Err(io::Error::other(
-                "a value has changed since it was first read",
-            ));
-        }
-        values.make_room().await?;
-    }
-    values.write_up_to(state.revision()).await?;
-    Ok(LargeValues::InFiles)
 }
 
 /// Restores a state from a checkpoint. Values that are missing are left to the repair.

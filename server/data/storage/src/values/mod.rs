@@ -4,7 +4,7 @@
 //! changed. `FORMAT.md` has the order of writes, and the reasons for the design.
 //!
 //! * `catalog`: where each value is, and who needs it. `file`: the format.
-//! * `read`: verified reads. `write`: new files.
+//! * `read`: verified reads. `write`: new files. `import`: the values of a restore or takeover.
 //! * `clean`: frees the space of values that nobody needs. `numbers`: the numbers of files.
 //! * `scrub`: finds damage before readers do. `damage`: what has to be repaired.
 
@@ -42,6 +42,7 @@ mod catalog;
 mod clean;
 mod damage;
 mod file;
+mod import;
 mod numbers;
 mod read;
 mod scrub;
@@ -218,11 +219,6 @@ impl Values {
     pub fn allow_backlog(&self) {
         let bytes = self.unwritten_bytes();
         self.0.backlog_bytes.store(bytes, Relaxed);
-    }
-
-    /// Syncs each file only at its end. This is faster, but would delay the log of a running member.
-    pub fn sync_once(&self) {
-        self.0.is_paced.store(false, Relaxed);
     }
 
     /// Adds the values of new versions. This must happen before anybody can see these versions.

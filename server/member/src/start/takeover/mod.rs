@@ -189,6 +189,7 @@ impl Takeover {
             source: Source::TakenOver,
         };
         let mut election = FirstElection::default();
+        let read = self.values.into_source();
         if let Way::Choice(mut choice) = self.way {
             let chosen = choice
                 .choose(identity.directory_id, peers, admission)
@@ -201,16 +202,22 @@ impl Takeover {
                 cluster.admit(peers, admission).await?;
             }
             if chosen != Chosen::Own {
+                announce(&self.activity, "storing the data");
+                // The chosen log has the same committed values, so the leader need not send them.
+                let (files, committed) = (
+                    admission.state_files(options).await?,
+                    choice.log().committed.revision,
+                );
+                if let Err(error) = files.values.import(&self.state, committed, &*read).await {
+                    tracing::info!(%error, "takeover: the leader will send the remaining values");
+                }
                 announce(&self.activity, "waiting for the state from the leader");
                 return Ok((cluster, None));
             }
             election = choice.into_election();
         }
         announce(&self.activity, "storing the data");
-        let (files, read) = (
-            admission.state_files(options).await?,
-            self.values.into_source(),
-        );
+        let files = admission.state_files(options).await?;
         let state = raft::found_with(&files, self.term, self.state, &*read).await;
         let state = state.map_err(TakeoverError::Write)?;
         let revision = state.revision();
