@@ -136,7 +136,7 @@ groups:
         expr: increase(quorate_hash_mismatches_total{job=~".*etcd.*"}[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }}: another member had other data. The log of the one that has stopped says what to do."
+          summary: "{{ $labels.instance }}: another member has diverged. The log of the one that has stopped says what to do."
       - alert: QuorateValueReadsFail
         expr: increase(quorate_values_failed_reads_total{job=~".*etcd.*"}[1h]) > 0
         labels: {severity: warning}

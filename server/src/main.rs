@@ -25,7 +25,10 @@ use quorate_config::{
 use quorate_member::RootPassword;
 use quorate_tools::{
     self as tools,
-    cli::{ConfigCommand, DoctorCommand, MemberCommand, Subcommand, completions, help, manual},
+    cli::{
+        ConfigCommand, DoctorCommand, MemberCommand, Subcommand, completions, help, manual,
+        short_help,
+    },
     commands,
     output::{self, print},
 };
@@ -85,7 +88,10 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
 }
 
 fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
-    let arguments = iter::once("quorate".into()).chain(flags);
+    let arguments: Vec<OsString> = iter::once("quorate".into()).chain(flags).collect();
+    if arguments[1..] == ["-h"] {
+        return success(short_help());
+    }
     let (options, warnings) = match with_sources(|sources| cli::parse(arguments, sources)) {
         Ok(Invocation::Run { options, warnings }) => (options, warnings),
         Ok(Invocation::Help) => return success(help()),

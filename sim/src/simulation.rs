@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// Runs programs against a real cluster, under faults that follow from a seed.
-/// `docs/simulate-your-program.md` has the set-up and a longer example.
+/// `docs/develop/simulate-your-program.md` has the set-up and a longer example.
 ///
 /// ```
 /// use std::time::Duration;

@@ -163,7 +163,7 @@ class Consul(WithConsul):
         clients.need("go")
         clients.fetch("consul-template cannot be built", ["go", "install", CONSUL_TEMPLATE], {"GOBIN": str(self.directory)})
         consul, self.maxDiff = self.start_consul(), None
-        listed = re.search(r"consul-template \| (.*?) \|", (clients.TREE / "docs/consul-api.md").read_text())[1]
+        listed = re.search(r"consul-template \| (.*?) \|", (clients.TREE / "docs/develop/consul-api.md").read_text())[1]
         for function in re.findall(r"\w+", listed):
             self.assertRegex(TEMPLATE, rf"[{{ ]{function}[ }}]")
         template, outputs = self.write("template", TEMPLATE), [self.write(it, "") for it in ("ours", "theirs")]
@@ -228,7 +228,7 @@ class Consul(WithConsul):
         self.follows(start, look)
 
     def manual(self, beginning):
-        return re.search(f"(?s)```yaml\n({beginning}.*?)```", (clients.TREE / "docs/consul-api.md").read_text())[1]
+        return re.search(f"(?s)```yaml\n({beginning}.*?)```", (clients.TREE / "docs/develop/consul-api.md").read_text())[1]
 
     @unless_unavailable
     def test_prometheus_as_with_consul(self):

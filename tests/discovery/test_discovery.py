@@ -75,7 +75,7 @@ class Discovery(Fixture):
     def start_haproxy(self):
         """Uses the configuration of the manual, with addresses on loopback. Returns the port."""
         program = self.debian("haproxy", HAPROXY)
-        text = re.search("(?s)```haproxy\n(.*?)```", (clients.TREE / "docs/service-discovery.md").read_text())[1]
+        text = re.search("(?s)```haproxy\n(.*?)```", (clients.TREE / "docs/develop/service-discovery.md").read_text())[1]
         ports, (port,) = iter(self.ports), free_ports(1)
         text = re.sub(r"(nameserver \S+ (tcp@)?)\S+", lambda it: f"{it[1]}127.0.0.1:{next(ports)}", text)
         (self.directory / "haproxy.cfg").write_text(re.sub("bind .*", f"bind 127.0.0.1:{port}", text))

@@ -43,8 +43,8 @@ const CLUSTER_ID_MISMATCH: Mismatch = Mismatch {
 };
 const ORIGIN_MISMATCH: Mismatch = Mismatch {
     code: "origin-mismatch",
-    message: "request origin mismatch: the caller has another lineage, because it or this member \
-              was restored, founded again or started with --force-new-cluster; stop the members of \
+    message: "request origin mismatch: the caller or this member was restored, bootstrapped \
+              again or started with --force-new-cluster; stop the members of \
               the cluster that is no longer wanted, and empty their data directories before they \
               are added again",
 };
@@ -123,7 +123,7 @@ impl PeerService {
         let claim = Claim::of(request.metadata());
         let refusal = match self.relation(claim) {
             Ok(Relation::Same) => return self.check_callee(claim),
-            Ok(_) => Status::failed_precondition("the caller has no origin yet"),
+            Ok(_) => Status::failed_precondition("the caller has not joined a cluster yet"),
             Err(refusal) => refusal,
         };
         Err(claim.refuse(self.admission.member_id(), refusal))
@@ -394,7 +394,9 @@ impl peer_server::Peer for PeerService {
         request: Request<peer::AgreeRequest>,
     ) -> Result<Response<peer::AgreeResponse>, Status> {
         let Relation::Newcomer(data) = self.check_starting(&request)? else {
-            return Err(Status::failed_precondition("the caller has an origin"));
+            return Err(Status::failed_precondition(
+                "the caller has already joined a cluster",
+            ));
         };
         let answer = self.admission.answer_founder(data, request.into_inner());
         answer.await.map(Response::new)

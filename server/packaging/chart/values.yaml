@@ -1,10 +1,10 @@
-# docs/helm.md has the procedures.
+# docs/start/helm.md has the procedures.
 
 # Number of members. To lower it, remove the members first, and set shrinkTo to the same number. 0 stops all pods.
 replicas: 3
 shrinkTo: 0
 
-# Whether members found an empty cluster if all volumes are empty. Set it to false after the installation.
+# Whether members bootstrap an empty cluster if all volumes are empty. Set it to false after the installation.
 # By default, they do, unless an earlier upgrade has forbidden it.
 founding: null
 
@@ -84,7 +84,7 @@ recovery:
 # If that restore asks for --backup, use generation: "2 backup from=LOCATION id=BACKUP" instead.
 
 # Keeps the names, the data directory and the user of Bitnami's chart for etcd: true for its version 9 or later, or 8.
-# docs/kubernetes.md lists the values of that chart that work here.
+# docs/move/kubernetes.md lists the values of that chart that work here.
 bitnami: false
 
 # Further flags and variables of the members, as in ["--auto-compaction-retention=1h"].

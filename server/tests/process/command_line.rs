@@ -102,6 +102,17 @@ fn subcommands_accept_the_flags_of_a_member_in_all_spellings() {
 }
 
 #[test]
+fn the_short_help_fits_on_one_screen_and_leads_to_the_long_one() {
+    let [short, long] =
+        ["-h", "--help"].map(|flag| String::from_utf8(quorate(&[flag], &[]).stdout).unwrap());
+    assert!(
+        short.lines().count() < 24 && short.contains("--help") && short.contains("doctor"),
+        "{short}"
+    );
+    assert!(long.contains("--election-timeout"), "{long}");
+}
+
+#[test]
 fn proxies_that_cannot_start_explain_why() {
     for (arguments, line) in [
         (

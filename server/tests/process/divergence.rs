@@ -9,7 +9,7 @@ use crate::{
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-pub(crate) const DIVERGED: &str = "this member has other data than its cluster";
+pub(crate) const DIVERGED: &str = "this member has diverged from its cluster";
 
 async fn put(member: &Member, key: &str) {
     eventually("a put", LIMIT, async || {

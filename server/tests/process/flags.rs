@@ -12,7 +12,7 @@ use crate::harness::peers;
 /// After a change, run `UPDATE_FLAGS=1 cargo test -p quorate-server --test process flags`.
 #[test]
 fn reference_is_up_to_date() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/flags.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/flags.md");
     let expected = cli::reference();
     if env::var_os("UPDATE_FLAGS").is_some() {
         fs::write(&page, &expected).expect("writable");
@@ -20,7 +20,7 @@ fn reference_is_up_to_date() {
     let found = fs::read_to_string(page).expect("readable");
     assert!(
         found == expected,
-        "docs/flags.md is outdated; see the comment of this test"
+        "docs/reference/flags.md is outdated; see the comment of this test"
     );
 }
 

@@ -63,6 +63,11 @@ fn a_full_prefix_refuses_only_its_own_puts_until_it_is_compacted() {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
         let said = set_quota(&cluster.members[0], "events/ 100TiB").await;
         assert!(said.contains("This protects nothing"), "{said}");
+        let said = set_quota(&cluster.members[0], "/registry/pods/ 1GiB").await;
+        assert!(said.contains("deletions hang"), "{said}");
+        quota(&cluster.members[0], "del /registry/pods/")
+            .await
+            .expect("deleted");
         let said = set_quota(&cluster.members[0], "events/ 100KiB").await;
         assert!(
             said.trim_end().ends_with("No key begins with it yet."),

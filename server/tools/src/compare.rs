@@ -54,10 +54,10 @@ fn verdict(members: &[Stopped]) -> Option<String> {
     let (other, reason) = if let Some(other) = members.iter().find(|it| it.has_diverged) {
         (
             other,
-            "has stopped because it has other data than its cluster",
+            "has stopped because it has diverged from its cluster",
         )
     } else if let Some(other) = members.iter().find(|it| !it.has_lineage_of(best)) {
-        (other, "has another lineage")
+        (other, "was bootstrapped or restored separately")
     } else if let Some(other) = members.iter().find(is_dropped) {
         (
             other,
@@ -124,7 +124,7 @@ mod tests {
                 .starts_with("c has lost the end")
         );
         members[0].origin_state = "forced:0/1".parse().ok();
-        assert_says(&members, "a has another lineage");
+        assert_says(&members, "a was bootstrapped or restored separately");
         members[2].has_diverged = true;
         assert_says(&members, "c has stopped");
         members[0].cluster_id = ClusterId(7);

@@ -91,7 +91,7 @@ fn not_examined(status: &Status) -> Finding {
         ),
         Code::FailedPrecondition => (
             "The endpoints are not voters of one cluster.",
-            "Correct --endpoints, or the --initial-cluster of a member that has founded a cluster of its own.",
+            "Correct --endpoints, or the --initial-cluster of a member that has bootstrapped a cluster of its own.",
         ),
         _ => (
             "The cluster has refused the call.",

@@ -106,14 +106,14 @@ fn check_output(command: &ExportCommand) -> Result {
 fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stopped>) -> Result {
     for (other_id, other) in others {
         if let Some(diverged) = [member, other].iter().find(|it| it.has_diverged) {
-            let problem = "this member has other data than its cluster; export it by itself, with \
+            let problem = "this member has diverged from its cluster; export it by itself, with \
                            --allow-minority, and the others without it";
             return Err(at(&diverged.directory)(problem).into());
         }
         let problem = if other.cluster_id != member.cluster_id {
             "belong to different clusters"
         } else if !member.has_lineage_of(other) {
-            "have different lineages"
+            "were bootstrapped or restored separately"
         } else if member.has_dropped_writes_of(other) || other.has_dropped_writes_of(member) {
             "each have writes that the other lacks, because the takeover of etcd has continued an older log"
         } else if *other_id == id {

@@ -93,8 +93,15 @@ async fn say_usage(connection: &Connection, prefix: Bytes, limit_bytes: u64) {
             .advice
             .complete("`quorate quota list` shows its size when its keys are counted."),
     };
+    let has_objects = prefix.starts_with(b"/registry") && !prefix.starts_with(b"/registry/events");
     let (prefix, limit) = (escape(&prefix), bytes(limit_bytes));
     say(format!("{prefix} has a quota of {limit}. {state}"));
+    if has_objects {
+        say(
+            "While it is full, Kubernetes cannot remove finalizers there, so deletions hang. Only a quota for \
+             /registry/events/ is safe.",
+        );
+    }
     if let Ok(status) = connection.client.call(StatusRequest {}).await
         && let Ok(store_bytes) = u64::try_from(status.db_size_quota)
         && (1..=limit_bytes).contains(&store_bytes)

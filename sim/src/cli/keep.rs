@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn all_plans_of_this_repository_are_valid_and_documented() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        let told = fs::read_to_string(root.join("docs/found-by-simulation.md")).unwrap();
+        let told = fs::read_to_string(root.join("docs/internals/found-by-simulation.md")).unwrap();
         let plans = plans(&root.join("ci/seeds")).unwrap();
         assert!(plans.len() >= 5);
         let bugs = fs::read_to_string(root.join("tests/mutations.txt")).unwrap();
@@ -168,7 +168,7 @@ mod tests {
             let why = format!("ci/seeds/{}/{WHY}", name.display());
             assert!(
                 told.contains(&why),
-                "docs/found-by-simulation.md does not mention {why}"
+                "docs/internals/found-by-simulation.md does not mention {why}"
             );
         }
     }

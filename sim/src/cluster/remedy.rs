@@ -3,7 +3,7 @@
 use quorate_member::{AdmissionError, StartError};
 use quorate_storage::StorageError;
 
-/// The remedies of `docs/troubleshooting.md`.
+/// The remedies of `docs/recover/troubleshooting.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
     /// Start the member again when its machine, or the cluster that it joins, works.

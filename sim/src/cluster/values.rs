@@ -134,7 +134,7 @@ pub fn with_all_values(view: &View, values: &Values) -> StateMachine {
     StateMachine::from_checkpoint(std::iter::from_fn(next)).expect("a checkpoint is valid")
 }
 
-/// Returns by how many bytes the value files of a member exceed their bound (`docs/sizing.md`).
+/// Returns by how many bytes the value files of a member exceed their bound (`docs/operate/sizing.md`).
 pub(super) fn wasted_bytes(node: &Node, plan: &Plan) -> u64 {
     // The values of an interrupted transfer are kept for a while.
     if node.consensus().is_sending_checkpoint() {

@@ -299,7 +299,7 @@ pub mod reason {
     /// Part of the reason why a member halts whose release is too old for the cluster.
     pub const TOO_OLD: &str = "server version is lower than determined cluster version";
     /// Part of the reason why a member halts that has diverged.
-    pub const DIVERGED: &str = "has other data than its cluster";
+    pub const DIVERGED: &str = "has diverged from its cluster";
     /// The user lacks the permission.
     pub const DENIED: &str = "etcdserver: permission denied";
     /// A value cannot be read on this member.

@@ -1,7 +1,7 @@
 //! Checks that the cluster recovers within a bounded time after the last fault: each member answers
 //! a linearizable read, a write succeeds, all members apply the same entries, and open watches
 //! receive their events. A removed member stops, unless all members that it knows are gone
-//! (docs/members.md). Members that have failed permanently, always a minority, are exempt, and so are
+//! (docs/operate/members.md). Members that have failed permanently, always a minority, are exempt, and so are
 //! abandoned lineages.
 //! For violations, [`stall`](super::stall) describes the state of the cluster.
 //!

@@ -1,4 +1,4 @@
-"""The procedures of docs/helm.md."""
+"""The procedures of docs/start/helm.md."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Follows docs/install.md: the image in a container, and the other packages under systemd."""
+"""Follows docs/start/install.md: the image in a container, and the other packages under systemd."""
 
 import re
 from collections.abc import Callable, Iterator
@@ -7,7 +7,7 @@ from pathlib import Path
 
 from .tools import Podman, expect, run, until
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs/install.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs/start/install.md"
 
 
 def image(podman: Podman, name: str) -> None:
@@ -52,8 +52,8 @@ def has_greeting(shell: Callable[[str], str], program: str) -> None:
 
 
 def has_audit_log(shell: Callable[[str], str]) -> None:
-    """Gives the unit the flags of docs/audit-log.md."""
-    flags = MANUAL.with_name("audit-log.md").read_text().split("```sh\nquorate ")[1].split("\n")[0]
+    """Gives the unit the flags of docs/operate/audit-log.md."""
+    flags = (MANUAL.parents[1] / "operate/audit-log.md").read_text().split("```sh\nquorate ")[1].split("\n")[0]
     shell(f"""echo 'DAEMON_ARGS="{flags}"' >>/etc/default/quorate; systemctl restart quorate; etcdctl put audited 1""")
     until(lambda: "audited" in shell(f"cat {flags.split()[1]}"), "the audit log lacks the put")
 

@@ -1,4 +1,4 @@
-"""Restores and rollbacks with Helm itself, as in docs/helm.md."""
+"""Restores and rollbacks with Helm itself, as in docs/start/helm.md."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""Checks the rule of docs/helm.md: earlier values may be applied again at any time.
+"""Checks the rule of docs/start/helm.md: earlier values may be applied again at any time.
 
 One client writes to every pod in turn, ready or not. If two lineages serve, or an older or empty one comes back, it sees
 a revision that does not rise.

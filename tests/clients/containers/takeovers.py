@@ -1,4 +1,4 @@
-"""The procedures of docs/kubernetes.md, which replace etcd."""
+"""The procedures of docs/move/kubernetes.md, which replace etcd."""
 
 import json
 import re

@@ -7,7 +7,7 @@ from contextlib import ExitStack
 from itertools import pairwise
 from pathlib import Path
 
-from . import events
+from . import events, overrides
 from .api import Api, Load
 from .nodes import (
     ADDRESSES,
@@ -34,6 +34,7 @@ def run(server: Path, programs: Programs, etcdctl: Path, directory: Path) -> Non
         api = Api(nodes[1])
         api.wait_until_ready()
         print("kube-apiserver runs on three members of etcd", flush=True)
+        overrides.there_and_back(nodes[1], api, server, etcdctl)
         switch(nodes, api, server)
         # They take effect when `restore` starts it again.
         nodes[1].apiserver.flags += events.API_SERVER_FLAGS

@@ -1,4 +1,4 @@
-"""Renders the table of results for the terminal and for docs/compatibility.md."""
+"""Renders the table of results for the terminal and for docs/move/compatibility.md."""
 
 import re
 from pathlib import Path

@@ -88,7 +88,9 @@ impl Admission {
             .chain([self.directory_id]);
         let acceptor = request.answer(self.origin_state(), noted, identity.acceptor);
         let refusal = || {
-            Status::failed_precondition("this member has other data, an origin, or a new directory")
+            Status::failed_precondition(
+                "this member has different data, belongs to a cluster already, or has a new directory",
+            )
         };
         let acceptor = acceptor.ok_or_else(refusal)?;
         let recorded = directory.record_acceptor(acceptor).await;

@@ -32,7 +32,7 @@ const PAUSE_FACTOR_MAX: u32 = 2;
 const USUAL_ATTEMPTS_MAX: u32 = 5;
 
 /// Reason for waiting after that.
-const NO_AGREEMENT: &str = "the founders have not agreed on the origin of the cluster yet";
+const NO_AGREEMENT: &str = "the initial members have not bootstrapped the cluster yet";
 
 impl Admission {
     /// Waits until this member may take part in the cluster of these `members`, and returns its

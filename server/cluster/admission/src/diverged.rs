@@ -1,4 +1,4 @@
-//! A member that finds out that it has other data than its cluster stops, and stays out. Its files may
+//! A member that finds out that it has diverged from its cluster stops, and stays out. Its files may
 //! have the only copy of some writes, so it neither follows a leader nor repairs itself over them. The
 //! operator decides which data counts.
 

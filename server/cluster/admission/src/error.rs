@@ -40,7 +40,7 @@ pub enum AdmissionError {
     ForceInterrupted,
     /// The member has founded a second cluster after the loss of its data directory.
     #[error(
-        "this member began with an empty data directory and founded a cluster, but the leader of an \
+        "this member began with an empty data directory and bootstrapped a cluster, but the leader of an \
          earlier cluster still has it as a member; if its directory was moved, move it back; otherwise \
          empty the directory, and start the member with `quorate member replace {name:?} --join URL` \
          instead of --initial-cluster; what clients have written to this member alone is only in this \
@@ -50,9 +50,9 @@ pub enum AdmissionError {
         /// The name of the member.
         name: String,
     },
-    /// The member has other data than its cluster.
+    /// The member has diverged from its cluster.
     #[error(
-        "this member has other data than its cluster: {cause}; its files are unchanged, and may have the \
+        "this member has diverged from its cluster: {cause}; its files are unchanged, and may have the \
          only copy of some writes; save them with `quorate export --allow-minority`, and then empty the \
          directory and use `quorate member replace`, or, to keep this data instead of that of the cluster, \
          stop all other members and start this one with --force-new-cluster"

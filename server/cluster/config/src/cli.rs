@@ -69,7 +69,7 @@ pub struct Options {
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub take_over_etcd: bool,
-    /// Found an empty cluster in --data-dir although a subdirectory has the data of a member
+    /// Bootstrap an empty cluster in --data-dir although a subdirectory has the data of a member
     #[arg(long, value_name = "BOOL", help_heading = MEMBER, default_value_t = false,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
@@ -132,13 +132,13 @@ pub struct Options {
     #[arg(long, value_name = "URLS", help_heading = CLUSTERING, value_parser = UrlList::parse)]
     pub join: Option<UrlList>,
     /// Without data, join the cluster of the members in --initial-cluster, in place of a member that had this name
-    /// or URL; found one only if all of them are empty, and --initial-cluster-state is new
+    /// or URL; bootstrap one only if all of them are empty, and --initial-cluster-state is new
     #[arg(long, value_name = "BOOL", help_heading = CLUSTERING, default_value_t = false,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub auto_join: bool,
     /// With --auto-join, a number that rises with each restore, and its source, as in "2 backup"; each generation has its
-    /// own data directory and backups, and older ones are not served again; see docs/helm.md
+    /// own data directory and backups, and older ones are not served again; see docs/start/helm.md
     #[arg(long, value_name = "GENERATION", help_heading = CLUSTERING)]
     pub generation: Option<GenerationConfig>,
     /// Name or ID of a failed member that is removed first; see `quorate member replace`
@@ -158,7 +158,7 @@ pub struct Options {
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub force_new_cluster: bool,
-    /// Refuse changes of the members that would endanger the quorum
+    /// Refuse membership changes that would endanger the quorum
     #[arg(long, value_name = "BOOL", help_heading = CLUSTERING, default_value_t = true,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
@@ -369,7 +369,7 @@ pub struct Options {
     /// File with flags as YAML; flags on the command line take precedence
     #[arg(long, value_name = "FILE", help_heading = OTHER)]
     pub config_file: Option<String>,
-    /// Print this help and exit
+    /// Print this help and exit; -h prints a summary
     #[arg(short, long, help_heading = OTHER, action = ArgAction::HelpShort)]
     help: Option<bool>,
     /// Print version numbers and exit

@@ -45,7 +45,7 @@ pub enum BackupError {
     SeveralClusters,
     /// Clusters with the same ID but different data have written to the store.
     #[error(
-        "there are backups of several origins, because the cluster was founded again, restored or forced; choose \
+        "there are backups of several origins, because the cluster was bootstrapped again, restored or forced; choose \
          one of `quorate backup list` with --backup"
     )]
     SeveralOrigins,

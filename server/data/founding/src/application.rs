@@ -96,17 +96,19 @@ pub enum Waiting {
     )]
     NoLeader,
     /// Peers of several lineages answer.
-    #[error("the other members belong to different lineages; stop those of the old cluster")]
+    #[error(
+        "the other members were bootstrapped or restored separately; stop those of the old cluster"
+    )]
     SeveralLineages,
     /// This member is empty, and another founder has data.
     #[error(
-        "another founder was restored, but this data directory is empty; restore a majority of the \
+        "another initial member was restored, but this data directory is empty; restore a majority of the \
          members from the same data"
     )]
     OthersRestored,
     /// This member was restored, and its peers have other data or a lineage.
     #[error(
-        "other members have different data, or a lineage that this directory is not part of; stop the old \
+        "other members have different data, or were bootstrapped or restored without this one; stop the old \
          cluster, and restore all members from the same data with the same --initial-cluster, or empty \
          this directory and use `quorate member replace`"
     )]

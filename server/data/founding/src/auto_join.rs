@@ -56,7 +56,7 @@ pub enum Step {
 pub enum Waiting {
     /// A peer has not answered. The second text is the error.
     #[error(
-        "{0} does not answer ({1}), and may have data; a cluster is founded when all members in \
+        "{0} does not answer ({1}), and may have data; a cluster is bootstrapped when all members in \
          --initial-cluster run, and are empty"
     )]
     Silent(String, String),
@@ -74,7 +74,7 @@ pub enum Waiting {
     Starting(String),
     /// A founder has recorded another directory of this member.
     #[error(
-        "{0} has begun to found a cluster with another data directory of this member; start the other \
+        "{0} has begun to bootstrap a cluster with another data directory of this member; start the other \
          members, or empty the data directories of all"
     )]
     KnowsAnother(String),

@@ -90,7 +90,7 @@ pub struct Identity {
     pub acceptor: Acceptor,
     /// Whether the member has founded a second cluster, and has stopped for that reason.
     pub is_displaced: bool,
-    /// How the member has noticed that it has other data than its cluster. It has stopped for that reason.
+    /// How the member has noticed that it has diverged from its cluster. It has stopped for that reason.
     pub diverged: Option<String>,
     /// The peer URLs of each other member, so that a repair can reach them. Empty until the member
     /// keeps a second copy of its Raft vote.

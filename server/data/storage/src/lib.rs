@@ -238,7 +238,7 @@ impl Directory {
         }))
     }
 
-    /// Records that the member has other data than its cluster, and how it has noticed. Durable on return.
+    /// Records that the member has diverged from its cluster, and how it has noticed. Durable on return.
     pub fn record_divergence(&mut self, cause: String) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
             diverged: Some(cause),

@@ -17,7 +17,7 @@ pub enum Refusal {
     ReadOnly,
     /// The path is unknown.
     #[error(
-        "Quorate does not have this call of Consul's API, and no sessions or service mesh; docs/consul-api.md lists \
+        "Quorate does not have this call of Consul's API, and no sessions or service mesh; docs/develop/consul-api.md lists \
          the calls"
     )]
     UnknownCall,

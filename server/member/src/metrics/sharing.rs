@@ -41,7 +41,7 @@ pub(super) fn add(page: &mut Page, node: &Node, has_names: bool) {
     let mut waiting = page.family(
         "quorate_flow_waiting_writes",
         Kind::Gauge,
-        "Number of writes that waited for their turn at a recent peak, for the few clients with most.",
+        "Number of writes that waited in the fair queue at a recent peak, for the few clients with most.",
     );
     for (position, flow) in (1..).zip(node.busiest_flows()) {
         let user = named("user", flow.user.as_bytes(), position);

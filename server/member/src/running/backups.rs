@@ -1,4 +1,4 @@
-//! Writes backups regularly while this member leads (docs/backup.md).
+//! Writes backups regularly while this member leads (docs/recover/backup.md).
 
 use std::{
     error::Error,

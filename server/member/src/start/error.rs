@@ -24,7 +24,7 @@ pub enum StartError {
     #[error(
         "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
          other members, and then this one again; if a majority is damaged or lost for good, follow \
-         \"Recover from the loss of a majority\" in docs/members.md, which can lose acknowledged \
+         \"Force\" in docs/recover/emergency.md, which can lose acknowledged \
          writes, or use `quorate export --salvage` with all directories, which loses least; if a majority runs and the repair still fails: {damage}"
     )]
     NotRepaired {
@@ -38,7 +38,7 @@ pub enum StartError {
     Takeover(#[from] TakeoverError),
     /// The directory is empty, but one next to it has the data of a member.
     #[error(
-        "{given} has no data, but {found} has that of a member; give that as --data-dir; to found an empty \
+        "{given} has no data, but {found} has that of a member; give that as --data-dir; to bootstrap an empty \
          cluster here, give --allow-nested-data"
     )]
     Nested {

@@ -39,7 +39,7 @@ pub struct Survivor {
     pub chosen: Option<Mark>,
     /// Whether the end of its log is damaged, so that it may have acknowledged later entries.
     pub has_lost_end: bool,
-    /// Whether it has stopped because it has other data than its cluster.
+    /// Whether it has stopped because it has diverged from its cluster.
     pub has_diverged: bool,
 }
 

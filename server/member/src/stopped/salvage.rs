@@ -199,12 +199,12 @@ fn check_related(sources: &[Source]) -> Result<(), SalvageError> {
     for source in sources.iter().filter(|_| sources.len() > 1) {
         let problem = match source.identity.as_ref().zip(first) {
             None => "has no intact identity, so its cluster is unknown",
-            Some((own, _)) if own.diverged.is_some() => "has other data than its cluster",
+            Some((own, _)) if own.diverged.is_some() => "has diverged from its cluster",
             Some((own, first)) if own.owner.cluster_id != first.owner.cluster_id => {
                 "belongs to another cluster"
             }
             Some((own, first)) if !is_same_lineage(own.origin_state(), first.origin_state()) => {
-                "has another lineage"
+                "was bootstrapped or restored separately"
             }
             Some(_) => continue,
         };

@@ -71,7 +71,7 @@ pub(super) async fn compare(
     Ok(())
 }
 
-/// Whether two answers differ only as "From etcd 3.7" in `docs/differences.md` says.
+/// Whether two answers differ only as "From etcd 3.7" in `docs/internals/details.md` says.
 fn is_known_of_3_7(command: &Block, quorate: &str, etcd: &str) -> bool {
     const NO_VALUE: &str = "value: b\"\", lease: ";
     let without_leases = |answer: &str| {

@@ -46,6 +46,7 @@ fn the_doctor_says_whether_a_takeover_would_work() {
         let data_dir = |path: &Path| format!("--data-dir={}", path.display());
         for (flag, expected) in [
             ("--no-such-flag".to_owned(), "[flags]"),
+            (data_dir(&directory.join("k0s/etcd")), "[launcher]"),
             (data_dir(&directory), "Give --data-dir \""),
             (
                 data_dir(&directory.join("missing")),

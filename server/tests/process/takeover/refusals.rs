@@ -41,6 +41,15 @@ fn unsafe_takeovers_are_refused() {
         let off = "--take-over-etcd=false";
         assert_refused(&etcd, member, &[off], "--take-over-etcd is false").await;
         assert_refused(&etcd, member, &["--wal-dir="], "no log files").await;
+        let link = create(&create(&directory, "etcd"), "data").join("new.etcd");
+        std::os::unix::fs::symlink(member.data_dir(), &link).expect("a link");
+        assert_refused(
+            &etcd,
+            member,
+            &[&format!("--data-dir={}", link.display())],
+            "Gardener",
+        )
+        .await;
         let stale = create(&member.files(), "wal").join("0000000000000000-0000000000000000.wal");
         fs::write(&stale, "").expect("writable");
         assert_refused(&etcd, member, &[], "have different logs of etcd").await;

@@ -34,5 +34,5 @@ pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
 pub(crate) use services::time as service_time;
 pub use services::{RegisterCommand, ServiceFlags, ServicesCommand};
 pub use subcommand::{
-    ConfigCommand, Ignored, MemberCommand, MemberFlags, Subcommand, help, similar,
+    ConfigCommand, Ignored, MemberCommand, MemberFlags, Subcommand, help, short_help, similar,
 };

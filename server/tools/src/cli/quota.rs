@@ -45,7 +45,7 @@ pub enum QuotaAction {
     /// Show the quotas, and how much of each is used
     #[command(alias = "ls")]
     List,
-    /// Remove the quota of a prefix; its keys stay
+    /// Remove a prefix quota; the keys stay
     #[command(aliases = ["delete", "rm"])]
     Del {
         /// The prefix

@@ -72,7 +72,7 @@ pub struct ServiceFlags {
     /// One tag that may contain commas; can be repeated
     #[arg(long = "literal-tag", value_name = "TAG", value_parser = tag)]
     literal_tags: Vec<String>,
-    /// A fact for the readers of Consul's API; can be repeated
+    /// Metadata for Consul's API; can be repeated
     #[arg(long, value_name = "NAME=VALUE", value_parser = meta)]
     pub meta: Vec<(String, String)>,
     /// Its share of the requests, in SRV records

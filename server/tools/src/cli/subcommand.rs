@@ -201,6 +201,16 @@ pub fn help() -> String {
     described().render_help().to_string()
 }
 
+/// Returns the part of the help that fits on one screen.
+pub fn short_help() -> String {
+    let template = "Usage: quorate [FLAGS]    Run a member; it takes etcd's flags, which --help lists\n       \
+                    quorate COMMAND    Each command has its own --help\n\n{subcommands}";
+    let mut commands = Subcommand::command()
+        .disable_help_subcommand(true)
+        .help_template(template);
+    commands.render_help().to_string()
+}
+
 /// Returns the subcommand that a word resembles.
 pub fn similar(word: &str) -> Option<String> {
     let program = Subcommand::command();

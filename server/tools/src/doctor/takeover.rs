@@ -25,9 +25,12 @@ use crate::{data_dir, placement, progress::Step, stopped::StoppedDirectory};
 /// How often files are read that look damaged, because etcd may have changed them meanwhile.
 const READS_MAX: usize = 3;
 
-/// How long writes stop, in seconds: without data, and for each GB (docs/performance.md).
+/// How long writes stop, in seconds: without data, and for each GB (docs/reference/performance.md).
 const PAUSE_BASE_S: f64 = 1.0;
-const PAUSE_PER_GB_S: f64 = 11.0;
+const PAUSE_PER_GB_S: f64 = 7.0;
+
+/// The ends of the data directories of programs that start etcd, and open its files.
+const LAUNCHERS: [(&str, &str); 2] = [("k0s/etcd", "k0s"), ("server/db/etcd", "RKE2 or k3s")];
 
 /// The result of one check.
 struct Check(&'static str, Severity);
@@ -74,10 +77,11 @@ pub(super) async fn examine(config: Result<(Config, Vec<String>), String>) -> Ve
             "A flag is treated differently",
             warning,
             cause,
-            "See docs/flags.md.",
+            "See docs/reference/flags.md.",
         )
     };
     let mut findings: Vec<Finding> = warnings.iter().chain(&config.warnings).map(warn).collect();
+    findings.extend(check_launcher(&config.data_dir));
     // Without the directory of etcd, automatic certificates would be created.
     if let Some(finding) = check_directory(&config.data_dir) {
         findings.push(finding);
@@ -106,6 +110,16 @@ pub(super) async fn examine(config: Result<(Config, Vec<String>), String>) -> Ve
         }
     }
     findings
+}
+
+fn check_launcher(directory: &Path) -> Option<Finding> {
+    let (_, launcher) = LAUNCHERS.iter().find(|(end, _)| directory.ends_with(end))?;
+    Some(Check("launcher", Severity::Warning).found(
+        &format!("This etcd seems to belong to {launcher}"),
+        directory.display(),
+        "That program needs the files of etcd, and fails after a takeover.",
+        "Run Quorate as its external etcd instead; `quorate migrate` copies the data.",
+    ))
 }
 
 fn check_directory(directory: &Path) -> Option<Finding> {

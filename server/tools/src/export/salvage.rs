@@ -76,7 +76,7 @@ fn describe(losses: &Losses, revision: i64, compact_revision: i64) -> Vec<String
     for directory in &losses.unlinked {
         lines.push(format!(
             "possibly writes that only {} has: its log does not overlap with the others; nothing is lost if its \
-             member has only lagged; if directories were set back, salvage it by itself, too, and compare the keys",
+             member has only lagged; if directories were rolled back, salvage it by itself, too, and compare the keys",
             directory.display()
         ));
     }

@@ -1,4 +1,4 @@
-//! `quorate kv`: reads, changes, reviews and reverts keys (docs/configuration.md).
+//! `quorate kv`: reads, changes, reviews and reverts keys (docs/operate/key-history.md).
 
 mod bulk;
 mod change;

@@ -41,7 +41,7 @@ pub(crate) struct Stopped {
     pub(crate) chosen: Option<Mark>,
     /// Whether the end of its log is damaged.
     pub(crate) has_lost_end: bool,
-    /// Whether it has other data than its cluster.
+    /// Whether it has diverged from its cluster.
     pub(crate) has_diverged: bool,
 }
 

@@ -58,7 +58,7 @@ impl StoppedMember {
         directory.has_lost_end().then(|| directory.lost_end())
     }
 
-    /// Says so if the member has stopped because it has other data than its cluster.
+    /// Says so if the member has stopped because it has diverged from its cluster.
     pub(crate) fn warn_of_divergence(&self) {
         if let Some(cause) = self.directory.identity().diverged.clone() {
             let error = AdmissionError::Diverged { cause };

@@ -1,4 +1,4 @@
-//! Members that join, fail or are removed, as `docs/members.md` describes it.
+//! Members that join, fail or are removed, as `docs/operate/members.md` describes it.
 
 use std::{sync::Arc, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The reference of all flags, `docs/flags.md`.
+//! The reference of all flags, `docs/reference/flags.md`.
 
 use std::fmt::Write as _;
 
@@ -83,7 +83,7 @@ fn row(argument: &Arg) -> String {
         .split_once("[default: ")
         .and_then(|(_, text)| text.strip_suffix(']'));
     let default = match described {
-        Some(text) => text.to_owned(),
+        Some(text) => text.replace('<', "&lt;"),
         None if value.is_empty() => String::new(),
         None => format!("`{value}`"),
     };

@@ -106,9 +106,16 @@ pub(super) fn add_to(command: Command) -> Command {
 /// Returns the part of the flag reference about these flags.
 pub(super) fn reference() -> String {
     let section = |title: &str, column: &str, flags: &[(&str, Form, &str)]| {
-        let rows = flags
+        let mut groups: Vec<(String, &str)> = Vec::new();
+        for (name, _, text) in flags {
+            match groups.iter_mut().find(|(_, same)| same == text) {
+                Some((names, _)) => names.extend([", `", name, "`"]),
+                None => groups.push((format!("`{name}`"), text)),
+            }
+        }
+        let rows = groups
             .iter()
-            .map(|(name, _, text)| format!("| `{name}` | {text} |\n"));
+            .map(|(names, text)| format!("| {names} | {text} |\n"));
         format!(
             "\n## {title}\n\n| Flag | {column} |\n|---|---|\n{}",
             rows.collect::<String>()

@@ -96,7 +96,7 @@ fn hashes(cluster: &Cluster<'_>) -> Option<Finding> {
 fn mismatches(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "members-differed",
-        cause: "Faulty memory, a data directory that was set back, or a bug. A member that differs from a majority stops.",
+        cause: "Faulty memory, a data directory that was rolled back, or a bug. A member that differs from a majority stops.",
         next_step: "Do what the log of the member that has stopped says. Its files may have the only copy of some \
                     writes: save them with `quorate export` before you replace it. This warning stays until the \
                     members that it names are restarted.",

@@ -36,7 +36,7 @@ fn prefixes(cluster: &Cluster<'_>) -> Option<Finding> {
     let is_full = tight.iter().any(|it| it.is_full);
     let summary = match is_full {
         true => "Puts to a prefix are refused",
-        false => "The quota of a prefix is nearly used up",
+        false => "A prefix quota is nearly used up",
     };
     Some(CHECK.found(failure_if(is_full), summary, list(each)?))
 }
@@ -51,7 +51,7 @@ fn flows(cluster: &Cluster<'_>) -> Option<Finding> {
         let flows = details.flows.iter().filter(|it| it.waiting >= WAITING_MIN);
         flows.map(move |it| format!("{} writes of {} at {name}", it.waiting, describe(it)))
     });
-    let summary = "Writes of some clients have recently waited for their turn";
+    let summary = "Writes of some clients have recently waited in the fair queue";
     Some(CHECK.found(Severity::Note, summary, list(each)?))
 }
 

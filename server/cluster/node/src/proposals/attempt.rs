@@ -148,7 +148,7 @@ impl Proposer {
                 Admission::Now(turn, attempt) => return Some(self.begin(attempt, Some(turn))),
                 Admission::Queued { refused } => {
                     probe!(WriteWaits);
-                    stages::begin("waiting for a turn");
+                    stages::begin("fair queuing");
                     refused?
                 }
             },

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::replica::HashMark;
 
-/// How a member has noticed that it has other data than its cluster.
+/// How a member has noticed that it has diverged from its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Divergence {
     /// The log or the snapshot of the leader contradicts a committed entry.
@@ -73,7 +73,7 @@ pub enum Divergence {
     /// A majority has applied other entries, or with other outcomes.
     #[error(
         "after entry {}, its running hash is {:08x}, but that of a majority is {majority:08x}, because of \
-         faulty memory, a directory that was set back, or a bug",
+         faulty memory, a directory that was rolled back, or a bug",
         own.index,
         own.hash
     )]
@@ -164,7 +164,7 @@ impl Consensus {
         self.verdict.reach(divergence);
     }
 
-    /// Whether this member knows that it has other data than its cluster.
+    /// Whether this member knows that it has diverged from its cluster.
     pub fn has_diverged(&self) -> bool {
         self.verdict.divergence.get().is_some()
     }

@@ -103,7 +103,7 @@ impl Consensus {
                         tracing::error!(
                             code = "raft-failed",
                             %error,
-                            "Raft refuses a change of the members"
+                            "Raft refuses a membership change"
                         );
                         NotChanged::Busy
                     }

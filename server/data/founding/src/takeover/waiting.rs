@@ -16,7 +16,7 @@ pub enum Waiting {
     Majority(Absent),
     /// No log wins, although all voters answer.
     #[error(
-        "no log can be chosen, because etcd was stopped during a change of its members; go back to etcd, \
+        "no log can be chosen, because etcd was stopped during a membership change; go back to etcd, \
          or start the member that `quorate member compare` recommends with --force-new-cluster"
     )]
     MemberChange,
@@ -39,7 +39,7 @@ pub enum Waiting {
     },
     /// A peer has a lineage that this member cannot join.
     #[error(
-        "member {0:x} has another lineage, which may lack all data of etcd; stop it if it has a wrong --data-dir \
+        "member {0:x} was bootstrapped or restored separately, and may lack all data of etcd; stop it if it has a wrong --data-dir \
          or its cluster is no longer wanted, or move this directory away and use `quorate member replace`"
     )]
     OtherLineage(MemberId),

@@ -34,7 +34,7 @@ pub enum JoinError {
     },
     /// The data directory belongs to another lineage.
     #[error(
-        "the members in --initial-cluster or --join have another lineage than this data directory, which \
+        "the members in --initial-cluster or --join were bootstrapped or restored separately from this data directory, which \
          has no data yet; correct the flag, or empty the directory and add the member again"
     )]
     OtherLineage,

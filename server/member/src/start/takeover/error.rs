@@ -9,6 +9,8 @@ use quorate_replication::peers::MEMBER_REMOVED;
 
 use crate::import::ReadError;
 
+const GARDENER_DIRECTORY: &str = "etcd/data/new.etcd";
+
 /// Why the data of etcd is not taken over.
 #[derive(Debug, thiserror::Error)]
 pub enum TakeoverError {
@@ -18,6 +20,13 @@ pub enum TakeoverError {
          flag, give another --data-dir, or import the data with: {0}"
     )]
     TurnedOff(String),
+    /// Its sidecar deletes a directory without a database of etcd.
+    #[error(
+        "the data of etcd is not taken over: {GARDENER_DIRECTORY} is the directory of Gardener, whose \
+         etcd-backup-restore would delete it afterwards; go back to etcd, or, if that program no longer \
+         runs, rename the directory, and change --data-dir"
+    )]
+    Gardener,
     /// The files cannot be read.
     #[error("cannot take over the data of etcd: {0}")]
     Read(#[from] ReadError),
@@ -91,10 +100,17 @@ pub enum TakeoverError {
 }
 
 impl TakeoverError {
-    pub(super) fn turned_off(config: &Config) -> Self {
+    /// Fails if this configuration allows no takeover.
+    pub(super) fn check(config: &Config) -> Result<(), Self> {
+        if config.data_dir.ends_with(GARDENER_DIRECTORY) {
+            return Err(Self::Gardener);
+        }
+        if config.takes_over_etcd {
+            return Ok(());
+        }
         let (directory, flags) = (config.data_dir.display(), config.initial.to_flags());
-        Self::TurnedOff(format!(
+        Err(Self::TurnedOff(format!(
             "quorate restore {directory} --data-dir {directory} --bump-revision 0 {flags}"
-        ))
+        )))
     }
 }

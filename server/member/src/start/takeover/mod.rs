@@ -83,8 +83,8 @@ pub(super) async fn prepare(
     if files::retire_etcd_files(layout, config.wal_dir.as_deref()).await? {
         return Ok(None);
     }
-    if found == EtcdFiles::InPlace && !config.takes_over_etcd {
-        return Err(TakeoverError::turned_off(config).into());
+    if found == EtcdFiles::InPlace {
+        TakeoverError::check(config)?;
     }
     let (activity, callers) = (Arc::new(Activity::default()), Callers::default());
     gates.serve_starting(TakeoverStatus::Reading(callers.clone()), &activity);

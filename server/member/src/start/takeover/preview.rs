@@ -45,9 +45,7 @@ pub async fn preview(
     tuning: &Tuning,
     root: Arc<dyn Disk>,
 ) -> Result<Option<Preview>, StartError> {
-    if !config.takes_over_etcd {
-        return Err(TakeoverError::turned_off(config).into());
-    }
+    TakeoverError::check(config)?;
     let paths = EtcdPaths::new(EtcdFiles::InPlace, config.wal_dir.as_deref()).without_lock();
     let Some(source) = source::read(config, tuning, root, EtcdFiles::InPlace, paths).await? else {
         return Ok(None);

@@ -200,7 +200,7 @@ function busyClients(flows) {
     "Busiest clients",
     quiet("on this member"),
     table(["User", "Address", ">Connections", ">Waiting writes"], rows),
-    footer("At the recent moment when most writes waited for their turn."),
+    footer("At the recent moment when most writes waited in the fair queue."),
   );
 }
 

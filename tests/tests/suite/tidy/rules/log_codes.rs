@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{Report, Tree};
 
-const MANUAL: &str = "docs/troubleshooting.md";
+const MANUAL: &str = "docs/recover/troubleshooting.md";
 const SECTION: &str = "## Messages of a running member";
 
 const MACROS: [&str; 2] = ["warn!(", "error!("];
