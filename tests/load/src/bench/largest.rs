@@ -28,7 +28,7 @@ const MISSED: Metric = "missed events";
 /// The search doubles or halves the scale within these limits. Then it halves the gap this often, on a
 /// logarithmic scale, which leaves 9 %.
 const SCALE_MIN: f64 = 1.0 / 64.0;
-const SCALE_MAX: f64 = 64.0;
+const SCALE_MAX: f64 = 2.0;
 const BISECTIONS: usize = 3;
 const FIRST_SCALE: f64 = 1.0 / 8.0;
 
@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn finds_a_scale_just_below_the_capacity() {
-        for capacity in [0.02, 0.3, 0.99, 1.0, 1.7, 40.0] {
+        for capacity in [0.02, 0.3, 0.99, 1.0, 1.7] {
             let share = search(capacity).unwrap() / capacity;
             assert!((0.91..=1.0).contains(&share), "{capacity}: {share}");
         }

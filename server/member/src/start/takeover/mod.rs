@@ -50,6 +50,8 @@ pub(super) struct Takeover {
     /// The term before that of the first leader.
     term: Term,
     way: Way,
+    /// Whether this start has found space for the values. One that resumes a takeover does not check that.
+    has_space: bool,
     activity: Arc<Activity>,
     /// They stay locked until the takeover is over.
     _files: Vec<Arc<dyn DiskFile>>,
@@ -128,6 +130,7 @@ pub(super) async fn prepare(
         values: source.values,
         term,
         way,
+        has_space: !is_fenced,
         activity,
         _files: source.files,
     }))
@@ -201,7 +204,7 @@ impl Takeover {
             if !identity.is_member {
                 cluster.admit(peers, admission).await?;
             }
-            if chosen != Chosen::Own {
+            if chosen != Chosen::Own && self.has_space {
                 announce(&self.activity, "storing the data");
                 // The chosen log has the same committed values, so the leader need not send them.
                 let (files, committed) = (
@@ -211,6 +214,8 @@ impl Takeover {
                 if let Err(error) = files.values.import(&self.state, committed, &*read).await {
                     tracing::info!(%error, "takeover: the leader will send the remaining values");
                 }
+            }
+            if chosen != Chosen::Own {
                 announce(&self.activity, "waiting for the state from the leader");
                 return Ok((cluster, None));
             }
