@@ -225,6 +225,14 @@ fn damage_in_each_kind_of_file_is_found() {
             said.contains("/c/d/large\n") && said.contains("later writes are missing"),
             "{said}"
         );
+        assert!(
+            said.contains("repairs itself") && !said.contains("empty its"),
+            "{said}"
+        );
+        let mut compare = Command::new(QUORATE);
+        compare.args(["member", "compare"]).arg(&copy);
+        let said = execute(compare).await.expect_err("it is damaged");
+        assert!(said.contains("--salvage`, with all directories"), "{said}");
         flip(&directory.join("snapshot.db"), 9000);
         inspect(&directory.join("snapshot.db"), "verify")
             .await

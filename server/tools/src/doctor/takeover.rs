@@ -27,7 +27,7 @@ const READS_MAX: usize = 3;
 
 /// How long writes stop, in seconds: without data, and for each GB (docs/reference/performance.md).
 const PAUSE_BASE_S: f64 = 1.0;
-const PAUSE_PER_GB_S: f64 = 7.0;
+const PAUSE_PER_GB_S: f64 = 11.0;
 
 /// The ends of the data directories of programs that start etcd, and open its files.
 const LAUNCHERS: [(&str, &str); 2] = [("k0s/etcd", "k0s"), ("server/db/etcd", "RKE2 or k3s")];

@@ -15,7 +15,10 @@ use quorate_ids::Index;
 use quorate_replication::raft::Consensus;
 use quorate_storage::LogPosition;
 
-use super::{member::describe_log, source::Source};
+use super::{
+    member::{describe_log, explain},
+    source::Source,
+};
 use crate::{Result, say, stopped::StoppedDirectory, text::escape};
 
 pub(super) async fn print(source: &Source, from: Option<u64>, limit: u64) -> Result {
@@ -23,7 +26,7 @@ pub(super) async fn print(source: &Source, from: Option<u64>, limit: u64) -> Res
         return Err("only a data directory of Quorate has a log that can be shown; `diff` shows changes of keys".into());
     };
     let mut member = StoppedDirectory(path).open().await?;
-    let storage = member.storage().await?;
+    let storage = member.storage().await.map_err(explain)?;
     let last = storage
         .recovered
         .last

@@ -7,7 +7,7 @@ use std::{
 };
 
 use quorate_doctor::units::bytes;
-use quorate_storage::{LogPosition, Storage};
+use quorate_storage::{LogPosition, Storage, StorageError};
 
 use super::source::Content;
 use crate::{
@@ -15,6 +15,17 @@ use crate::{
     stopped::{StoppedMember, state},
     text::escape,
 };
+
+pub(super) const REPAIR_ADVICE: &str = "check the disk. A member repairs itself at its start if a majority of the cluster \
+     runs, so start the others; if it cannot, save what is left with `quorate export --salvage`";
+
+/// The remedy in an error of damage is meant for a member whose repair has failed. This one has not tried yet.
+pub(super) fn explain(error: StorageError) -> String {
+    match error.is_damage() {
+        true => format!("{}; {REPAIR_ADVICE}", error.finding()),
+        false => error.to_string(),
+    }
+}
 
 /// Returns the state after all entries of the log. If that is damaged, it is that of the newest checkpoint.
 pub(super) async fn content(mut member: StoppedMember) -> Result<Content> {
@@ -27,14 +38,11 @@ pub(super) async fn content(mut member: StoppedMember) -> Result<Content> {
         ),
         ("cluster", format!("{:x}", owner.cluster_id)),
     ];
-    let (files, storage) = match member.storage().await {
+    let (files, storage) = match member.storage().await.map_err(explain) {
         Ok(storage) => (storage.state_files(), Some(storage)),
         Err(error) => {
             let files = member.state_files().await?;
-            let checkpoint = files
-                .checkpoints
-                .latest()
-                .ok_or_else(|| error.to_string())?;
+            let checkpoint = files.checkpoints.latest().ok_or(error.as_str())?;
             let index = checkpoint.position.entry_index();
             let _ = writeln!(
                 io::stderr(),
@@ -44,7 +52,7 @@ pub(super) async fn content(mut member: StoppedMember) -> Result<Content> {
         }
     };
     member.warn_of_divergence();
-    if let Some(error) = member.lost_end() {
+    if let Some(error) = member.lost_end().map(explain) {
         let _ = writeln!(io::stderr(), "warning: {error}");
     }
     facts.extend(storage.as_ref().map(|it| ("log", describe_log(it))));

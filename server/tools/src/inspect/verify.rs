@@ -6,7 +6,7 @@ use quorate_core::View;
 use quorate_doctor::units::counted;
 use quorate_storage::{Values, find_damage};
 
-use super::source::Source;
+use super::{member::REPAIR_ADVICE, source::Source};
 use crate::{
     Result, backup,
     progress::Step,
@@ -99,9 +99,7 @@ fn conclude(state: Option<&View>, damage: &[String]) -> Result {
         say(format!("DAMAGED: {message}"));
     }
     let Some(state) = state.filter(|_| damage.is_empty()) else {
-        return Err("the data is damaged; check the disk. A member repairs itself at its start if a majority of \
-                    the cluster runs, so start the others; if it cannot, save what is left with `quorate export --salvage`. If this \
-                    is a snapshot or a backup, use another one".into());
+        return Err(format!("the data is damaged; {REPAIR_ADVICE}. If this is a snapshot or a backup, use another one").into());
     };
     let (keys, hash) = (
         counted(state.live_keys() as u64, "key"),

@@ -154,7 +154,7 @@ pub(super) async fn read(
             Ok((MemberId(found.owner.member_id), member, state))
         }
         Err(StartError::Storage(error)) if error.is_damage() => Err(format!(
-            "{}; leave this directory out, or {salvage}",
+            "{}; {salvage}, with all directories: this one may have the only copy of some writes",
             error.finding()
         )
         .into()),
