@@ -17,7 +17,7 @@ jobs:
     runs-on: ${{ matrix.system }}
     # What is built on Debian 12 needs glibc 2.34; the runner has a newer one.
     container: rust:1-bookworm
-    timeout-minutes: 90
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
@@ -27,7 +27,7 @@ jobs:
       - run: git config --global --add safe.directory "$PWD"
       - run: ci/workflows/setup --packages
       - uses: Swatinem/rust-cache@v2
-      - run: ci/package
+      - run: ci/package --pgo
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.system }}
