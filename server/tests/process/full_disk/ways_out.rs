@@ -1,6 +1,10 @@
 //! A full disk stops no more than it must, and deletes make room on it.
 
-use std::{cell::OnceCell, io::Write as _};
+use std::{
+    cell::{Cell, OnceCell},
+    io::Write as _,
+    time::Instant,
+};
 
 use quorate_proto::etcdserverpb::DefragmentRequest;
 
@@ -11,6 +15,9 @@ use crate::{
     membership::machines::{add_second, with_spare},
     snapshots::execute,
 };
+
+/// How long a watch may stay open at a member that is stalled.
+const STALLED_WATCH_LIMIT: Duration = Duration::from_secs(20);
 
 /// Takes all free space, as another program would.
 fn fill(place: &Path) {
@@ -192,7 +199,7 @@ fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
             eventually("a watch", LIMIT, async || full.watch("other", 0).await.ok()).await;
         // Until the queue of its log is full, the member applies what it cannot store. So it can recover from a
         // stall, and the writes must go on until the watch has ended.
-        let end = OnceCell::new();
+        let (end, stalled_since) = (OnceCell::new(), Cell::new(None));
         let receive = async {
             let ended = watch.end(3 * LIMIT).await;
             end.get_or_init(|| ended)
@@ -203,7 +210,13 @@ fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
                 .put("k", &"x".repeat(1 << 20))
                 .await;
             let (status, _) = full.http_get("/readyz/progress").await;
-            end.get().filter(|_| status.contains("503"))
+            let since = stalled_since.get().unwrap_or_else(Instant::now);
+            stalled_since.set(status.contains("503").then_some(since));
+            assert!(
+                stalled_since.get()?.elapsed() < STALLED_WATCH_LIMIT,
+                "the watch stays open"
+            );
+            end.get()
         });
         let (end, _) = tokio::join!(receive, write);
         assert_eq!(end.message(), "etcdserver: no leader");
