@@ -51,7 +51,9 @@ use opening::Opened;
 use options::node_options;
 use readiness::{serve_when_ready, watch_for_failure};
 use recovery::Recovered;
-use serving::{Gates, client_calls, client_services, monitoring_services, start_workers};
+use serving::{
+    Gates, client_calls, client_services, evict_old_entries, monitoring_services, start_workers,
+};
 use takeover::TakeoverStatus;
 
 /// How many election timeouts a starting member waits for the answers of its peers. No member
@@ -248,6 +250,9 @@ impl<'a> Starting<'a> {
             .serve(client_services(config, &metrics, &phases));
         let monitoring = gates.monitoring.serve(monitoring_services(metrics.clone()));
         task::spawn(watch_for_failure(node.clone(), self.hooks.on_fatal.clone()));
+        if tuning.release_memory.is_some() {
+            task::spawn(evict_old_entries(storage.log.clone()));
+        }
         serve_when_ready(
             config,
             &node,

@@ -88,6 +88,7 @@ pub struct Tuning {
     /// Maximum number of open connections of clients. By default, there is no limit.
     pub client_connections: ConnectionLimit,
     /// Called regularly on each thread that handles requests, to return unused memory to the system.
+    /// If it is set, the log also drops old entries from its cache.
     pub release_memory: Option<fn()>,
     /// The links of a cluster inside one process.
     pub peer_routes: Routes,

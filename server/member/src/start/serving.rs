@@ -13,6 +13,7 @@ use quorate_runtime::{
     Signal, clock,
     task::{self, Workers},
 };
+use quorate_storage::Log;
 
 use super::{certificates::Bound, notices::OwnNotice, options::Tuning, takeover::TakeoverStatus};
 use crate::{
@@ -30,6 +31,17 @@ const REFUSALS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// See [`Tuning::release_memory`].
 const RELEASE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How long the log keeps an entry in memory if there is room. Healthy members have read it by then.
+const ENTRY_AGE_MIN: Duration = Duration::from_secs(5);
+
+/// Keeps the cache of the log from staying full after a burst of writes.
+pub(super) async fn evict_old_entries(log: Log) {
+    loop {
+        clock::sleep(ENTRY_AGE_MIN).await;
+        log.evict_old();
+    }
+}
 
 /// Starts the threads that serve clients.
 pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {

@@ -10,6 +10,8 @@ use super::LogEntry;
 pub(super) struct EntryCache {
     entries: VecDeque<(LogEntry, u64)>,
     bytes: usize,
+    /// The durable ticket at the last call of [`Self::evict_old`].
+    old_ticket: u64,
 }
 
 /// Memory per entry in addition to its payload.
@@ -56,6 +58,12 @@ impl EntryCache {
         {
             self.bytes -= entry_bytes(&entry);
         }
+    }
+
+    /// Removes the entries that were already durable at the previous call, except for the last entry.
+    pub(super) fn evict_old(&mut self, durable_ticket: u64) {
+        self.evict(0, self.old_ticket);
+        self.old_ticket = durable_ticket;
     }
 
     /// Index of the first cached entry.
@@ -141,5 +149,15 @@ mod tests {
         cache.truncate(5);
         assert_eq!(indexes(&cache.read(0, 9, 1000)), [2, 3, 4]);
         assert_eq!(cache.last().map(|entry| entry.index), Some(4));
+    }
+
+    #[test]
+    fn entries_are_old_one_call_after_they_became_durable() {
+        let mut cache = cache(1..10);
+        let firsts = [4, 9, 9].map(|durable_ticket| {
+            cache.evict_old(durable_ticket);
+            cache.first_index()
+        });
+        assert_eq!(firsts, [1, 5, 9].map(Some));
     }
 }

@@ -362,6 +362,11 @@ impl Log {
         self.queue.size_bytes()
     }
 
+    /// Frees the memory of the entries that were already durable at the previous call. They are then read from disk.
+    pub fn evict_old(&self) {
+        self.queue.evict_old();
+    }
+
     /// Returns when all earlier operations are durable.
     pub async fn flush(&self) -> io::Result<()> {
         self.durably(|done| Operation::Flush { done }).await

@@ -130,6 +130,11 @@ impl Queue {
         self.lock().pending_bytes
     }
 
+    pub(super) fn evict_old(&self) {
+        let shared = &mut *self.lock();
+        shared.cache.evict_old(shared.durable_ticket);
+    }
+
     pub(super) fn save_committed(&self, committed: LogPosition) {
         self.lock().committed = Some(committed);
     }
