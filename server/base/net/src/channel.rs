@@ -255,6 +255,11 @@ impl Channel {
         matches!(*self.0.link(), Link::Down { .. })
     }
 
+    /// The TLS error of the newest connection, which shows that a server runs at the address.
+    pub fn tls_error(&self) -> Option<String> {
+        self.0.endpoints.iter().find_map(Endpoint::refusal)
+    }
+
     /// Fetches a page of at most `bytes_max` with HTTP/1.1, on a connection of its own.
     ///
     /// # Errors

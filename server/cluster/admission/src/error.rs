@@ -15,6 +15,17 @@ pub enum AdmissionError {
          with `etcdctl member add`"
     )]
     Removed,
+    /// TLS fails at the address of another member, so it cannot be asked whether it runs.
+    #[error(
+        "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag \
+         and correct the peer certificates, or first stop or block the server at its peer URL"
+    )]
+    OthersRefuseTls {
+        /// The other member.
+        peer_id: MemberId,
+        /// The error of TLS.
+        reason: String,
+    },
     /// Other members run, so this one must not continue without them.
     #[error(
         "--force-new-cluster: member {peer_id:x} is running; the flag is only for a cluster that has lost \

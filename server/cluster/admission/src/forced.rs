@@ -6,6 +6,8 @@ use quorate_founding::{
     lineage,
     start::{Refusal, Source, Start, Step},
 };
+use quorate_ids::MemberId;
+use quorate_replication::peers::PeerClient;
 use quorate_storage::StorageError;
 
 use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
@@ -56,10 +58,14 @@ impl Admission {
                 let (others, introduction) = (self.others(), &self.introduction);
                 let answers = self.introduce(&others, introduction, ANSWER_TIMEOUT).await;
                 self.check_not_removed()?;
-                let running = answers.first().map(|(answer, _)| answer.peer_id);
-                running.map_or(Ok(true), |peer_id| {
-                    Err(AdmissionError::OthersAreRunning { peer_id })
-                })
+                if let Some((answer, _)) = answers.first() {
+                    let peer_id = answer.peer_id;
+                    return Err(AdmissionError::OthersAreRunning { peer_id });
+                }
+                let refusal = others
+                    .into_iter()
+                    .find_map(|id| AdmissionError::of_tls(id, &self.peers.get(id)?));
+                refusal.map_or(Ok(true), Err)
             }
         }
     }
@@ -88,6 +94,12 @@ impl Admission {
 }
 
 impl AdmissionError {
+    /// Returns the error for a forced start if the last call to this peer has failed because of TLS.
+    pub fn of_tls(peer_id: MemberId, peer: &PeerClient) -> Option<Self> {
+        let reason = peer.tls_error()?;
+        Some(Self::OthersRefuseTls { peer_id, reason })
+    }
+
     /// Returns the error for the member with this name.
     pub fn of_start(refusal: Refusal, name: &str) -> Self {
         match refusal {

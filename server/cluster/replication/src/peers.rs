@@ -434,6 +434,11 @@ impl PeerClient {
         self.channel.is_down()
     }
 
+    /// See [`Channel::tls_error`].
+    pub fn tls_error(&self) -> Option<String> {
+        self.channel.tls_error()
+    }
+
     /// Fetches a page of at most `bytes_max` with HTTP/1.1, which etcd's peer port needs.
     ///
     /// # Errors

@@ -266,5 +266,14 @@ fn a_member_whose_certificate_is_refused_names_each_peer_with_that_error() {
             command
         };
         crate::doctor::finds_with(doctor, "failure failing-peer-calls").await;
+
+        let member = &mut cluster.members[2];
+        member.kill();
+        member.add_flags(&["--force-new-cluster"]);
+        let said = member.fails_to_start().await;
+        assert!(
+            said.contains("seems to be running, but TLS fails"),
+            "{said}"
+        );
     });
 }

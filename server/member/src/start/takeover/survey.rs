@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
 use quorate_admission::{
     AdmissionError, Contacts, OTHER_CLUSTER, runs_etcd_with_data, status_from_wire,
 };
@@ -109,16 +109,17 @@ impl Survey {
         self.ask_all(&log.after);
         let runs_etcd = async |member: &Member| {
             let peer = self.0.peers.dial(&member.name, &member.peer_urls);
-            runs_etcd_with_data(&peer)
-                .await
-                .ok()?
-                .then_some(MemberId(member.id))
+            let id = MemberId(member.id);
+            match runs_etcd_with_data(&peer).await {
+                Ok(runs_etcd) => Ok(runs_etcd.then_some(id)),
+                Err(_) => AdmissionError::of_tls(id, &peer).map_or(Ok(None), Err),
+            }
         };
         let others = log
             .after
             .iter()
             .filter(|it| it.id != self.0.owner.member_id.get());
-        let with_etcd = join_all(others.map(runs_etcd)).await;
+        let with_etcd = try_join_all(others.map(runs_etcd)).await?;
         let with_etcd: Vec<MemberId> = with_etcd.into_iter().flatten().collect();
         while self.awaits_first_answer(Duration::MAX) {
             clock::sleep(ASK_INTERVAL).await;
