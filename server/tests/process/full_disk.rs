@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fs, path::Path, process::Command, time::Duration};
 
 use quorate_proto::etcdserverpb::{
-    AlarmType, CompactionRequest, DeleteRangeRequest, LeaseRevokeRequest,
+    AlarmType, CompactionRequest, DefragmentRequest, DeleteRangeRequest, LeaseRevokeRequest,
 };
 use tonic::Code;
 
@@ -223,6 +223,12 @@ fn checkpoint_is_retried_when_space_is_freed() {
             log().lines().any(refused).then_some(())
         })
         .await;
+        let once = client.with(|it| (it.retries, it.timeout) = (false, LIMIT));
+        let status = once.call(DefragmentRequest {}).await.expect_err("no space");
+        assert!(
+            status.message().contains("disk of this member is full"),
+            "{status}"
+        );
 
         mounted.resize(LOG_MIB + 200);
         cluster.members[0]

@@ -468,7 +468,7 @@ impl Node {
     /// gives up. Memory and value files need no defragmentation.
     ///
     /// # Errors
-    /// [`NodeError::Stopped`].
+    /// [`NodeError::Stopped`], or [`NodeError::DiskFull`] if the checkpoint does not fit.
     pub async fn defragment(&self) -> Result<(), NodeError> {
         self.checkpoints.defragment().await
     }

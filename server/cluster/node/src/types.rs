@@ -34,7 +34,7 @@ pub enum NodeError {
     /// taken effect.
     #[error("{0}")]
     DamagedValue(Box<Unreadable>),
-    /// The disk of this member is full, but the others take writes. Nothing was proposed.
+    /// The disk of this member is full; the others may take writes. Nothing was proposed.
     #[error("the disk is full")]
     DiskFull,
     /// The command would put a key of this prefix, which has reached its quota. It had no effect.

@@ -12,9 +12,12 @@ use quorate_core::probe;
 use quorate_ids::Index;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Signal, clock};
-use quorate_storage::LargeValues;
+use quorate_storage::{LargeValues, Need};
 
 use crate::{NodeError, Setup};
+
+/// How long a defragmentation waits for disk space, which a compaction may be about to free. `etcdctl` waits 5 s.
+const SPACE_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// Interval between checks whether a requested checkpoint is complete.
 const POLL: Duration = Duration::from_millis(10);
@@ -174,9 +177,15 @@ impl Checkpoints {
         let growth = self.replica.log_growth();
         let index = self.replica.applied_index.get();
         let mut began = false;
+        let mut fitted_at = clock::now();
         while growth.written_index() < index {
             if self.stopping.is_raised() {
                 return Err(NodeError::Stopped);
+            }
+            if !self.replica.values.space().is_lacking(Need::Checkpoint) {
+                fitted_at = clock::now();
+            } else if fitted_at.elapsed() >= SPACE_WAIT_MAX {
+                return Err(NodeError::DiskFull);
             }
             // While a checkpoint is sent to a peer, the log must keep the entries after it. The
             // request has no effect while another checkpoint is being written, so it is repeated.
