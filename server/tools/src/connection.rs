@@ -5,19 +5,27 @@ use std::{
     io::{self, IsTerminal as _, Write as _},
     path::PathBuf,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
+use futures_util::future::select_ok;
 use quorate_client::{CallOptions, Client, Credentials};
 use quorate_config::SrvService;
-use quorate_net::{ChannelOptions, Endpoint, dns::Resolver, url::Url};
+use quorate_net::{Channel, ChannelOptions, Endpoint, dns::Resolver, url::Url};
+use quorate_proto::health::{
+    HealthCheckRequest, health_check_response::ServingStatus, health_client::HealthClient,
+};
 use quorate_runtime::clock;
 use quorate_tls::{Tls, TlsOptions};
 use rustix::termios::{self, LocalModes, OptionalActions};
-use tonic::Status;
+use tonic::{Request, Status, metadata::MetadataValue};
 
 use super::{Result, advice::Advice, cli::ConnectionFlags};
 
 const DEFAULT_ENDPOINT: &str = "127.0.0.1:2379";
+
+/// How long an endpoint is asked before the next one is asked, too.
+const HEAD_START: Duration = Duration::from_millis(100);
 
 /// The given endpoints, and the means to reach further members.
 pub(super) struct Connection {
@@ -34,7 +42,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Reads the files, and asks for the password if necessary. Connects at the first call.
+    /// Reads the files, and asks for the password if necessary. Of several endpoints, prefers one that answers.
     pub(super) async fn new(flags: &ConnectionFlags) -> Result<Self> {
         let tls = Arc::new(Tls::load(TlsOptions {
             cert_file: flags.cert.clone(),
@@ -61,7 +69,12 @@ impl Connection {
             ..CallOptions::default()
         };
         let all = endpoints.iter().map(|url| Endpoint::of(url, Some(&tls)));
-        let all = all.collect::<std::result::Result<Vec<_>, _>>()?;
+        let mut all = all.collect::<std::result::Result<Vec<_>, _>>()?;
+        if all.len() > 1
+            && let Some(first) = first_to_answer(&all, channel).await
+        {
+            all.rotate_left(first);
+        }
         Ok(Self {
             client: Client::new(all, channel, calls.clone()),
             user: user.or_else(|| tls.common_name()),
@@ -108,6 +121,26 @@ impl Connection {
         by_url.insert(url.to_owned(), client.clone());
         Ok(client)
     }
+}
+
+/// Returns the position of the first endpoint that serves and has a leader. The host of a frozen member still accepts
+/// connections, so a call there would use up all of its time, and a write could not be repeated elsewhere.
+async fn first_to_answer(endpoints: &[Endpoint], options: ChannelOptions) -> Option<usize> {
+    let ask = async |at: usize| {
+        clock::sleep(HEAD_START.mul_f64(at as f64)).await;
+        let mut health = HealthClient::new(Channel::new(endpoints[at].clone(), options));
+        let mut request = Request::new(HealthCheckRequest::default());
+        request
+            .metadata_mut()
+            .insert("hasleader", MetadataValue::from_static("true"));
+        match health.check(request).await {
+            Ok(answer) if answer.get_ref().status() == ServingStatus::Serving => Ok(at),
+            _ => Err(()),
+        }
+    };
+    let first = select_ok((0..endpoints.len()).map(|at| Box::pin(ask(at))));
+    let first = clock::timeout(options.connect_timeout, first).await;
+    Some(first.ok()?.ok()?.0)
 }
 
 /// The values of `--endpoints`, or its default.

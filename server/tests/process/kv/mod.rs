@@ -106,6 +106,20 @@ fn with_both(test: impl AsyncFn(Kv, &Member)) {
 }
 
 #[test]
+fn a_frozen_first_endpoint_is_passed_over() {
+    with_both(async |mut kv, _| {
+        // As for a frozen process, the system accepts connections that nobody reads.
+        let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        kv.endpoint = format!("{},{}", frozen.local_addr().unwrap(), kv.endpoint);
+        kv.says(
+            "put name Shop --command-timeout=9s --dial-timeout=30s",
+            &["Saved at revision 2"],
+        )
+        .await;
+    });
+}
+
+#[test]
 fn keys_are_written_listed_and_found() {
     with_both(async |kv, _| {
         kv.says("put app/db/host db-1\nport=5432", &["Saved at revision 2"])
