@@ -3,6 +3,8 @@
 
 use std::path::PathBuf;
 
+use quorate_ids::MemberId;
+
 use super::{
     Result, say,
     stopped::{self, Stopped, StoppedDirectory},
@@ -29,7 +31,14 @@ pub(crate) async fn run(directories: Vec<PathBuf>) -> Result {
             last.term, last.index, last.revision
         ));
     }
-    for remark in members.iter().filter_map(remark).chain(verdict(&members)) {
+    let remarks = members
+        .iter()
+        .filter_map(remark)
+        .chain(stopped::uncompared_etcd_log(&members));
+    for remark in remarks
+        .chain(absent_voters(&ids, &members))
+        .chain(verdict(&members))
+    {
         say(format!("\n{remark}"));
     }
     Ok(())
@@ -42,6 +51,18 @@ fn remark(member: &Stopped) -> Option<String> {
         (false, Some(_)) => return None,
     };
     Some(format!("{} {fact}.", member.name))
+}
+
+/// Warns if the members are no majority, because then all of them may be outdated.
+fn absent_voters(ids: &[MemberId], members: &[Stopped]) -> Option<String> {
+    let best = members.iter().max_by_key(|it| it.rank())?;
+    (!best.log.is_quorum(ids)).then(|| {
+        format!(
+            "These are no majority of the voters, so they may lack acknowledged writes. Add the directories of {} if \
+             they still exist, and check whether `quorate backup list` shows a higher revision.",
+            best.voters_except(ids)
+        )
+    })
 }
 
 /// Says which member has the newest data, or why none has all of it.
@@ -136,7 +157,10 @@ mod tests {
         let mut members = vec![member("a", None, 2, 5), member("b", None, 2, 9)];
         assert_says(&members, "b has the newest data");
         members.push(member("d", Some("etcd/1"), 3, 1));
+        let warning = stopped::uncompared_etcd_log(&members).unwrap();
+        assert!(warning.contains("b has data of etcd"), "{warning}");
         members[2].chosen = Some(members[1].log.last);
+        assert_eq!(stopped::uncompared_etcd_log(&members), None);
         assert_says(&members, "d has the newest data");
         members[2].chosen = Some(members[0].log.last);
         assert_says(&members, "b has more of etcd's log");

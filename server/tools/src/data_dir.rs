@@ -55,7 +55,7 @@ pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
     match files.all(is_ignored) && !own.iter().any(|it| config.data_dir.join(it).is_file()) {
         true => Ok(config),
         false => Err(format!(
-            "data-dir {:?} not empty or could not be read",
+            "data-dir {:?} not empty or could not be read; give a new --data-dir, or move this one away",
             config.data_dir
         )
         .into()),

@@ -48,6 +48,9 @@ pub(crate) async fn run(command: ExportCommand) -> Result<ExitCode> {
         last = Some((id, state));
     }
     let id = choose(&members, command.allow_minority)?;
+    if let Some(warning) = stopped::uncompared_etcd_log(members.values()) {
+        say(warning);
+    }
     let directory = &members[&id].directory;
     let (state, values) = match last.filter(|(read, _)| *read == id) {
         Some((_, state)) => state,
@@ -142,12 +145,6 @@ fn choose(members: &BTreeMap<MemberId, Stopped>, allows_minority: bool) -> Resul
     if let Some(chosen) = chosen {
         return Ok(chosen);
     }
-    let absent = newest
-        .log
-        .after
-        .iter()
-        .filter(|it| it.is_voter() && !ids.contains(&MemberId(it.id)));
-    let absent: Vec<String> = absent.map(|it| format!("{:?}", it.name)).collect();
     let problem = match members.values().find(|it| it.has_lost_end) {
         Some(damaged) => format!(
             "{}: the end of the log is lost, and the other directories are no majority of the voters, so \
@@ -156,7 +153,7 @@ fn choose(members: &BTreeMap<MemberId, Stopped>, allows_minority: bool) -> Resul
         ),
         None => format!(
             "these directories are no majority of the voters, so the last writes may be only in those of {}",
-            absent.join(", ")
+            newest.voters_except(&ids)
         ),
     };
     if !allows_minority {

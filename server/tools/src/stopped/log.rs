@@ -51,6 +51,14 @@ impl Stopped {
         (self.origin_state.is_some(), self.log.last.position())
     }
 
+    /// Lists the names of the other voters of its cluster.
+    pub(crate) fn voters_except(&self, ids: &[MemberId]) -> String {
+        let all = self.log.after.iter();
+        let others = all.filter(|it| it.is_voter() && !ids.contains(&MemberId(it.id)));
+        let names: Vec<String> = others.map(|it| format!("{:?}", it.name)).collect();
+        names.join(", ")
+    }
+
     /// Whether the cluster of this member has gone on without writes that etcd has committed in the `other`.
     pub(crate) fn has_dropped_writes_of(&self, other: &Self) -> bool {
         self.chosen
@@ -67,6 +75,25 @@ impl Stopped {
             (one, other) => one == other,
         }
     }
+}
+
+/// Warns if members of Quorate are preferred to one of etcd, although none knows where the takeover has continued.
+pub(crate) fn uncompared_etcd_log<'a>(
+    members: impl IntoIterator<Item = &'a Stopped>,
+) -> Option<String> {
+    let (of_etcd, others): (Vec<&Stopped>, _) = members
+        .into_iter()
+        .partition(|it| it.origin_state.is_none());
+    let newest = of_etcd.into_iter().max_by_key(|it| it.rank())?;
+    let is_unknown = !others.is_empty() && others.iter().all(|it| it.chosen.is_none());
+    is_unknown.then(|| {
+        format!(
+            "warning: {} has data of etcd up to revision {}, and the other directories do not show whether the takeover \
+             included all of it; keep it, and compare the keys with `quorate inspect`",
+            newest.directory.display(),
+            newest.log.last.revision
+        )
+    })
 }
 
 /// The state after all entries of a log, and the values that it refers to.

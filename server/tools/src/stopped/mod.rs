@@ -21,7 +21,7 @@ use quorate_storage::{EtcdFiles, IDENTITY_FILE, MEMBER_DIRECTORY};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub(crate) use self::{
-    log::{State, Stopped, open_values, with_remedy},
+    log::{State, Stopped, open_values, uncompared_etcd_log, with_remedy},
     member::{StoppedMember, state},
 };
 use crate::{Result, at, generations};
