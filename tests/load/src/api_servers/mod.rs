@@ -154,6 +154,27 @@ impl ApiServers {
         runtime()?.block_on(Run::new(self, target, scale, fault).conduct())
     }
 
+    /// Checks that each member has exactly the Leases and pods that were acknowledged.
+    ///
+    /// # Errors
+    /// A member has others, or does not answer.
+    pub fn verify(&self, target: &Target) -> Result<(), LoadError> {
+        for (kind, objects) in [(Kind::Leases, &self.leases), (Kind::Pods, &self.pods)] {
+            let entry = |it: &Object| (kind.key(it.number), it.revision);
+            let acknowledged = objects.borrow().iter().map(entry).collect();
+            for member in target.endpoints.chunks(1) {
+                let link = Link::new(member, 0);
+                let read = async { timeout(SILENCE_MAX, requests::revisions(&link, kind)).await };
+                if runtime()?.block_on(read).map_err(|_| silent())?? != acknowledged {
+                    return Err(LoadError(format!(
+                        "{member:?} has other {kind:?} than were acknowledged"
+                    )));
+                }
+            }
+        }
+        Ok(())
+    }
+
     async fn create(
         &self,
         link: &Link<'_>,

@@ -1,5 +1,7 @@
 //! The keys of Kubernetes' objects, and the calls that its API server makes for them.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use quorate_proto::etcdserverpb::{
     CompactionRequest, Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp,
@@ -89,6 +91,7 @@ pub(super) async fn swap(
         target_union: Some(TargetUnion::ModRevision(expected)),
         ..Default::default()
     };
+    let is_put = value.is_some();
     let change = match value {
         Some(value) => put(key.clone(), value),
         None => operation(Request::RequestDeleteRange(DeleteRangeRequest {
@@ -104,16 +107,42 @@ pub(super) async fn swap(
     let send = async |channel| KvClient::new(channel).txn(txn.clone()).await;
     let (answer, failures) = link.call("write an object", send).await?;
     let mut answer = answer.into_inner();
-    match answer.responses.pop().and_then(|it| it.response) {
-        // Nobody else writes the key, so an attempt that seemed to fail has been applied.
-        Some(Response::ResponseRange(found)) if failures > 0 => {
-            Ok(found.kvs.first().map_or(0, |kv| kv.mod_revision))
-        }
-        _ if answer.succeeded => Ok(answer.header.map_or(0, |header| header.revision)),
-        _ => Err(LoadError(format!(
+    let revision = match answer.responses.pop().and_then(|it| it.response) {
+        // Nobody else writes the key, so an attempt that seemed to fail must have been applied.
+        Some(Response::ResponseRange(found)) if failures > 0 => match found.kvs.first() {
+            Some(kv) => (is_put && kv.mod_revision > expected).then_some(kv.mod_revision),
+            None => (!is_put).then_some(0),
+        },
+        _ => answer
+            .header
+            .filter(|_| answer.succeeded)
+            .map(|it| it.revision),
+    };
+    revision.ok_or_else(|| {
+        LoadError(format!(
             "{key:?} does not have the revision {expected} of its last write"
-        ))),
-    }
+        ))
+    })
+}
+
+/// Returns the keys of a kind with the revisions of their last writes.
+pub(super) async fn revisions(
+    link: &Link<'_>,
+    kind: Kind,
+) -> Result<BTreeMap<Bytes, i64>, LoadError> {
+    let (key, range_end) = kind.range();
+    let request = RangeRequest {
+        range_end,
+        keys_only: true,
+        ..data::get(key)
+    };
+    let send = async |channel| {
+        let mut kv = KvClient::new(channel).max_decoding_message_size(usize::MAX);
+        kv.range(request.clone()).await
+    };
+    let (answer, _) = link.call("list keys", send).await?;
+    let kvs = answer.into_inner().kvs.into_iter();
+    Ok(kvs.map(|kv| (kv.key, kv.mod_revision)).collect())
 }
 
 /// Counts the objects of a kind. Returns the latest revision.

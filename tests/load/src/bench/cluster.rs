@@ -37,6 +37,8 @@ pub(super) struct Program {
     pub(super) path: PathBuf,
     /// Flags that enable TLS on all connections, or none.
     pub(super) tls_flags: Vec<String>,
+    /// Further flags for each start.
+    pub(super) flags: Vec<String>,
     /// Limit of open files, if it differs from that of this process.
     pub(super) files_max: Option<u64>,
     pub(super) delay: Option<Delay>,
@@ -169,15 +171,16 @@ impl Cluster {
         Ok(start.elapsed())
     }
 
-    fn stop(&self, signal: Signal) -> Result<(), LoadError> {
+    pub(super) fn stop(&self, signal: Signal) -> Result<(), LoadError> {
         for member in &self.members {
-            if let Some(server) = &member.server {
-                member.signal(signal)?;
-                let what = format!("the end of {}", member.place.name);
-                poll(&what, WAIT_LIMIT, || Ok(server.ended()))?;
-            }
+            member.signal(signal)?;
+            member.wait_for_end()?;
         }
         Ok(())
+    }
+
+    pub(super) fn wait_for_end(&self, member: usize) -> Result<(), LoadError> {
+        self.members[member].wait_for_end()
     }
 
     /// Replaces the data of the only member by a snapshot. Returns the time from the start of the
@@ -238,11 +241,7 @@ impl Cluster {
         let id = self.id(member)?;
         let removed = self.members.remove(member);
         call::remove_member(&self.endpoint(), id)?;
-        if let Some(server) = &removed.server {
-            let what = format!("the end of {}", removed.place.name);
-            poll(&what, WAIT_LIMIT, || Ok(server.ended()))?;
-        }
-        Ok(())
+        removed.wait_for_end()
     }
 
     /// Sends a signal to a member's process.
@@ -259,7 +258,7 @@ impl Cluster {
 
     /// Starts the members that are not running, and waits until all members answer a linearizable
     /// read.
-    fn launch(&mut self, flags: &[&str]) -> Result<(), LoadError> {
+    pub(super) fn launch(&mut self, flags: &[&str]) -> Result<(), LoadError> {
         let founders = initial_cluster(self.members.iter().map(|it| &it.place));
         for member in &mut self.members {
             if let Some(server) = &member.server
@@ -271,6 +270,7 @@ impl Cluster {
             command
                 .args(FLAGS)
                 .args(&self.program.tls_flags)
+                .args(&self.program.flags)
                 .args(flags);
             if let Some((port, _)) = &member.link {
                 command.arg(format!("--listen-peer-urls={}", member.place.url(port)));
@@ -289,17 +289,18 @@ impl Cluster {
             let what = format!("start {}", self.program.path.display());
             member.server = Some(started.map_err(LoadError::system(what))?);
         }
-        for member in &self.members {
+        for (index, member) in self.members.iter().enumerate() {
             let what = format!("the start of {} ({})", member.place.name, self.program.name);
             poll(&what, WAIT_LIMIT, || {
-                self.check_running(member)?;
+                self.check_running(index)?;
                 Ok(call::read_first(&member.endpoint()).ok())
             })?;
         }
         Ok(())
     }
 
-    fn check_running(&self, member: &Member) -> Result<(), LoadError> {
+    pub(super) fn check_running(&self, member: usize) -> Result<(), LoadError> {
+        let member = &self.members[member];
         let Some(status) = member.server.as_ref().and_then(Process::ended) else {
             return Ok(());
         };
@@ -335,6 +336,14 @@ impl Member {
             .client_url()
             .trim_start_matches("http://")
             .to_owned()
+    }
+
+    fn wait_for_end(&self) -> Result<(), LoadError> {
+        if let Some(server) = &self.server {
+            let what = format!("the end of {}", self.place.name);
+            poll(&what, WAIT_LIMIT, || Ok(server.ended()))?;
+        }
+        Ok(())
     }
 
     fn signal(&self, signal: Signal) -> Result<(), LoadError> {

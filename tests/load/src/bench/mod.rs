@@ -22,6 +22,7 @@ mod million;
 mod process;
 mod results;
 mod snapshot;
+mod soak;
 mod suite;
 mod svg;
 mod table;
@@ -45,7 +46,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `consul`, `dns`, `go-client`, `largest`, `leases`, `turns` and those with large values]
+    /// Workloads [default: all but `attacks`, `consul`, `dns`, `go-client`, `largest`, `leases`, `soak`, `turns` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -75,7 +76,7 @@ pub struct Options {
     /// Total size of the values in `large-values`, `kubernetes` and `catch-up`
     #[arg(long, default_value_t = 983, value_parser = value_parser!(u64).range(1..))]
     megabytes: u64,
-    /// Duration of `kubernetes`
+    /// Duration of `kubernetes` and `soak`
     #[arg(long, default_value_t = 2, value_parser = value_parser!(u32).range(1..))]
     minutes: u32,
     /// Sizes of a Lease in `largest`
@@ -84,7 +85,7 @@ pub struct Options {
     /// Time between two compactions in `largest`
     #[arg(long, default_value_t = 20, value_parser = value_parser!(u64).range(1..))]
     compaction_seconds: u64,
-    /// Run `largest` only at this scale, instead of searching for the highest one
+    /// Run `largest` only at this scale, instead of searching for the highest one; also the scale of `soak`
     #[arg(long, value_parser = largest::scale)]
     scale: Option<f64>,
     /// Run the servers in this control group, which must exist
@@ -193,6 +194,7 @@ impl Options {
             name: name.to_owned(),
             path: path.clone(),
             tls_flags: tls_flags.to_vec(),
+            flags: Vec::new(),
             files_max: None,
             delay: None,
             has_dns: false,

@@ -6,7 +6,7 @@ use super::{
     attacks, crowd, dns, failover, go_client, history, large, largest, leases, meanwhile, members,
     million,
     results::{CPU, OPERATIONS, P50, P99, RESIDENT, Section, WRITTEN},
-    snapshot,
+    snapshot, soak,
     trial::{Trial, load_keys, megabytes},
     turns,
 };
@@ -74,6 +74,8 @@ pub(super) enum Suite {
     Kubernetes,
     /// The load of the largest Kubernetes clusters: the highest rate that holds, and a killed leader
     Largest,
+    /// That load on three members with backups, and a fault each minute: lost writes, and growth of resources
+    Soak,
     /// What a member writes to catch up after it has missed 1 % of the large values
     CatchUp,
     /// DNS with 10,000 instances, beside CoreDNS on etcd and beside Consul
@@ -125,6 +127,7 @@ impl Suite {
                     | Self::LargeValues
                     | Self::Kubernetes
                     | Self::Largest
+                    | Self::Soak
                     | Self::CatchUp
                     | Self::Dns
                     | Self::Consul
@@ -160,6 +163,7 @@ impl Suite {
             Self::Kubernetes => return single(large::KUBERNETES, large::kubernetes),
             Self::Largest => return largest::cells(members, &largest::LEASE_BYTES),
             Self::CatchUp => return single(large::CATCH_UP, large::catch_up),
+            Self::Soak => return single(soak::TITLE, soak::measure),
             Self::GoClient => return go_client::cells(),
             Self::Dns => return dns_cells(),
             Self::Consul => return single(dns::BLOCKING, dns::blocking_queries),

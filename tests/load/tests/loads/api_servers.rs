@@ -36,4 +36,12 @@ fn watchers_get_all_events_although_the_leader_is_killed() {
     // Each of the three API servers gets all these events.
     assert_eq!(report.events.operations(), 3 * (78 + 6 + 3));
     assert!(report.writes.operations() >= 78 + 2 * 6 + 3);
+
+    let mut survivors = target;
+    survivors.endpoints.remove(leader);
+    servers.verify(&survivors).unwrap();
+    // Other API servers overwrite the objects.
+    ApiServers::fill(&survivors, shape).unwrap();
+    let error = servers.verify(&survivors).unwrap_err().to_string();
+    assert!(error.contains("has other Leases"), "{error}");
 }
