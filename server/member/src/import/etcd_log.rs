@@ -137,7 +137,7 @@ fn is_uncertain(state: &StateMachine, author: &Author, command: &Command) -> boo
     }
 }
 
-/// Whether etcd's rules for permissions may give another result than those here (docs/move/differences.md). They
+/// Whether etcd's rules for permissions may give another result than those here (docs/internals/details.md). They
 /// do for a range that ends before it begins, and after a role was granted a range that it had.
 fn may_be_judged_otherwise(
     state: &StateMachine,
