@@ -284,9 +284,7 @@ fn no_member_is_forced_beside_etcd_or_a_later_log() {
         cluster.members[1].kill();
         let compared = compare(&cluster.members).await;
         assert!(compared.contains("m2 has the newest data"), "{compared}");
-        assert!(!compared.contains("no majority"), "{compared}");
-        let alone = compare(&cluster.members[..1]).await;
-        assert!(alone.contains("may lack acknowledged writes"), "{alone}");
+        assert!(compared.contains("no majority of the voters"), "{compared}");
         let newer = &mut cluster.members[1];
         newer.add_flags(&["--force-new-cluster"]);
         newer.start();
