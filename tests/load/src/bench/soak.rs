@@ -45,8 +45,9 @@ const FAULTS: &[&[(Signal, usize)]] = &[
     &[(Signal::TERM, 1), (Signal::STOP, 2)],
 ];
 
+/// A backup can be incremental only if no compaction has passed the previous one.
 const BACKUP_FLAGS: [&str; 3] = [
-    "--backup-interval=20s",
+    "--backup-interval=5s",
     "--backup-full-interval=4m",
     "--backup-retention=8m",
 ];
