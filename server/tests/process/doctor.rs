@@ -574,3 +574,25 @@ fn the_advice_for_etcd_works_on_etcd() {
         loses(first, "no-fault-tolerance").await;
     });
 }
+
+#[test]
+fn a_frozen_first_endpoint_does_not_block_the_login() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let endpoints = format!(
+            "{},{}",
+            frozen.local_addr().unwrap(),
+            cluster.members[0].client_url()
+        );
+        let flags = ["--user=root:secret", "--command-timeout=2s"];
+        let is_examined = async || {
+            let found = findings(doctor(&endpoints, &flags)).await;
+            found
+                .iter()
+                .all(|it| it != "failure no-access")
+                .then_some(())
+        };
+        eventually("an examination", LIMIT, is_examined).await;
+    });
+}

@@ -29,6 +29,7 @@ const HEAD_START: Duration = Duration::from_millis(100);
 
 /// The given endpoints, and the means to reach further members.
 pub(super) struct Connection {
+    /// Begins with one that has answered, because calls to all of them wait for the login at the first.
     pub(super) endpoints: Vec<Url>,
     /// Uses any of the given endpoints.
     pub(super) client: Client,
@@ -51,7 +52,7 @@ impl Connection {
             accepts_any_server: flags.insecure_skip_tls_verify,
             ..TlsOptions::default()
         })?);
-        let endpoints = match &flags.discovery_srv {
+        let mut endpoints = match &flags.discovery_srv {
             Some(domain) => discover(domain, flags).await?,
             None => given_endpoints(flags)?,
         };
@@ -74,6 +75,7 @@ impl Connection {
             && let Some(first) = first_to_answer(&all, channel).await
         {
             all.rotate_left(first);
+            endpoints.rotate_left(first);
         }
         Ok(Self {
             client: Client::new(all, channel, calls.clone()),

@@ -13,7 +13,7 @@ use super::{
     Result,
     cli::{DoctorCommand, Output},
     connection::Connection,
-    examination::{examine, is_silence},
+    examination::{SPLIT, examine, is_silence},
     progress::Step,
     say,
     text::{escape, table},
@@ -84,6 +84,10 @@ fn not_examined(status: &Status) -> Finding {
         _ if status.message().contains("authentication failed") => (
             "The name or the password is wrong.",
             "Correct --user and --password.",
+        ),
+        _ if status.message().ends_with(SPLIT) => (
+            "One side was probably started with --force-new-cluster, and the other still runs. Both accept writes.",
+            "Stop the side that is not wanted, and save its writes with `quorate export`. Then add its members again with --join.",
         ),
         Code::Unimplemented => (
             "The endpoint is not a client port.",

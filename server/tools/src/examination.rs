@@ -19,6 +19,9 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(60);
 /// The alarms that the errors in a status can name.
 const ALARMS: [&str; 2] = ["NOSPACE", "CORRUPT"];
 
+/// The end of the error for a cluster that has split in two.
+pub(super) const SPLIT: &str = "follow different leaders, and list different members";
+
 /// Examines the members of the cluster. `credentials` replace those of the connection.
 ///
 /// # Errors
@@ -105,9 +108,12 @@ impl Examination<'_> {
         }));
         let (mut members, mut clusters, mut failures) =
             (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        let mut leaders = BTreeMap::new();
         for (url, answer) in answers.await {
-            match answer.map(|status| status.header.unwrap_or_default()) {
-                Ok(header) => {
+            match answer {
+                Ok(status) => {
+                    let header = status.header.unwrap_or_default();
+                    leaders.extend((status.leader != 0).then(|| (status.leader, url.clone())));
                     clusters.insert(header.cluster_id, url.clone());
                     members.insert(header.member_id, url);
                 }
@@ -122,10 +128,32 @@ impl Examination<'_> {
                 "{urls} belong to different clusters"
             )));
         }
+        if leaders.len() > 1 {
+            self.check_not_split(&leaders).await?;
+        }
         match members.is_empty() {
             true => Err(Status::unavailable(failures.join("; "))),
             false => Ok(members),
         }
+    }
+
+    /// `leaders` has the URL of a follower for each. During an election they differ, too, but are members for all.
+    async fn check_not_split(&self, leaders: &BTreeMap<u64, String>) -> Result<(), Status> {
+        for url in leaders.values() {
+            let Ok(listed) = self.client(url)?.call(MemberListRequest::default()).await else {
+                continue;
+            };
+            let is_listed = |id: u64| listed.members.iter().any(|it| it.id == id);
+            if let Some((_, other)) = leaders
+                .iter()
+                .find(|(id, other)| *other != url && !is_listed(**id))
+            {
+                return Err(Status::failed_precondition(format!(
+                    "{url} and {other} {SPLIT}"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// A member that has not been able to call its leader since its start serves no clients. Returns its report, if

@@ -256,24 +256,50 @@ fn a_member_whose_certificate_is_refused_names_each_peer_with_that_error() {
         calls_with(member, &foreign);
         member.start();
         warns(member, "peers-unreachable").await;
-        let endpoint = cluster.members[0].client_url().replace("http:", "https:");
-        let doctor = || {
-            let mut command = crate::doctor::doctor(
-                &endpoint,
-                &["--cacert=ca.pem", "--cert=client.pem", "--key=client.key"],
-            );
-            command.current_dir(&certs);
-            command
-        };
+        let doctor = || doctor(&cluster.members[0].client_url(), &certs);
         crate::doctor::finds_with(doctor, "failure failing-peer-calls").await;
+    });
+}
 
-        let member = &mut cluster.members[2];
-        member.kill();
-        member.add_flags(&["--force-new-cluster"]);
-        let said = member.fails_to_start().await;
+#[test]
+fn a_member_with_a_foreign_ca_is_not_forced_beside_the_others() {
+    run(async |directory| {
+        let [certs, _, _, foreign] = versions(&directory);
+        let mut cluster = members(&directory, &certs);
+        start(&mut cluster, &certs).await;
+        cluster.wait_until_caught_up().await;
+        let (forced, others) = cluster.members.split_first_mut().unwrap();
+        forced.kill();
+        let ca = format!(
+            "--peer-trusted-ca-file={}",
+            foreign.join("ca.pem").display()
+        );
+        forced.add_flags(&[&ca, "--force-new-cluster"]);
+        let said = forced.fails_to_start().await;
         assert!(
             said.contains("seems to be running, but TLS fails"),
             "{said}"
         );
+
+        // A supervisor restarts the others, which cannot learn of their removal.
+        others.iter_mut().for_each(Member::kill);
+        forced.start();
+        forced.wait_for_log("force-removes-members").await;
+        others.iter_mut().for_each(Member::start);
+        let endpoints = format!("{},{}", forced.client_url(), others[0].client_url());
+        let finds_split = async || {
+            let said = crate::snapshots::execute(doctor(&endpoints, &certs))
+                .await
+                .err()?;
+            said.contains("Both accept writes").then_some(())
+        };
+        eventually("the doctor finds two clusters", RELOAD_LIMIT, finds_split).await;
     });
+}
+
+fn doctor(endpoints: &str, certs: &Path) -> std::process::Command {
+    let flags = ["--cacert=ca.pem", "--cert=client.pem", "--key=client.key"];
+    let mut command = crate::doctor::doctor(&endpoints.replace("http:", "https:"), &flags);
+    command.current_dir(certs);
+    command
 }
