@@ -30,11 +30,11 @@ pub enum BackupError {
     /// The file with this name is invalid, or one before it is missing.
     #[error("{0}: {1}")]
     Invalid(String, ImportError),
-    /// The newest backup has this revision, which is higher than that of the cluster.
+    /// The newest backup has this revision, which is higher than that of the cluster, and this ID.
     #[error(
-        "the cluster is behind its backup of revision {0}; restore that, or give another --backup-to"
+        "the cluster is behind its backup of revision {0}; restore that with `--backup {1}`, or give another --backup-to"
     )]
-    Behind(i64),
+    Behind(i64, BackupId),
     /// No backup matches the selection.
     #[error("there is no such backup; see `quorate backup list`")]
     NotFound,

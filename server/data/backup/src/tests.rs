@@ -272,7 +272,11 @@ fn a_cluster_that_has_lost_its_data_writes_no_backup() {
     let mut leader = Leader::new(Arc::default(), 1);
     leader.run(3);
     let mut empty = Leader::with_origin(leader.store, 1, Some(7));
-    assert!(matches!(empty.back_up(), Err(BackupError::Behind(4))));
+    let said = empty.back_up().unwrap_err().to_string();
+    assert!(
+        said.contains("revision 4; restore that with `--backup 1.2`"),
+        "{said}"
+    );
     assert_eq!(empty.restore(Selection::default()).unwrap().revision(), 4);
 }
 

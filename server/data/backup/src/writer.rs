@@ -130,7 +130,7 @@ impl Writer {
         if let Some(newest) = newest
             && newest.revision > summary.revision
         {
-            return Err(BackupError::Behind(newest.revision));
+            return Err(BackupError::Behind(newest.revision, newest.id()));
         }
         self.open
             .take_if(|open| !open.may_continue(&catalog, newest, &self.policy, time));

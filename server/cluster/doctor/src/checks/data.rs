@@ -168,7 +168,7 @@ fn missing_backups(cluster: &Cluster<'_>) -> Option<Finding> {
 fn old_backup(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "old-backup",
-        cause: "The location is unreachable, full or forbidden, or writing to it takes long.",
+        cause: "The location is unreachable, slow, full or forbidden, or has newer data than the cluster.",
         next_step: "Search the leader's log for \"backup failed\". `quorate backup list` shows what can be restored.",
     };
     let mut reports = cluster.reports();
