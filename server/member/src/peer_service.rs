@@ -45,7 +45,7 @@ const ORIGIN_MISMATCH: Mismatch = Mismatch {
     code: "origin-mismatch",
     message: "request origin mismatch: the caller or this member was restored, bootstrapped \
               again or started with --force-new-cluster; stop the members of \
-              the cluster that is no longer wanted, and empty their data directories before they \
+              the cluster that is no longer wanted, and move their data directories away before they \
               are added again",
 };
 const EARLIER_RELEASE: Mismatch = Mismatch {

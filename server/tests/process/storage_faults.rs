@@ -21,7 +21,7 @@ const CHECKPOINTS_MIN: usize = 2;
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
 const REMEDY: &str = "if a majority of the members is intact, remove the member from the cluster, \
-                      empty its data directory and add it again; otherwise keep all directories, \
+                      move its data directory away and add it again; otherwise keep all directories, \
                       save what is left with `quorate export --salvage`, and restore that";
 
 pub(crate) const FIRST_SEGMENT: &str = "log-0000000000000001";

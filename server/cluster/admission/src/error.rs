@@ -11,14 +11,15 @@ use quorate_storage::Progress;
 pub enum AdmissionError {
     /// The member was removed from the cluster.
     #[error(
-        "{MEMBER_REMOVED}; the data directory must be emptied before this machine can be added again \
-         with `etcdctl member add`"
+        "{MEMBER_REMOVED}; move the data directory away before this machine is added again with --join; if \
+         another member was forced, it may have writes that the cluster lacks"
     )]
     Removed,
     /// TLS fails at the address of another member, so it cannot be asked whether it runs.
     #[error(
         "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag \
-         and correct the peer certificates, or first stop or block the server at its peer URL"
+         and correct the peer certificates; only if the majority is lost, stop all members, and force the \
+         one that `quorate member compare` recommends"
     )]
     OthersRefuseTls {
         /// The other member.
@@ -45,7 +46,7 @@ pub enum AdmissionError {
     /// The member has left its lineage, but may not have removed the other members yet.
     #[error(
         "a start with --force-new-cluster was interrupted, and this member has already left its cluster; \
-         start it with that flag again, or, if the other members go on, empty its directory and use \
+         start it with that flag again, or, if the other members go on, move its directory away and use \
          `quorate member replace`"
     )]
     ForceInterrupted,
@@ -53,7 +54,7 @@ pub enum AdmissionError {
     #[error(
         "this member began with an empty data directory and bootstrapped a cluster, but the leader of an \
          earlier cluster still has it as a member; if its directory was moved, move it back; otherwise \
-         empty the directory, and start the member with `quorate member replace {name:?} --join URL` \
+         move this one away, and start the member with `quorate member replace {name:?} --join URL` \
          instead of --initial-cluster; what clients have written to this member alone is only in this \
          directory, and --force-new-cluster serves it as a separate cluster"
     )]
@@ -106,7 +107,7 @@ pub enum AdmissionError {
         "the data directory of this member, {member_id:x}, is outdated or incomplete: it is at {}, \
          but this member has acknowledged {} to member {peer_id:x}; starting with it could lose \
          acknowledged writes; if the newest directory was moved, move it back, otherwise run \
-         `etcdctl member remove {member_id:x}`, empty the data directory and add the member again",
+         `etcdctl member remove {member_id:x}`, move this one away and add the member again",
         Shown(found),
         Shown(acknowledged)
     )]

@@ -31,7 +31,7 @@ pub enum StorageError {
     /// The log is readable, but has lost entries or a vote that were durable.
     #[error(
         "data directory {directory}: the end of the log is lost, and may have had acknowledged writes; \
-         remove the member from the cluster, empty its data directory and add it again (if it is the only \
+         remove the member from the cluster, move its data directory away and add it again (if it is the only \
          member, start it once with --force-new-cluster instead, which goes on without these writes)"
     )]
     EndLost {
@@ -85,7 +85,7 @@ pub enum StorageError {
     /// The member was removed from its cluster.
     #[error(
         "data directory {directory}: the member has been permanently removed from the cluster; \
-         empty the directory before this machine is added again with `etcdctl member add`"
+         move the directory away before this machine is added again with --join"
     )]
     Retired {
         /// The directory.
@@ -176,7 +176,7 @@ pub fn is_out_of_space(error: &io::Error) -> bool {
 /// The remedy for damaged or lost data. An older copy of the data directory is no remedy: the
 /// member would forget votes and entries that it has acknowledged, and the cluster could lose
 /// acknowledged writes.
-pub const REPLACE_REMEDY: &str = "if a majority of the members is intact, remove the member from the cluster, empty its data directory and add it again; otherwise keep all directories, save what is left with `quorate export --salvage`, and restore that";
+pub const REPLACE_REMEDY: &str = "if a majority of the members is intact, remove the member from the cluster, move its data directory away and add it again; otherwise keep all directories, save what is left with `quorate export --salvage`, and restore that";
 
 fn remedy_of(error: &io::Error) -> &'static str {
     match error.kind() {

@@ -211,7 +211,7 @@ fn voter_in_place_of(failed: &Member, id: u64, peer_urls: Vec<String>) -> Member
         tracing::warn!(
             code = "learner-replaced",
             "this member replaces a learner, but will vote; for a learner, add --serve-as-learner (if it \
-             has joined already, remove it first, empty its directory, and use only --join)"
+             has joined already, remove it first, move its directory away, and use only --join)"
         );
     }
     MemberChange::Replace {

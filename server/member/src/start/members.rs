@@ -93,7 +93,7 @@ impl KnownCluster {
                 code = "force-removes-members",
                 members = self.members.len(),
                 "--force-new-cluster: removing all other members; their data directories must be \
-                 emptied before they are added again"
+                 moved away before they are added again"
             );
             (self.members, self.source) = (alone, Source::Forced);
             peers.follow(&self.members);

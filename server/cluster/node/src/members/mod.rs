@@ -83,7 +83,7 @@ impl Node {
                     "this member, {member_id:x}, is registered with another data directory, in \
                      which it may have voted; if that very directory was moved, move it back (not \
                      an older copy of it), otherwise run `etcdctl member remove {member_id:x}`, \
-                     empty the data directory and add the member again"
+                     move this one away and add the member again"
                 ));
                 return;
             }
