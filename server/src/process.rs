@@ -63,6 +63,9 @@ const VALUE_LIMITS_VARIABLE: &str = "QUORATE_TEST_VALUE_LIMITS";
 /// `OPEN_MAX`.
 const FILES_OF_MACOS: u64 = 10_240;
 
+/// The table of descriptors has room for this many from the start, at 8 bytes each.
+const FILES_PREPARED: u64 = 65_536;
+
 /// Whether the member has stopped. Threads that are left may then miss its runtime, which is no failure.
 static HAS_ENDED: AtomicBool = AtomicBool::new(false);
 
@@ -79,6 +82,16 @@ pub(crate) fn raise_file_limit() -> Option<u64> {
         tracing::debug!(%error, "cannot raise the limit of open files");
     }
     getrlimit(Resource::Nofile).current
+}
+
+/// Once a process has threads, Linux blocks the one that enlarges the table of descriptors for milliseconds. That
+/// would be the thread that accepts connections, which also runs Raft.
+fn prepare_file_table(file_limit: Option<u64>) {
+    let count = FILES_PREPARED.min(file_limit.unwrap_or(u64::MAX));
+    if let Ok(last) = count.saturating_sub(1).try_into() {
+        // If this fails, the table grows on demand.
+        let _ = rustix::io::fcntl_dupfd_cloexec(io::stderr(), last);
+    }
 }
 
 /// Returns how many clients may be connected with this limit of open files.
@@ -176,7 +189,9 @@ fn handle_panics() {
 /// The member cannot be started.
 pub(crate) fn run(config: &Config, audit_file: Option<Writer>) -> Result<(), StartError> {
     handle_panics();
-    let client_connections = client_connections(raise_file_limit())?;
+    let file_limit = raise_file_limit();
+    prepare_file_table(file_limit);
+    let client_connections = client_connections(file_limit)?;
     if config.locks_memory {
         lock_memory()?;
     }
