@@ -29,7 +29,7 @@ const HEAD_START: Duration = Duration::from_millis(100);
 
 /// The given endpoints, and the means to reach further members.
 pub(super) struct Connection {
-    /// Begins with one that has answered, because calls to all of them wait for the login at the first.
+    /// An endpoint that has answered comes first, because concurrent calls share the login at the first one.
     pub(super) endpoints: Vec<Url>,
     /// Uses any of the given endpoints.
     pub(super) client: Client,

@@ -19,7 +19,7 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(60);
 /// The alarms that the errors in a status can name.
 const ALARMS: [&str; 2] = ["NOSPACE", "CORRUPT"];
 
-/// The end of the error for a cluster that has split in two.
+/// The doctor recognizes a split cluster by this suffix of the error message.
 pub(super) const SPLIT: &str = "follow different leaders, and list different members";
 
 /// Examines the members of the cluster. `credentials` replace those of the connection.
@@ -137,7 +137,8 @@ impl Examination<'_> {
         }
     }
 
-    /// `leaders` has the URL of a follower for each. During an election they differ, too, but are members for all.
+    /// `leaders` maps each leader to an endpoint that follows it. Leaders also differ during an election, so this fails
+    /// only if one endpoint does not list the leader of another as a member.
     async fn check_not_split(&self, leaders: &BTreeMap<u64, String>) -> Result<(), Status> {
         for url in leaders.values() {
             let Ok(listed) = self.client(url)?.call(MemberListRequest::default()).await else {

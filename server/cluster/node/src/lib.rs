@@ -468,7 +468,7 @@ impl Node {
     /// gives up. Memory and value files need no defragmentation.
     ///
     /// # Errors
-    /// [`NodeError::Stopped`], or [`NodeError::DiskFull`] if the checkpoint does not fit.
+    /// [`NodeError::Stopped`], or [`NodeError::DiskFull`] if the disk has no space for the checkpoint.
     pub async fn defragment(&self) -> Result<(), NodeError> {
         self.checkpoints.defragment().await
     }

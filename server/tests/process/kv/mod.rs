@@ -108,7 +108,7 @@ fn with_both(test: impl AsyncFn(Kv, &Member)) {
 #[test]
 fn a_frozen_first_endpoint_is_passed_over() {
     with_both(async |mut kv, _| {
-        // As for a frozen process, the system accepts connections that nobody reads.
+        // This listener acts like a frozen member: connections succeed, but nobody reads them.
         let frozen = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         kv.endpoint = format!("{},{}", frozen.local_addr().unwrap(), kv.endpoint);
         kv.says(

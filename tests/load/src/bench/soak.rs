@@ -31,7 +31,7 @@ const FAULT: Duration = Duration::from_secs(5);
 
 const MEMBERS: usize = 3;
 
-/// The member whose resources are measured. It is never restarted, which would hide a leak.
+/// The member whose resources are measured. It keeps running, because a restart would hide a leak.
 const MEASURED: usize = 0;
 
 /// The signals of each minute, with their members.
