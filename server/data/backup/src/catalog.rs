@@ -264,11 +264,26 @@ impl Catalog {
         if candidates.len() > 1 && !self.is_one_history(&candidates) {
             return Err(BackupError::SeveralOrigins);
         }
+        let Some(revision) = selection.revision else {
+            return Ok(self.with_newest_data(&candidates));
+        };
         // A series that began after the revision contains it only if it was not compacted then.
-        let revision = selection.revision.unwrap_or(i64::MAX);
         let began_before = candidates
             .into_iter()
             .find(|series| series[0].revision <= revision);
         Ok(began_before.unwrap_or(oldest))
+    }
+
+    /// The first of these series, which are sorted newest first, unless another one of its origin has a higher revision.
+    /// A replaced leader can extend its series while its successor uploads the next one.
+    fn with_newest_data<'a>(&self, series: &[&'a [Backup]]) -> &'a [Backup] {
+        let origin = |files: &[Backup]| self.origins(files[0].series).next();
+        let newest = origin(series[0]);
+        series
+            .iter()
+            .rev()
+            .filter(|files| newest.is_some() && origin(files) == newest)
+            .max_by_key(|files| files.last().map(|it| it.revision))
+            .unwrap_or(&series[0])
     }
 }

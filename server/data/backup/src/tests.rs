@@ -218,6 +218,29 @@ fn restores_nothing_that_is_later_than_the_time() {
 }
 
 #[test]
+fn restores_the_highest_revision_if_two_leaders_overlap() {
+    let mut replaced = Leader::new(Arc::default(), 1);
+    replaced.run(2);
+    let mut successor = Leader::new(replaced.store.clone(), 1);
+    let (view, now) = (replaced.state.view(), replaced.now);
+    let full = successor.writer.back_up(view, now).now_or_never().unwrap();
+    let name = full.unwrap().unwrap().name();
+    let uploading = replaced.store.0.files().remove(&name).unwrap();
+    replaced.run(1);
+    replaced.store.0.files().insert(name, uploading);
+    let default = || {
+        let catalog = replaced.catalog();
+        let selected = catalog.select(&Selection::default()).unwrap();
+        selected.last().unwrap().id().to_string()
+    };
+    assert_eq!(default(), "1.2");
+
+    let next = successor.writer.back_up(replaced.state.view(), now);
+    next.now_or_never().unwrap().unwrap();
+    assert_eq!(default(), "2.1", "the later series wins a tie");
+}
+
+#[test]
 fn removes_only_old_series_of_its_own_cluster() {
     let mut other = Leader::new(Arc::default(), 2);
     other.run(1);
