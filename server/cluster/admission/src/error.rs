@@ -18,8 +18,8 @@ pub enum AdmissionError {
     /// TLS fails at the address of another member, so it cannot be asked whether it runs.
     #[error(
         "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag \
-         and correct the peer certificates; only if the majority is lost, stop all members, and force the \
-         one that `quorate member compare` recommends"
+         and correct the peer certificates; only if the majority is lost, stop all members and any other \
+         server at their peer URLs, and force the one that `quorate member compare` recommends"
     )]
     OthersRefuseTls {
         /// The other member.
