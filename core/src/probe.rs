@@ -132,8 +132,6 @@ points! {
     CheckpointPublished = "checkpoint-published",
     /// At startup, a checkpoint is corrupt.
     CheckpointDamaged = "checkpoint-damaged",
-    /// The leader offers a snapshot to a member.
-    SnapshotOffered = "snapshot-offered",
     /// A member replaces its state by a snapshot from the leader.
     SnapshotInstalled = "snapshot-installed",
     /// The log is truncated because it conflicts with a snapshot from the leader.
@@ -252,12 +250,6 @@ points! {
     AppendGap = "append-gap",
     /// A stream of append requests is dropped, because an answer is overdue.
     AppendUnanswered = "append-unanswered",
-    /// A stream of append requests is dropped, because its follower holds back a purge of the log.
-    FollowerOutrun = "follower-outrun",
-    /// An answer takes long, but the bytes of its transfer flow.
-    TransferSlow = "transfer-slow",
-    /// The pending entries of a member have made no progress for too long.
-    MemberStalls = "member-stalls",
     /// [Retired](Self::is_retired).
     ReadLacksWitness = "read-lacks-witness",
     /// The only member leads, but gets a read before it has applied an entry of its term.
@@ -346,7 +338,20 @@ points! {
     PreferredTakesOver = "preferred-takes-over",
     /// A learner accepts a call that only a serving one answers.
     LearnerServes = "learner-serves",
+    /// The leader offers a snapshot to a member.
+    SnapshotOffered = "snapshot-offered",
+    /// A stream of append requests is dropped, because its follower holds back a purge of the log.
+    FollowerOutrun = "follower-outrun",
+    /// An answer takes long, but the bytes of its transfer flow.
+    TransferSlow = "transfer-slow",
+    /// The pending entries of a member have made no progress for too long.
+    MemberStalls = "member-stalls",
 }
+
+const _: () = assert!(
+    Point::MemberStalls as usize == 134,
+    "add new points at the end"
+);
 
 impl Point {
     /// Returns the point with this name.
