@@ -342,7 +342,7 @@ points! {
     SnapshotOffered = "snapshot-offered",
     /// A stream of append requests is dropped, because its follower holds back a purge of the log.
     FollowerOutrun = "follower-outrun",
-    /// An answer takes long, but the bytes of its transfer flow.
+    /// A response is late, but data is still being transferred.
     TransferSlow = "transfer-slow",
     /// The pending entries of a member have made no progress for too long.
     MemberStalls = "member-stalls",

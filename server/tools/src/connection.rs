@@ -29,7 +29,7 @@ const HEAD_START: Duration = Duration::from_millis(100);
 
 /// The given endpoints, and the means to reach further members.
 pub(super) struct Connection {
-    /// An endpoint that has answered comes first, because concurrent calls share the login at the first one.
+    /// A responsive endpoint comes first, because all calls wait for one login, which is sent there.
     pub(super) endpoints: Vec<Url>,
     /// Uses any of the given endpoints.
     pub(super) client: Client,

@@ -274,7 +274,7 @@ impl Catalog {
         Ok(began_before.unwrap_or(oldest))
     }
 
-    /// The first of these series, which are sorted newest first, unless another one of its origin has a higher revision.
+    /// Returns the series with the highest revision among those that share the origin of `series[0]`, the latest one.
     /// A replaced leader can extend its series while its successor uploads the next one.
     fn with_newest_data<'a>(&self, series: &[&'a [Backup]]) -> &'a [Backup] {
         let origin = |files: &[Backup]| self.origins(files[0].series).next();
