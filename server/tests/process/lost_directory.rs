@@ -29,6 +29,7 @@ fn a_member_that_has_lost_its_directory_is_refused() {
                  `quorate member replace {id:x}`"
             );
             assert!(line.contains(&remedy), "{line}");
+            assert!(line.contains("`quorate member compare`"), "{line}");
         }
         let leader = cluster.leader().await;
         let writers = Writers::start(&cluster.clients()[leader..=leader], 2, "w/");

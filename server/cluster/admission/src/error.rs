@@ -12,7 +12,7 @@ pub enum AdmissionError {
     /// The member was removed from the cluster.
     #[error(
         "{MEMBER_REMOVED}; move the data directory away before this machine is added again with --join; if \
-         another member was forced, it may have writes that the cluster lacks"
+         another member was forced, it may have writes that the cluster lacks; `quorate export --salvage` saves them"
     )]
     Removed,
     /// TLS fails at the address of another member, so it cannot be asked whether it runs.
@@ -80,8 +80,8 @@ pub enum AdmissionError {
          moved, move it back (not an older copy of it), otherwise start all other members, empty this \
          directory and use `quorate member replace {member_id:x}` with its usual flags, but with --join and \
          the peer URL of another member instead of --initial-cluster (if the cluster was never formed, empty the \
-         data directories of all its members; if it has lost its majority, start a member that has its data \
-         with --force-new-cluster)"
+         data directories of all its members; if its majority is lost for good, start the member that \
+         `quorate member compare` recommends with --force-new-cluster)"
     )]
     Replaced {
         /// The member that does not start.

@@ -91,8 +91,8 @@ pub enum Waiting {
     NoCluster,
     /// The cluster cannot record the member.
     #[error(
-        "the cluster has no leader that can admit it; start its other members, or, if a majority is lost, \
-         start one of the rest with --force-new-cluster"
+        "the cluster has no leader that can admit it; start its other members, or, if a majority is lost for good, \
+         start the member that `quorate member compare` recommends with --force-new-cluster"
     )]
     NoLeader,
     /// Peers of several lineages answer.

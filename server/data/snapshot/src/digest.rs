@@ -12,11 +12,13 @@ pub enum DigestError {
     /// The file has no digest.
     #[error(
         "snapshot missing hash but --skip-hash-check=false; the file is incomplete, or was copied from a \
-         data directory"
+         data directory; `quorate restore --skip-hash-check` reads such a copy"
     )]
     Missing,
     /// The digest does not match the content.
-    #[error("expected sha256 {expected}, got {found}; the file is damaged")]
+    #[error(
+        "expected sha256 {expected}, got {found}; the file is damaged; use another copy or backup"
+    )]
     Wrong {
         /// The digest in the file, in hexadecimal.
         expected: String,

@@ -85,7 +85,8 @@ pub enum StorageError {
     /// The member was removed from its cluster.
     #[error(
         "data directory {directory}: the member has been permanently removed from the cluster; \
-         move the directory away before this machine is added again with --join"
+         move the directory away before this machine is added again with --join; `quorate export --salvage` \
+         still reads it"
     )]
     Retired {
         /// The directory.

@@ -24,8 +24,8 @@ pub enum StartError {
     #[error(
         "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
          other members, and then this one again; if a majority is damaged or lost for good, follow \
-         \"Force\" in docs/recover/emergency.md, which can lose acknowledged \
-         writes, or use `quorate export --salvage` with all directories, which loses least; if a majority runs and the repair still fails: {damage}"
+         docs/recover/emergency.md and use `quorate export --salvage` with all directories; \
+         if a majority runs and the repair still fails: {damage}"
     )]
     NotRepaired {
         /// The damage, with its remedy.

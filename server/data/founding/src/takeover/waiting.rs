@@ -54,7 +54,8 @@ pub enum Waiting {
     #[error(
         "member {newer_id:x} has writes that etcd has committed, but member {older_id:x} lacks them, so it has \
          an older copy of its directory or is left from an earlier takeover; stop the members whose data is \
-         not wanted; if the rest is no majority, start one of it with --force-new-cluster"
+         not wanted; if the rest is no majority, start the one of them that `quorate member compare` recommends \
+         with --force-new-cluster"
     )]
     Contradiction {
         /// The member with these entries.
