@@ -157,7 +157,7 @@ leader: Unknown: election: no leader
         let first = client.call(campaign(31, "a")).await;
         transcript.answer("campaign 31", first, elected);
         let second = second_candidate(client).await;
-        // A call that is canceled before its own write returns keeps its key, as in etcd.
+        // The server deletes the key only if the campaign is already waiting. This write gives it time.
         client.grant(33, 600).await.expect("a later write");
         second.abort();
         eventually(

@@ -39,9 +39,9 @@ fn hosts_share_an_id_and_an_instance_that_has_moved_takes_its_key_over() {
         heal(1);
         let first = start(1);
         has("10.0.0.1").await;
-        // Without the response, it would take the key again after its pause.
+        // If the process were paused before it got the response, it would retry and take the key back.
         logs(&directory, "is registered").await;
-        // It could not register again.
+        // While paused, it cannot register again.
         first.signal(Signal::STOP);
         let second = start(2);
         lists(&cluster, "main 10.0.0.2:1 1 failing").await;
