@@ -176,8 +176,12 @@ impl Admission {
         let is_listed = || Self::may_know(node, claim);
         let relation = lineage::judge_call(self.origin_state(), claim.origin_state, is_listed);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
-        if relation == Relation::Same && !claim.means_another_than(self.member_id) {
+        let is_callee = !claim.means_another_than(self.member_id);
+        if is_callee && relation == Relation::Same {
             self.is_reached.raise();
+        }
+        if is_callee && claim.member_id.is_some_and(|id| id != self.member_id) {
+            self.peers.note_call();
         }
         relation
     }

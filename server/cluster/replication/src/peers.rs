@@ -61,6 +61,7 @@ pub struct Peers {
     metrics: PeersMetrics,
     removed: Signal,
     is_unreachable: AtomicBool,
+    has_been_called: AtomicBool,
     inflow: Meter,
     /// The error of the last introduction to each member, if that has failed.
     errors: Mutex<BTreeMap<MemberId, String>>,
@@ -165,6 +166,7 @@ impl Peers {
             metrics: PeersMetrics::default(),
             removed: Signal::new(),
             is_unreachable: AtomicBool::new(false),
+            has_been_called: AtomicBool::new(false),
             inflow: Meter::default(),
             errors: Mutex::default(),
         }
@@ -315,6 +317,16 @@ impl Peers {
         ids.iter()
             .filter_map(|id| errors.get(id).cloned())
             .collect()
+    }
+
+    /// Records that another member has called this one.
+    pub fn note_call(&self) {
+        self.has_been_called.store(true, Relaxed);
+    }
+
+    /// Whether there are other members, and none has called this one since its start.
+    pub(crate) fn awaits_first_call(&self) -> bool {
+        !self.has_been_called.load(Relaxed) && !self.others().is_empty()
     }
 
     /// Records whether the others answer this member, but do not call it. Returns whether that has changed.

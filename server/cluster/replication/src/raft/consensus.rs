@@ -143,8 +143,8 @@ impl Consensus {
                 transferred_term: Arc::default(),
             };
             consensus.forget_leader().await;
-            consensus.spawn_tasks(options.heartbeat_interval, peers);
-            if is_founder {
+            consensus.spawn_tasks(options.heartbeat_interval, peers.clone());
+            if is_founder && !consensus.skips_first_election(&peers) {
                 let _ = consensus.raft.trigger().elect(false).await;
             }
             Ok(consensus)
@@ -155,7 +155,7 @@ impl Consensus {
     fn spawn_tasks(&self, heartbeat_interval: Duration, peers: Arc<Peers>) {
         task::spawn(self.leaders.clone().run());
         task::spawn(heartbeat::send(self.clone(), heartbeat_interval));
-        task::spawn(ElectionTimer::new(self.clone(), self.service.contact.clone()).run());
+        task::spawn(ElectionTimer::new(self.clone(), peers.clone()).run());
         task::spawn(self.clone().compare_disks());
         task::spawn(self.clone().check_quorum());
         task::spawn(self.clone().watch_stalls(peers.inflow().clone()));

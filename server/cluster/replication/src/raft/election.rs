@@ -14,6 +14,7 @@ use quorate_core::probe;
 use quorate_runtime::clock::{self, Instant};
 
 use super::{consensus::Consensus, contact::LeaderContact};
+use crate::peers::Peers;
 
 /// The random part of each wait, in election timeouts. The shorter it is, the sooner an election starts,
 /// but the more often two members start one at the same time.
@@ -77,6 +78,7 @@ impl Drop for Pending {
 pub(super) struct ElectionTimer {
     consensus: Consensus,
     contact: LeaderContact,
+    peers: Arc<Peers>,
     /// The start, or the last attempt.
     tried_at: Instant,
     spread: Duration,
@@ -85,11 +87,12 @@ pub(super) struct ElectionTimer {
 }
 
 impl ElectionTimer {
-    pub(super) fn new(consensus: Consensus, contact: LeaderContact) -> Self {
+    pub(super) fn new(consensus: Consensus, peers: Arc<Peers>) -> Self {
         Self {
             spread: spread(consensus.election_timeout()),
+            contact: consensus.service.contact.clone(),
             consensus,
-            contact,
+            peers,
             tried_at: clock::now(),
             candidacies: (0, 0),
         }
@@ -134,7 +137,10 @@ impl ElectionTimer {
         if consensus.leaders.is_alone() {
             return Some(tick.saturating_sub(saved_at.max(self.tried_at).elapsed()));
         }
-        if !consensus.disks.may_stand() || consensus.reach.has_just_handed_over(timeout) {
+        if !consensus.disks.may_stand()
+            || consensus.reach.has_just_handed_over(timeout)
+            || consensus.skips_first_election(&self.peers)
+        {
             return None;
         }
         let doublings = self.candidacies.1.saturating_sub(1).min(DOUBLINGS_MAX);

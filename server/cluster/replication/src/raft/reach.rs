@@ -7,6 +7,10 @@
 //! * Followers need its peer port for writes and linearizable reads. They try that port regularly, and send
 //!   the result with their answers. If those that reach it are no majority, it hands over, provided that
 //!   the others can elect a leader without it.
+//!
+//! The first leader may have nobody to hand over to: an initial member that has not joined yet has no vote,
+//! and needs the leader's peer port to join. So a member stands in the first election only after a call has
+//! shown that its port works.
 
 use std::{
     collections::BTreeMap,
@@ -122,6 +126,11 @@ impl Consensus {
     /// Whether a follower answers this leader, and can call it.
     pub fn is_reached_by(&self, member_id: MemberId) -> bool {
         self.reach.is_reached_by(member_id, self.election_timeout())
+    }
+
+    /// Whether this member leaves the first election to the others, because they may be unable to call it.
+    pub(super) fn skips_first_election(&self, peers: &Peers) -> bool {
+        !self.has_had_leader() && peers.awaits_first_call()
     }
 
     /// Tries the peer port of the leader until Raft stops.
