@@ -110,21 +110,23 @@ impl Troubles {
         let changes = faults.iter().flat_map(|it| [it.from_ns, it.to_ns]);
         let changes = changes
             .chain(voters.keys().copied())
+            .chain(voters.keys().map(|it| it.saturating_sub(REPORT_NS)))
             .chain([leader.since_ns, until_ns]);
         let changes: BTreeSet<u64> = changes.filter(|it| term.contains(it)).collect();
         for (&from_ns, &to_ns) in changes.iter().zip(changes.iter().skip(1)) {
-            let (_, voters) = voters
-                .range(..=from_ns)
-                .next_back()
-                .expect("there are voters from the start");
+            // New voters may count already, although the leader has not reported their entry yet.
+            let possible = [from_ns, from_ns.saturating_add(REPORT_NS)].map(|at_ns| {
+                let newest = voters.range(..=at_ns).next_back();
+                *newest.expect("there are voters from the start").1
+            });
             let now = faults
                 .iter()
                 .filter(|it| it.from_ns <= from_ns && to_ns <= it.to_ns);
             let deposing = now.clone().filter(|it| it.cause.can_depose());
-            let cause = outage(leader.member, voters, deposing);
-            if let Some(cause) =
-                cause.or_else(|| outage(leader.member, voters, now).and(Some(Cause::Reset)))
-            {
+            let deposes = possible.map(|it| outage(leader.member, it, deposing.clone()));
+            let slows =
+                possible.map(|it| outage(leader.member, it, now.clone()).and(Some(Cause::Reset)));
+            if let Some(cause) = deposes.into_iter().chain(slows).flatten().next() {
                 self.add_for_all(cause, from_ns..=to_ns);
             }
         }
