@@ -116,6 +116,8 @@ fn each_check_begins_at_its_limit() {
         (|it| it.hash.iter_mut().for_each(|it| it.hash = 8), "FAILURE different-hashes"),
         (|it| it.hash.iter_mut().for_each(|it| (it.hash, it.compact_revision) = (8, 2)), "NOTE hashes-not-compared"),
         (|it| details(it).is_cut_off = true, "FAILURE unreachable-leader"),
+        (|it| details(it).peer_errors = vec!["b: refused".to_owned()], "FAILURE failing-peer-calls"),
+        (|it| (it.leader, details(it).peer_errors) = (0, vec!["b: origin mismatch".to_owned()]), "FAILURE separate-clusters"),
         (|it| details(it).hash_mismatches = 1, "WARNING members-differed"),
         (|it| backup(it, 180, 1), ""),
         (|it| backup(it, 181, 1), "FAILURE old-backup"),
@@ -173,6 +175,16 @@ fn a_silent_member_is_asked_once() {
         "FAILURE unreachable-member, WARNING no-fault-tolerance"
     );
     assert_eq!(asked.get(), 1);
+}
+
+#[test]
+fn a_member_of_another_origin_is_not_taken_for_failed() {
+    let refusal = || NoReport::Failed("its peer port: origin mismatch".to_owned());
+    let found = findings(|id, hash_revision| match id {
+        3 => Err(refusal()),
+        _ => Ok(healthy(id, hash_revision)),
+    });
+    assert_eq!(found, "FAILURE separate-clusters");
 }
 
 #[test]

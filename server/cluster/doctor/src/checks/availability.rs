@@ -81,12 +81,8 @@ fn failing_calls(cluster: &Cluster<'_>) -> Option<Finding> {
         cause: "The called members are down, or a certificate, a peer URL or a firewall keeps the caller out.",
         next_step: "If the called members run, correct these errors before you replace a member or force a new cluster.",
     };
-    let each = cluster.details().flat_map(|(name, it)| {
-        it.peer_errors
-            .iter()
-            .map(move |error| format!("{name} cannot call {error}"))
-    });
-    Some(CHECK.found(Severity::Failure, "Calls between members fail", list(each)?))
+    let evidence = list(cluster.peer_errors())?;
+    Some(CHECK.found(Severity::Failure, "Calls between members fail", evidence))
 }
 
 fn stalls(cluster: &Cluster<'_>) -> Option<Finding> {

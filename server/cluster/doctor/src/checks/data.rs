@@ -52,8 +52,9 @@ fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
 fn hashes(cluster: &Cluster<'_>) -> Option<Finding> {
     const DIFFERENT: Check = Check {
         name: "different-hashes",
-        cause: "Faulty memory, a faulty disk, or a bug.",
-        next_step: "Stop the member that differs from the majority, keep its directory for a bug report, and replace it.",
+        cause: "Faulty memory, a faulty disk, a bug, or members that started with empty or old directories.",
+        next_step: "Stop the member that differs from the majority, and keep its directory: it may have the only copy of \
+                    some writes. Look at its keys with `quorate inspect` before you replace it.",
     };
     const UNCOMPARED: Check = Check {
         name: "hashes-not-compared",

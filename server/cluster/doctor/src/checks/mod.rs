@@ -3,6 +3,7 @@
 mod advice;
 mod availability;
 mod data;
+mod origins;
 mod resources;
 mod security;
 mod sharing;
@@ -32,6 +33,10 @@ pub(crate) fn findings(members: &[Member], compares_hashes: bool) -> Vec<Finding
         members,
         compares_hashes,
     };
+    // The other checks assume one cluster. Their advice could discard the side that has the data.
+    if let Some(separate) = origins::check(&cluster) {
+        return vec![separate];
+    }
     let mut found = availability::check(&cluster);
     found.extend(data::check(&cluster));
     found.extend(resources::check(&cluster));
@@ -68,6 +73,14 @@ impl Cluster<'_> {
     fn details(&self) -> impl Iterator<Item = (String, &Details)> {
         self.reports()
             .filter_map(|(name, report)| Some((name, report.details.as_ref()?)))
+    }
+
+    /// The failed calls that members without a leader report.
+    fn peer_errors(&self) -> impl Iterator<Item = String> {
+        self.details().flat_map(|(name, it)| {
+            let errors = it.peer_errors.iter();
+            errors.map(move |error| format!("{name} cannot call {error}"))
+        })
     }
 }
 
