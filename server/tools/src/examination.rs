@@ -69,9 +69,7 @@ pub(super) async fn examine(
         let (examination, urls) = (&examination, &urls);
         let ask = |id, hash_revision| async move {
             match examination.ask(id, &urls[&id], hash_revision).await {
-                Err(failed @ NoReport::Failed(_)) => {
-                    examination.ask_through(url, id).await.ok_or(failed)
-                }
+                Err(NoReport::Failed(error)) => examination.ask_through(url, id, error).await,
                 answer => answer,
             }
         };
@@ -157,21 +155,23 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// A member that has not been able to call its leader since its start serves no clients. Returns its report, if
-    /// the member at `url` gets one.
-    async fn ask_through(&self, url: &str, id: u64) -> Option<ReportResponse> {
-        let overview = self
-            .client(url)
-            .ok()?
-            .call(OverviewRequest::default())
-            .await
-            .ok()?;
-        let report = overview
-            .members
+    /// Lets the member at `url` ask one whose client port has failed with `error`. A member that has not been able to
+    /// call its leader since its start serves no clients, but reports at its peer port. For one without a client URL,
+    /// only the error of that port says what is wrong.
+    async fn ask_through(&self, url: &str, id: u64, error: String) -> Answer {
+        let overview = async { self.client(url)?.call(OverviewRequest::default()).await };
+        let members = overview.await.unwrap_or_default().members;
+        let member = members
             .into_iter()
-            .find(|it| it.id == id)?
-            .report?;
-        report.details.as_ref()?.is_cut_off.then_some(report)
+            .find(|it| it.id == id)
+            .unwrap_or_default();
+        match member.report {
+            Some(report) if report.details.as_ref().is_some_and(|it| it.is_cut_off) => Ok(report),
+            None if member.client_urls.is_empty() && !member.error.is_empty() => {
+                Err(NoReport::Failed(format!("{error}; {}", member.error)))
+            }
+            _ => Err(NoReport::Failed(error)),
+        }
     }
 
     /// Calls are not repeated, so that silent members take no time. But a token may have expired.
@@ -195,7 +195,7 @@ impl Examination<'_> {
             }
         }
         Err(NoReport::Failed(match failures.is_empty() {
-            true => "it has no client URL, because it was never started".to_owned(),
+            true => "it has no client URL, because it has never served in this cluster".to_owned(),
             false => failures.join("; "),
         }))
     }
