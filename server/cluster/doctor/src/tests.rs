@@ -178,8 +178,8 @@ fn a_silent_member_is_asked_once() {
 }
 
 #[test]
-fn a_member_of_another_origin_is_not_taken_for_failed() {
-    let refusal = || NoReport::Failed("its peer port: origin mismatch".to_owned());
+fn a_member_of_another_cluster_is_not_taken_for_failed() {
+    let refusal = || NoReport::Failed("its peer port: cluster ID mismatch".to_owned());
     let found = findings(|id, hash_revision| match id {
         3 => Err(refusal()),
         _ => Ok(healthy(id, hash_revision)),

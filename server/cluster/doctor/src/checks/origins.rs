@@ -1,11 +1,11 @@
-//! Whether members with the same IDs belong to separate clusters.
+//! Whether the members belong to separate clusters.
 
 use quorate_proto::insight::{Finding, finding::Severity};
 
 use super::{Check, Cluster, list, name};
 
-/// The end of an error if the called member has refused the caller for its origin.
-const OTHER_ORIGIN: &str = ": origin mismatch";
+/// The ends of the errors with which a member refuses a caller of another cluster.
+const REFUSALS: [&str; 2] = [": origin mismatch", ": cluster ID mismatch"];
 
 /// At most one of the clusters has a majority, and the members of the other one report why their calls fail. A member
 /// that examines the cluster through the peer ports is refused itself.
@@ -13,7 +13,7 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "separate-clusters",
         cause: "They were bootstrapped, restored or forced separately, for example because a majority started with \
-                empty directories. Each side may have writes that the other lacks.",
+                empty directories. Each side may have writes that the other lacks. Or a peer URL leads to another cluster.",
         next_step: "Keep all directories. If you are sure that the majority has the data that you want, replace the \
                     others. Otherwise stop all members, and look at both sides with `quorate inspect`. Start a member \
                     with the right data with --force-new-cluster, and add the others with empty directories and --join.",
@@ -21,7 +21,7 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Option<Finding> {
     let members = cluster.members.iter();
     let own = members.map(|member| format!("{}: {}", name(member), member.error));
     let errors = cluster.peer_errors().chain(own);
-    let refusals = errors.filter(|it| it.ends_with(OTHER_ORIGIN));
+    let refusals = errors.filter(|it| REFUSALS.iter().any(|end| it.ends_with(end)));
     let summary = "The members belong to separate clusters";
     Some(CHECK.found(Severity::Failure, summary, list(refusals)?))
 }
