@@ -155,9 +155,9 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// Lets the member at `url` ask one whose client port has failed with `error`. A member that has not been able to
-    /// call its leader since its start serves no clients, but reports at its peer port. For one without a client URL,
-    /// only the error of that port says what is wrong.
+    /// Asks for the report of member `id` through the member at `url`, after a direct call has failed with `error`.
+    /// A member that has never reached its leader serves no clients, but answers on its peer port. If a member has no
+    /// client URL, the error from its peer port is appended to `error`.
     async fn ask_through(&self, url: &str, id: u64, error: String) -> Answer {
         let overview = async { self.client(url)?.call(OverviewRequest::default()).await };
         let members = overview.await.unwrap_or_default().members;

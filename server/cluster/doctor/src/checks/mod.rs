@@ -75,7 +75,7 @@ impl Cluster<'_> {
             .filter_map(|(name, report)| Some((name, report.details.as_ref()?)))
     }
 
-    /// The failed calls that members without a leader report.
+    /// The errors of calls between members. A member reports them only while it cannot reach a leader.
     fn peer_errors(&self) -> impl Iterator<Item = String> {
         self.details().flat_map(|(name, it)| {
             let errors = it.peer_errors.iter();

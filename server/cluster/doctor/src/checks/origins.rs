@@ -1,14 +1,14 @@
-//! Whether the members belong to separate clusters.
+//! Checks that all members belong to the same cluster.
 
 use quorate_proto::insight::{Finding, finding::Severity};
 
 use super::{Check, Cluster, list, name};
 
-/// The ends of the errors with which a member refuses a caller of another cluster.
+/// A call to a member of another cluster fails with an error that has one of these suffixes.
 const REFUSALS: [&str; 2] = [": origin mismatch", ": cluster ID mismatch"];
 
-/// At most one of the clusters has a majority, and the members of the other one report why their calls fail. A member
-/// that examines the cluster through the peer ports is refused itself.
+/// Looks for these errors in two places: in the reports of members without a leader, and in the failed requests for
+/// reports. If the two sides cannot reach each other, neither has them.
 pub(super) fn check(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "separate-clusters",
