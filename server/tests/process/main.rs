@@ -54,6 +54,7 @@ mod resets;
 mod root_password;
 mod scenarios;
 mod second_founding;
+mod separate_clusters;
 mod services;
 mod sharing;
 mod silent_clients;

@@ -1,0 +1,47 @@
+//! `quorate doctor` after a majority has lost its directories and bootstrapped a new cluster.
+
+use std::{fs, time::Duration};
+
+use crate::{
+    doctor::{doctor, finds, has_only, loses},
+    harness::{Cluster, FAST, Member, eventually, run},
+};
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+#[test]
+fn an_empty_majority_is_a_separate_cluster() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let survivor = cluster.members[0].client().clone();
+        survivor.put("old", "1").await.expect("a leader");
+        cluster.wait_until_caught_up().await;
+        cluster.members.iter_mut().for_each(Member::kill);
+        let empty = |member: &Member| fs::remove_dir_all(member.data_dir()).unwrap();
+        for member in &mut cluster.members[1..] {
+            empty(member);
+            member.start();
+        }
+        let new = cluster.members[1].client();
+        eventually("a write", LIMIT, async || new.put("new", "1").await.ok()).await;
+        cluster.members[0].start();
+        let expected = "failure separate-clusters";
+        finds(&cluster.members[1], expected).await;
+        has_only(
+            || doctor(&cluster.members[0].client_url(), &[]),
+            &[expected],
+        )
+        .await;
+
+        cluster.members.iter_mut().for_each(Member::kill);
+        cluster.members[0].add_flags(&["--force-new-cluster"]);
+        cluster.members[0].start();
+        cluster.members[0].serves().await;
+        empty(&cluster.members[1]);
+        let peer_url = cluster.members[0].peer_url();
+        cluster.members[1].join(&peer_url).await;
+        loses(&cluster.members[1], "separate-clusters").await;
+        let kept = cluster.members[1].client().get("old").await;
+        assert!(kept.expect("a leader").is_some());
+    });
+}
