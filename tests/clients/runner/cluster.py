@@ -6,6 +6,7 @@ import threading
 import time
 import urllib.error
 import urllib.request
+from collections import deque
 from pathlib import Path
 
 START_SECONDS = 60
@@ -14,6 +15,8 @@ START_SECONDS = 60
 CERTS = Path(__file__).resolve().parents[1] / "certs"
 # Time until a killed member restarts: long enough for clients to notice.
 DOWN_SECONDS = 1.5
+# Half of the usual limit of open files. Older reservations are released.
+MAX_HELD_PORTS = 512
 
 
 class Cluster:
@@ -111,7 +114,8 @@ class Cluster:
         while True:
             for number, process in enumerate(self.processes, start=1):
                 if process.poll() is not None:
-                    raise RuntimeError(f"member {number} exited with code {process.returncode}")
+                    end = (self.directory / f"m{number}.log").read_text(errors="replace").splitlines()[-1:]
+                    raise RuntimeError(f"member {number} exited with code {process.returncode}: {''.join(end)}")
             if all(is_healthy(url) for url in self.client_urls):
                 return
             if time.monotonic() > deadline:
@@ -128,26 +132,20 @@ class Cluster:
             process.wait()
 
 
-_given_ports: set[int] = set()
-_giving_ports = threading.Lock()
+_held: deque[socket.socket] = deque()
 
 
 def free_ports(count: int) -> list[int]:
-    """Returns free ports that were not used before. The port of a killed member is free for a
-    moment. Another server on this port would be mistaken for the member."""
-    ports: list[int] = []
-    sockets = []
-    with _giving_ports:
-        while len(ports) < count:
-            # All sockets stay open until the end, so that the ports are distinct.
-            sockets.append(socket.create_server(("127.0.0.1", 0)))
-            port = sockets[-1].getsockname()[1]
-            if port not in _given_ports:
-                _given_ports.add(port)
-                ports.append(port)
-    for listener in sockets:
-        listener.close()
-    return ports
+    """Reserves ports for servers that set SO_REUSEADDR. A socket stays bound to each without listening. So the system
+    gives the port to nobody else, neither before its server has started nor while that is down."""
+    sockets = [socket.socket() for _ in range(count)]
+    for holder in sockets:
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+    _held.extend(sockets)
+    while len(_held) > MAX_HELD_PORTS:
+        _held.popleft().close()
+    return [holder.getsockname()[1] for holder in sockets]
 
 
 def is_healthy(url: str) -> bool:
