@@ -7,8 +7,8 @@ use super::{Check, Cluster, list, name};
 /// A call to a member of another cluster fails with an error that has one of these suffixes.
 const REFUSALS: [&str; 2] = [": origin mismatch", ": cluster ID mismatch"];
 
-/// Looks for these errors in two places: in the reports of members without a leader, and in the failed requests for
-/// reports. If the two sides cannot reach each other, neither has them.
+/// Looks for a refused call among the peer errors that members report, and among the doctor's own failed calls.
+/// It finds nothing if the two clusters cannot reach each other, because then no call is refused.
 pub(super) fn check(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "separate-clusters",
