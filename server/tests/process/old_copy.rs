@@ -66,7 +66,8 @@ fn a_member_with_an_older_copy_of_its_directory_is_refused() {
 fn a_salvage_does_not_combine_the_histories_before_and_after_a_majority_was_set_back() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
-        write_two_histories(&mut cluster).await;
+        write_and_roll_back(&mut cluster).await;
+        write_and_stop(&mut cluster, 2, "second/", 50).await;
         let salvage = async |name: &str, members: &[Member]| {
             let output = directory.join(name);
             let mut export = Command::new(QUORATE);
@@ -102,7 +103,10 @@ fn a_salvage_says_so_if_it_cannot_show_that_one_log_continues_the_other() {
         ]
         .concat();
         let mut cluster = Cluster::start(&directory, 3, &flags).await;
-        write_two_histories(&mut cluster).await;
+        let term = write_and_roll_back(&mut cluster).await;
+        // In an earlier term, the later entries of the majority would contradict the third member.
+        reach_term(&cluster, term).await;
+        write_and_stop(&mut cluster, 2, "second/", 50).await;
         // The majority fills further segments, and removes those that mention the first entries.
         cluster.members[..2].iter_mut().for_each(Member::start);
         let value = "x".repeat(1 << 20);
@@ -132,8 +136,8 @@ fn a_salvage_says_so_if_it_cannot_show_that_one_log_continues_the_other() {
     });
 }
 
-/// Only the third member keeps the first history.
-async fn write_two_histories(cluster: &mut Cluster) {
+/// Writes keys that only the third member keeps, and starts the others without them. Returns the third one's term.
+async fn write_and_roll_back(cluster: &mut Cluster) -> u64 {
     for member in &mut cluster.members {
         member.kill();
         copy_directory(
@@ -141,20 +145,33 @@ async fn write_two_histories(cluster: &mut Cluster) {
             &member.data_dir().with_extension("copy"),
         );
     }
-    write_and_stop(cluster, 3, "first/", 10).await;
+    cluster.members.iter_mut().for_each(Member::start);
+    let term = write_and_stop(cluster, 3, "first/", 10).await;
     for member in &cluster.members[..2] {
         let data_dir = member.data_dir();
         fs::remove_dir_all(&data_dir).expect("replace the directory");
         fs::rename(data_dir.with_extension("copy"), data_dir).expect("replace the directory");
     }
-    write_and_stop(cluster, 2, "second/", 50).await;
+    cluster.members[..2].iter_mut().for_each(Member::start);
+    term
 }
 
-/// Runs the first `members` members for `keys` puts.
-async fn write_and_stop(cluster: &mut Cluster, members: usize, prefix: &str, keys: usize) {
-    cluster.members[..members]
-        .iter_mut()
-        .for_each(Member::start);
+/// Transfers the leadership between the first two members until the leader has this term.
+async fn reach_term(cluster: &Cluster, term: u64) {
+    eventually("the term is reached", LIMIT, async || {
+        let leader = cluster.leader().await;
+        if cluster.members[leader].serves().await.raft_term >= term {
+            return Some(());
+        }
+        let next = cluster.members[usize::from(leader == 0)].id().await;
+        let _ = cluster.members[leader].client().move_leader(next).await;
+        None
+    })
+    .await;
+}
+
+/// Makes `keys` puts, and stops the first `members` members. Returns the last term of the last one.
+async fn write_and_stop(cluster: &mut Cluster, members: usize, prefix: &str, keys: usize) -> u64 {
     cluster.leader().await;
     let client = cluster.members[0].client();
     for number in 0..keys {
@@ -168,9 +185,14 @@ async fn write_and_stop(cluster: &mut Cluster, members: usize, prefix: &str, key
         })
         .await;
     }
+    let mut term = 0;
     for member in &mut cluster.members[..members] {
+        // A leader that stops hands over, which begins another term.
+        let status = eventually("its status", LIMIT, async || member.status().await);
+        term = status.await.raft_term;
         assert!(member.stop().await.success());
     }
+    term
 }
 
 #[test]
