@@ -51,8 +51,8 @@
 //!   not know yet that its last entries are committed. And it needs the end of the chosen log from a
 //!   member that came from etcd, and did not have release `5e0573c` then.
 //! * `--force-new-cluster` makes a second cluster if a majority of the others goes on. That is prevented
-//!   only if one of them [answers this member](may_force), or if they run Quorate and reach it before they have
-//!   chosen a log.
+//!   only if one of them [answers or calls this member](may_force), or if they run Quorate and reach it before
+//!   they have chosen a log.
 //! * From the choice until a majority has the state, the cluster needs the chosen member.
 //! * A restored directory that has never had a leader takes no part in the takeover of others that had one.
 //! * A member whose last entry removes itself cannot win. If no other one can, all keep waiting in step 2.

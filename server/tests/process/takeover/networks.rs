@@ -3,7 +3,7 @@
 use quorate_proto::etcdserverpb::MemberUpdateRequest;
 use tokio::{net::TcpListener, task::JoinSet};
 
-use super::{Etcd, LIMIT, assert_all_kept, assert_untouched, doctor::doctor, switch};
+use super::{Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, doctor::doctor, switch};
 use crate::harness::{Cluster, FAST, Member, Port, QUORATE, Writers, eventually, run};
 
 /// Starts a cluster whose members advertise these URLs.
@@ -173,6 +173,38 @@ fn an_unreachable_member_leaves_its_directory_to_etcd() {
         assert_untouched(&cluster.members[0]);
         follow_advice(&cluster, &closed).await;
         assert_all_kept(&writers.stop().await, &cluster).await;
+    });
+}
+
+#[test]
+fn no_member_is_forced_beside_one_that_calls_but_does_not_answer() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let (mut cluster, mistyped) = (etcd.start(&directory, 3, &[]).await, Port::free());
+        cluster.members[0].kill();
+        let writers = Writers::start(&cluster.clients()[1..], 1, "w/");
+        writers.write(20).await;
+        let acknowledged = writers.stop().await;
+        cluster.members.truncate(2);
+        let [older, newer] = &mut cluster.members[..] else {
+            unreachable!("two are left");
+        };
+        newer.add_flags(&[&format!("--listen-peer-urls={}", mistyped.url())]);
+        switch(newer);
+        newer.wait_for_log(WAITING).await;
+
+        older.set_program(QUORATE.as_ref());
+        older.add_flags(&["--force-new-cluster"]);
+        let said = older.fails_to_start().await;
+        assert!(said.contains("calls this one, but does not"), "{said}");
+        assert!(said.contains(&newer.peer_url()), "{said}");
+        assert_untouched(older);
+
+        newer.add_flags(&[&format!("--listen-peer-urls={}", newer.peer_url())]);
+        switch(newer);
+        older.add_flags(&["--force-new-cluster=false"]);
+        older.start();
+        assert_all_kept(&acknowledged, &cluster).await;
     });
 }
 

@@ -1,6 +1,6 @@
 //! What a member tells those that take over a cluster of etcd.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_core::members::{Members, majority};
 use quorate_ids::{ClusterId, DirectoryId, MemberId};
@@ -85,16 +85,28 @@ pub enum Obstacle {
     Running(MemberId),
     /// This peer waits for the takeover, and has a later log. The mark is the end of that log.
     Newer(MemberId, Mark),
+    /// This peer has called but does not answer, so it runs, and its log is unknown.
+    Unreachable(MemberId),
 }
 
-/// Decides whether a member whose log ends at `last` may be forced. The peers in `with_etcd` run etcd.
+/// Decides whether a member whose log ends at `last` may be forced. The peers in `with_etcd` run etcd, and
+/// the `callers` have reached its peer port.
 ///
 /// # Errors
 /// The member must change nothing.
-pub fn may_force(last: Mark, statuses: &[Status], with_etcd: &[MemberId]) -> Result<(), Obstacle> {
+pub fn may_force(
+    last: Mark,
+    statuses: &[Status],
+    with_etcd: &[MemberId],
+    callers: &BTreeSet<MemberId>,
+) -> Result<(), Obstacle> {
     let with_cluster = statuses.iter().filter(|it| it.members().is_some());
     if let Some(peer_id) = with_cluster.map(|it| &it.member_id).chain(with_etcd).next() {
         return Err(Obstacle::Running(*peer_id));
+    }
+    let has_answered = |id: &MemberId| statuses.iter().any(|it| it.member_id == *id);
+    if let Some(peer_id) = callers.iter().find(|id| !has_answered(id)) {
+        return Err(Obstacle::Unreachable(*peer_id));
     }
     let logs = statuses
         .iter()

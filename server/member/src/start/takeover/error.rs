@@ -87,6 +87,18 @@ pub enum TakeoverError {
         /// The end of this member's log.
         own_index: u64,
     },
+    /// The member is to go on alone, but another one runs, and may have more data.
+    #[error(
+        "--force-new-cluster: member {peer_id:x} calls this one, but does not answer ({errors}), and may have a \
+         later log of etcd; remove the flag, and open the way to that member or correct its --listen-peer-urls; \
+         or stop it, and force the member that `quorate member compare` recommends"
+    )]
+    Unreachable {
+        /// That member.
+        peer_id: MemberId,
+        /// Those of the last calls, with the peer URLs.
+        errors: String,
+    },
     /// The cluster does not list the member.
     #[error(
         "{MEMBER_REMOVED}, or another member was started with --force-new-cluster; the files of etcd are kept \

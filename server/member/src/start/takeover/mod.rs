@@ -106,7 +106,7 @@ pub(super) async fn prepare(
     let is_fenced = found != EtcdFiles::InPlace;
     let way = match Beginning::of(config.force_new_cluster, source.is_restored, is_fenced) {
         Beginning::Forced => {
-            survey.check_force(&log).await?;
+            survey.check_force(&log, &callers).await?;
             Way::Restore(source.hash().await?)
         }
         Beginning::Restored => {

@@ -18,7 +18,7 @@ use quorate_replication::peers::{Outgoing, Peers, TakeoverRpc};
 use quorate_runtime::{clock, task};
 use quorate_storage::Owner;
 
-use super::{StartError, TakeoverError};
+use super::{StartError, TakeoverError, status::Callers};
 
 /// Pause between two calls to a member. Writes have stopped when the last member of a majority starts, so
 /// it is short.
@@ -26,6 +26,9 @@ pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Time limit for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a forced start awaits calls from members that do not answer. A leader dials once a second.
+const CALL_PATIENCE: Duration = Duration::from_secs(2);
 
 /// Each member is asked by a task of its own, until the survey is dropped.
 pub(super) struct Survey(Arc<Shared>);
@@ -105,7 +108,11 @@ impl Survey {
     }
 
     /// Asks the other members in this log whether this one may go on alone.
-    pub(super) async fn check_force(&self, log: &EtcdLog) -> Result<(), StartError> {
+    pub(super) async fn check_force(
+        &self,
+        log: &EtcdLog,
+        callers: &Callers,
+    ) -> Result<(), StartError> {
         self.ask_all(&log.after);
         let runs_etcd = async |member: &Member| {
             let peer = self.0.peers.dial(&member.name, &member.peer_urls);
@@ -124,7 +131,13 @@ impl Survey {
         while self.awaits_first_answer(Duration::MAX) {
             clock::sleep(ASK_INTERVAL).await;
         }
-        match takeover::may_force(log.last, &self.statuses(), &with_etcd) {
+        if with_etcd.is_empty() && !self.errors().is_empty() {
+            clock::sleep(CALL_PATIENCE).await;
+        }
+        let mut callers = callers.of(self.0.owner.cluster_id);
+        // The peer URL of a lost member can lead to this one.
+        callers.remove(&self.0.owner.member_id);
+        match takeover::may_force(log.last, &self.statuses(), &with_etcd, &callers) {
             Ok(()) => {
                 tracing::warn!(
                     code = "takeover-forced",
@@ -136,6 +149,10 @@ impl Survey {
             }
             Err(Obstacle::Running(peer_id)) => {
                 Err(AdmissionError::OthersAreRunning { peer_id }.into())
+            }
+            Err(Obstacle::Unreachable(peer_id)) => {
+                let errors = self.errors().join("; ");
+                Err(TakeoverError::Unreachable { peer_id, errors }.into())
             }
             Err(Obstacle::Newer(peer_id, last)) => {
                 let (index, own_index) = (last.index, log.last.index);
