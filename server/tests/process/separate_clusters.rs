@@ -33,8 +33,11 @@ fn an_empty_majority_is_a_separate_cluster() {
         )
         .await;
 
-        cluster.members.iter_mut().for_each(Member::kill);
+        cluster.members[0].kill();
         cluster.members[0].add_flags(&["--force-new-cluster"]);
+        let refused = cluster.members[0].fails_to_start().await;
+        assert!(refused.contains("is running"), "{refused}");
+        cluster.members[1..].iter_mut().for_each(Member::kill);
         cluster.members[0].start();
         cluster.members[0].serves().await;
         empty(&cluster.members[1]);

@@ -2,6 +2,7 @@
 
 use std::io;
 
+use futures_util::future::join_all;
 use quorate_founding::{
     lineage,
     start::{Refusal, Source, Start, Step},
@@ -10,7 +11,7 @@ use quorate_ids::MemberId;
 use quorate_replication::peers::PeerClient;
 use quorate_storage::StorageError;
 
-use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
+use super::{ANSWER_TIMEOUT, Admission, AdmissionError, OTHER_ORIGIN, random_nonce};
 
 impl Admission {
     async fn start(&self, has_flag: bool) -> Start {
@@ -55,11 +56,10 @@ impl Admission {
             Step::Stay => Ok(false),
             Step::Leave => Ok(true),
             Step::LeaveUnlessAnswered => {
-                let (others, introduction) = (self.others(), &self.introduction);
-                let answers = self.introduce(&others, introduction, ANSWER_TIMEOUT).await;
+                let others = self.others();
+                let running = join_all(others.iter().map(|id| self.runs(*id))).await;
                 self.check_not_removed()?;
-                if let Some((answer, _)) = answers.first() {
-                    let peer_id = answer.peer_id;
+                if let Some((&peer_id, _)) = others.iter().zip(running).find(|(_, runs)| *runs) {
                     return Err(AdmissionError::OthersAreRunning { peer_id });
                 }
                 let refusal = others
@@ -67,6 +67,16 @@ impl Admission {
                     .find_map(|id| AdmissionError::of_tls(id, &self.peers.get(id)?));
                 refusal.map_or(Ok(true), Err)
             }
+        }
+    }
+
+    /// Whether a peer answers. One with another origin counts, because it may have just been forced, too.
+    async fn runs(&self, peer_id: MemberId) -> bool {
+        let asked = self.introduce_to(peer_id, &self.introduction, ANSWER_TIMEOUT);
+        match asked.await {
+            Some(Ok(_)) => true,
+            Some(Err(refusal)) => refusal.message() == OTHER_ORIGIN,
+            None => false,
         }
     }
 
