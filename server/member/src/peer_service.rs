@@ -39,7 +39,8 @@ struct Mismatch {
 const CLUSTER_ID_MISMATCH: Mismatch = Mismatch {
     code: "cluster-id-mismatch",
     message: "request cluster ID mismatch: all members must be started with the same initial \
-              cluster, or restored from the same data",
+              cluster, or restored from the same data; a data directory keeps the cluster ID of its \
+              first start, so if a new cluster has never served, bootstrap it again in new directories",
 };
 const ORIGIN_MISMATCH: Mismatch = Mismatch {
     code: "origin-mismatch",

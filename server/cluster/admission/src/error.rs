@@ -29,8 +29,8 @@ pub enum AdmissionError {
     },
     /// Other members run, so this one must not continue without them.
     #[error(
-        "--force-new-cluster: member {peer_id:x} is running; the flag is only for a cluster that has lost \
-         its majority: remove the flag, or stop all other members first"
+        "--force-new-cluster: member {peer_id:x} is running, or another server at its peer URL; the flag is \
+         only for a cluster that has lost its majority: remove the flag, or stop all other members first"
     )]
     OthersAreRunning {
         /// A running member.

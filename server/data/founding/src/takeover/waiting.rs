@@ -25,9 +25,9 @@ pub enum Waiting {
     Choice,
     /// A peer answers, but has not called.
     #[error(
-        "member {peer_id:x} answers, but has not reached this member at {peer_urls}; open the way, or give \
-         this member a URL that the others can reach with `etcdctl member update {member_id:x} \
-         --peer-urls=URL`; if no cluster serves, start etcd again for that"
+        "member {peer_id:x} answers, but has not reached this member at {peer_urls}; check \
+         --listen-peer-urls, open the way, or give this member a URL that the others can reach with `etcdctl \
+         member update {member_id:x} --peer-urls=URL`; if no cluster serves, start etcd again for that"
     )]
     NotCalled {
         /// The peer.

@@ -89,9 +89,9 @@ pub enum TakeoverError {
     },
     /// The member is to go on alone, but another one runs, and may have more data.
     #[error(
-        "--force-new-cluster: member {peer_id:x} calls this one, but does not answer ({errors}), and may have a \
-         later log of etcd; remove the flag, and open the way to that member or correct its --listen-peer-urls; \
-         or stop it, and force the member that `quorate member compare` recommends"
+        "--force-new-cluster: member {peer_id:x} calls this one, but does not report its log of etcd, which may \
+         be later ({errors}); remove the flag, and open the way to that member or correct its --listen-peer-urls; \
+         or stop it, and force only the member that `quorate member compare` recommends"
     )]
     Unreachable {
         /// That member.
