@@ -16,6 +16,9 @@ use tonic::Status;
 
 use super::{Admission, status::raft_state};
 
+/// Message of the error for introductions to a member that has data, but no node yet.
+pub(super) const STARTING: &str = "this member is starting";
+
 /// Time limit for recording a directory ID in the replicated state.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -60,7 +63,7 @@ impl Admission {
         });
         let (is_founding, known) = match (own.reply(introduction), node) {
             (Reply::Starting, _) | (Reply::NoteInState, None) => {
-                return Err(Status::unavailable("this member is starting"));
+                return Err(Status::unavailable(STARTING));
             }
             (Reply::AsFounder(known), _) => (true, known),
             (Reply::AsCluster(known), _) => (false, known),

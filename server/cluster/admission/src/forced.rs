@@ -11,7 +11,9 @@ use quorate_ids::MemberId;
 use quorate_replication::peers::PeerClient;
 use quorate_storage::StorageError;
 
-use super::{ANSWER_TIMEOUT, Admission, AdmissionError, OTHER_ORIGIN, random_nonce};
+use super::{
+    ANSWER_TIMEOUT, Admission, AdmissionError, OTHER_ORIGIN, answers::STARTING, random_nonce,
+};
 
 impl Admission {
     async fn start(&self, has_flag: bool) -> Start {
@@ -70,12 +72,12 @@ impl Admission {
         }
     }
 
-    /// Whether a peer answers. One with another origin counts, because it may have just been forced, too.
+    /// Whether a peer with data answers. One that is starting or has another origin counts: it may be forced, too.
     async fn runs(&self, peer_id: MemberId) -> bool {
         let asked = self.introduce_to(peer_id, &self.introduction, ANSWER_TIMEOUT);
         match asked.await {
             Some(Ok(_)) => true,
-            Some(Err(refusal)) => refusal.message() == OTHER_ORIGIN,
+            Some(Err(refusal)) => [STARTING, OTHER_ORIGIN].contains(&refusal.message()),
             None => false,
         }
     }

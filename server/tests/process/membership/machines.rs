@@ -204,6 +204,28 @@ fn a_majority_is_not_removed_by_force() {
     });
 }
 
+#[test]
+fn a_member_that_is_starting_is_not_removed_by_force() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let [forced, starting, frozen] = &mut cluster.members[..] else {
+            unreachable!("there are three");
+        };
+        frozen.freeze().await;
+        forced.kill();
+        starting.kill();
+        // A start waits half of this time for the frozen member.
+        starting.add_flags(&["--election-timeout=50000"]);
+        let earlier = starting.log().len();
+        starting.start();
+        let asks = async || starting.log()[earlier..].find("cannot-connect");
+        eventually("it asks the others", LIMIT, asks).await;
+        forced.add_flags(&["--force-new-cluster"]);
+        let refused = forced.fails_to_start().await;
+        assert!(refused.contains("is running"), "{refused}");
+    });
+}
+
 /// Adds the second member to the first one with this URL. Returns its ID.
 pub(crate) async fn add_second(cluster: &mut Cluster, url: String, is_learner: bool) -> u64 {
     let client = cluster.members[0].client().clone();
