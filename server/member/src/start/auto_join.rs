@@ -30,7 +30,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between two rounds, and the longer one after the cluster has not added this member.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
-const JOIN_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const JOIN_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Waits until this member has joined a running cluster, or may found the `listed` one. In that case it
 /// returns `None`. Meanwhile, the member tells its peers that it is empty, and `/readyz` says why it waits.
@@ -84,17 +84,27 @@ pub(super) async fn find_cluster(
             .filter_map(|(peer, it)| Some(peer.describe(it.as_ref().err()?)))
             .collect();
         activity.set(&with_errors(&reason, &errors));
-        if let Some(reason) = said.next(&reason, errors) {
-            tracing::warn!(
-                code = "auto-join-waits",
-                "this member has no data, and waits: {reason}"
-            );
-        }
-        clock::sleep(with_jitter(pause)).await;
+        wait(&mut said, &reason, errors, pause).await;
     };
     probe!(AutoJoined if joined.is_some());
     activity.set("joining the other members");
     joined
+}
+
+/// Logs why the member waits, if that is news, and pauses.
+pub(super) async fn wait(
+    said: &mut LastWarning,
+    reason: &str,
+    errors: Vec<String>,
+    pause: Duration,
+) {
+    if let Some(reason) = said.next(reason, errors) {
+        tracing::warn!(
+            code = "auto-join-waits",
+            "this member has no data, and waits: {reason}"
+        );
+    }
+    clock::sleep(with_jitter(pause)).await;
 }
 
 /// Returns the status of a peer, or why there is none.

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use quorate_admission::{Admission, AdmissionError};
+use quorate_admission::{Admission, AdmissionError, LastWarning};
 use quorate_config::{Config, Discovery, InitialCluster, InitialMember, cli::ClusterState};
 use quorate_core::{
     StateMachine,
@@ -23,8 +23,10 @@ use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, Identity, Owner, Storage};
 
 use super::{
-    StartError, auto_join, discovery,
-    joining::{self, Joined},
+    StartError,
+    auto_join::{self, JOIN_INTERVAL},
+    discovery,
+    joining::{self, JoinError, Joined},
     random_id,
     serving::Gates,
 };
@@ -197,7 +199,16 @@ async fn start_again(
             others.flat_map(|member| member.peer_urls).collect()
         }
     };
-    let members = joining::members(&urls, owner.cluster_id, origin_state, outgoing).await?;
+    let ask = || joining::members(&urls, owner.cluster_id, origin_state, outgoing.clone());
+    let mut said = LastWarning::default();
+    let members = loop {
+        match ask().await {
+            Err(error @ JoinError::NoAnswer { .. }) if config.auto_joins => {
+                auto_join::wait(&mut said, &error.to_string(), Vec::new(), JOIN_INTERVAL).await;
+            }
+            members => break members?,
+        }
+    };
     Ok(KnownCluster::joined(members, origin_state))
 }
 
