@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::{Admission, status::raft_state};
 
-/// Message of the error for introductions to a member that has data, but no node yet.
+/// The error that peers get from a member that has joined its cluster but has not started Raft yet.
 pub(super) const STARTING: &str = "this member is starting";
 
 /// Time limit for recording a directory ID in the replicated state.

@@ -214,7 +214,7 @@ fn a_member_that_is_starting_is_not_removed_by_force() {
         frozen.freeze().await;
         forced.kill();
         starting.kill();
-        // A start waits half of this time for the frozen member.
+        // At its start, the member waits half an election timeout for the frozen one to answer.
         starting.add_flags(&["--election-timeout=50000"]);
         let earlier = starting.log().len();
         starting.start();

@@ -87,7 +87,7 @@ pub enum TakeoverError {
         /// The end of this member's log.
         own_index: u64,
     },
-    /// The member is to go on alone, but another one runs, and may have more data.
+    /// `--force-new-cluster` is set, but an unreachable member is running and may have newer data.
     #[error(
         "--force-new-cluster: member {peer_id:x} calls this one, but does not report its log of etcd, which may \
          be later ({errors}); remove the flag, and open the way to that member or correct its --listen-peer-urls; \

@@ -135,7 +135,7 @@ impl Survey {
             clock::sleep(CALL_PATIENCE).await;
         }
         let mut callers = callers.of(self.0.owner.cluster_id);
-        // The peer URL of a lost member can lead to this one.
+        // This member calls itself if the peer URL of a lost member now points to it.
         callers.remove(&self.0.owner.member_id);
         match takeover::may_force(log.last, &self.statuses(), &with_etcd, &callers) {
             Ok(()) => {
