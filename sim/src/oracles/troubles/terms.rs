@@ -74,17 +74,19 @@ impl Troubles {
     }
 
     /// Returns the time of a requested leader transfer during which a fault hit this leader, its successor or their
-    /// link. The leader then sends no heartbeats, but its term ends only an election timeout later, at `end_ns`.
+    /// link. The leader then sends no heartbeats, but its term ends only an election timeout later, at `end_ns`. Entries
+    /// that the fault has delayed start this timeout again.
     fn failed_hand_over(&self, history: &History, leader: &Leader, end_ns: u64) -> Option<u64> {
-        let period = leader.since_ns.max(end_ns.saturating_sub(ELECTION_NS))..=end_ns;
+        let timeout = end_ns.saturating_sub(ELECTION_NS)..=end_ns;
         let mut records = history
             .records()
             .iter()
-            .filter(|it| period.contains(&it.at_ns));
+            .filter(|it| (leader.since_ns..=end_ns).contains(&it.at_ns));
         let failed = records.find(|record| match record.what {
             What::Fault(Incident::HandOver { from, to }) if from == leader.member && from != to => {
                 self.faults(record.at_ns..=record.at_ns + Cause::Operator.echo_ns())
-                    .any(|it| it.scope != Scope::All && it.scope.separates(from, to))
+                    .filter(|it| it.scope != Scope::All && it.scope.separates(from, to))
+                    .any(|it| timeout.contains(&record.at_ns) || timeout.contains(&it.to_ns))
             }
             _ => false,
         });
