@@ -39,13 +39,17 @@ use crate::replica;
 /// Term of the first entry. No member leads in it, so that the first leader has term 2, as in etcd.
 pub const FOUNDING_TERM: Term = Term(1);
 
-/// Writes the first entry if the log is empty and there are founders. Returns whether it did.
+/// Writes the first entry if there are founders, and this member has no entry and no later term. Returns
+/// whether it did.
 pub(super) async fn begin(
     log_store: &mut LogStore,
     options: &ConsensusOptions,
 ) -> io::Result<bool> {
     let (member_id, founders) = (options.member_id, options.founders.clone());
-    let is_founder = !founders.is_empty() && log_store.progress().last.is_none();
+    let progress = log_store.progress();
+    // A member with a later term must keep its vote. It has heard of a member that has the entry.
+    let is_new = progress.last.is_none() && progress.term <= FOUNDING_TERM;
+    let is_founder = is_new && !founders.is_empty();
     if is_founder {
         // An entry must not have a later term than the vote.
         let vote = Vote::new(FOUNDING_TERM.get(), member_id);
