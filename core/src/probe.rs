@@ -346,10 +346,12 @@ points! {
     TransferSlow = "transfer-slow",
     /// The pending entries of a member have made no progress for too long.
     MemberStalls = "member-stalls",
+    /// A member starts with data that ends before the entry that adds it.
+    StartsUnlisted = "starts-unlisted",
 }
 
 const _: () = assert!(
-    Point::MemberStalls as usize == 134,
+    Point::StartsUnlisted as usize == 135,
     "add new points at the end"
 );
 

@@ -3,7 +3,8 @@
 //! A copy has the IDs and the origin of the original, so the other members would count its votes, accept its writes
 //! and dial its address. Only its flags differ: they have other peer URLs than the stored list of members. But so do
 //! the stale flags of a real member, after `etcdctl member update`. The difference is that calls reach the real one.
-//! So such a member announces no address, and takes part only after a call for it has arrived.
+//! So such a member announces no address, and takes part only after a call for it has arrived. A new member whose data
+//! ends before the entry that adds it has no URLs to compare, so it waits for a call, too.
 //!
 //! No call reaches a member that has moved, either, and its cluster may need it to commit the update. So where members can
 //! move, one also starts if nothing answers in its place.

@@ -5,7 +5,7 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use quorate_admission::{Admission, AdmissionError};
 use quorate_config::Config;
-use quorate_core::members::Members;
+use quorate_core::{members::Members, probe};
 use quorate_net::url::Url;
 use quorate_runtime::clock;
 
@@ -15,7 +15,11 @@ use crate::http::Activity;
 /// A member that no call has reached says so after this time.
 const WARNING_DELAY: Duration = Duration::from_secs(3);
 
-/// Lets the member announce its address if the URLs agree. Otherwise waits until it is known to be no copy.
+const UNLISTED: &str = "this member has not joined the cluster yet: its data ends before it was added, and no call has \
+                        reached it; start the other members, and check its peer URL with `etcdctl member list`";
+
+/// Lets the member announce its address if the URLs agree. If they differ, or its data has none for it yet, waits until
+/// it is known to be no copy.
 pub(super) async fn check(
     config: &Config,
     members: &Members,
@@ -23,7 +27,21 @@ pub(super) async fn check(
     gates: &mut Gates,
 ) -> Result<(), AdmissionError> {
     let id = admission.member_id();
-    let stored = members.get(id.get()).map_or(&[][..], |it| &it.peer_urls);
+    if members.is_removed(id.get()) {
+        return Ok(());
+    }
+    // These flags are for members whose URLs never change.
+    let may_have_moved = config.peer_address.is_none() && !config.auto_joins;
+    let Some(stored) = members.get(id.get()).map(|it| &it.peer_urls) else {
+        probe!(StartsUnlisted);
+        let warn = || {
+            tracing::warn!(code = "not-joined", "{UNLISTED}");
+            UNLISTED.to_owned()
+        };
+        wait(admission, may_have_moved, gates, warn).await?;
+        admission.announce(config.peer_address);
+        return Ok(());
+    };
     let is_configured = |url: Url| {
         config
             .initial
@@ -44,22 +62,33 @@ pub(super) async fn check(
     if members.len() == 1 && config.generation.is_none() {
         return Ok(());
     }
-    // These flags are for members whose URLs never change.
-    let may_have_moved = config.peer_address.is_none() && !config.auto_joins;
+    let warn = || {
+        let reason = format!(
+            "this member may be a copy: its cluster knows it at {}, which is not in --initial-advertise-peer-urls, and no \
+             call has reached it; if it has moved, run `etcdctl member update {id:x} --peer-urls=URL` while a majority runs; to \
+             use a copy as a separate cluster, give it another --backup-to, and restore it with `quorate export` and \
+             `quorate restore`, or as the survivor of a new generation",
+            stored.join(",")
+        );
+        tracing::warn!(code = "possible-copy", "{reason}");
+        reason
+    };
+    wait(admission, may_have_moved, gates, warn).await
+}
+
+/// Waits for a call. If that takes long, `warn` logs the reason, and returns it for the health pages.
+async fn wait(
+    admission: &Admission,
+    may_have_moved: bool,
+    gates: &mut Gates,
+    warn: impl FnOnce() -> String,
+) -> Result<(), AdmissionError> {
     let mut reached = pin!(admission.wait_until_reached(may_have_moved));
     if let Ok(ended) = clock::timeout(WARNING_DELAY, &mut reached).await {
         return ended;
     }
-    let reason = format!(
-        "this member may be a copy: its cluster knows it at {}, which is not in --initial-advertise-peer-urls, and no \
-         call has reached it; if it has moved, run `etcdctl member update {id:x} --peer-urls=URL` while a majority runs; to \
-         use a copy as a separate cluster, give it another --backup-to, and restore it with `quorate export` and \
-         `quorate restore`, or as the survivor of a new generation",
-        stored.join(",")
-    );
-    tracing::warn!(code = "possible-copy", "{reason}");
     let activity = Arc::new(Activity::default());
-    activity.set(&reason);
+    activity.set(&warn());
     gates.serve_pages(&activity);
     reached.await
 }
