@@ -149,7 +149,10 @@ impl PeerService {
             return Ok(());
         }
         probe!(CallMisdirected);
-        self.warn_of_mismatch(claim, CALLEE_MISMATCH);
+        // A caller with an outdated list of members needs no correction by the operator.
+        if !self.is_removed(claim.callee_id) {
+            self.warn_of_mismatch(claim, CALLEE_MISMATCH);
+        }
         let refusal = Status::unavailable("another member answers at this address");
         Err(claim.refuse(own_id, refusal))
     }
