@@ -3,7 +3,9 @@
 use std::{fs, path::Path, time::Duration};
 
 use crate::{
-    harness::{Acknowledged, Cluster, FAST, Member, Writers, assert_kept, eventually, run},
+    harness::{
+        Acknowledged, Cluster, FAST, Member, Writers, assert_kept, copy_directory, eventually, run,
+    },
     storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip, flip_in_last},
 };
 
@@ -53,6 +55,28 @@ async fn assert_repairs(member: &mut Member, acknowledged: &Acknowledged) {
     member.serves().await;
     assert_eq!(member.log().matches(REPAIRED).count(), repairs + 1);
     assert_kept(acknowledged, member).await;
+}
+
+#[test]
+fn the_repair_of_a_running_copy_does_not_change_the_members() {
+    run(async |directory| {
+        let (mut cluster, _) = start(&directory).await;
+        let drill = directory.join("drill");
+        fs::create_dir(&drill).expect("created");
+        let mut copies = Cluster::stopped(&drill, 3, FAST);
+        let (original, copy) = (&mut cluster.members[0], &mut copies.members[0]);
+        original.kill();
+        copy_directory(&original.data_dir(), &copy.data_dir());
+        original.start();
+        original.serves().await;
+        damage_first_batch(copy);
+        copy.start();
+        copy.wait_for_log("this member may be a copy").await;
+        assert!(copy.log().contains(REPAIRED));
+        let members = original.client().member_list().await.expect("a list");
+        let own = members.iter().find(|it| it.name == original.name());
+        assert_eq!(own.expect("listed").client_ur_ls, [original.client_url()]);
+    });
 }
 
 #[test]

@@ -195,6 +195,7 @@ impl Admission {
         let (mut index, mut helped_at) = (0, clock::now());
         let mut errors = BTreeMap::new();
         for (at, helper) in self.helpers().await.iter().enumerate().cycle() {
+            // Earlier releases commit the attributes of `member`.
             let (member, mut rpc) = (Some(self.introduction.clone()), helper.rpc());
             let prepared = rpc.prepare_repair(peer::RepairRequest { member, index });
             let prepared = clock::timeout(PREPARE_ELECTIONS * election_timeout, prepared).await;
@@ -236,9 +237,9 @@ impl Admission {
     ) -> Result<peer::RepairResponse, Status> {
         let mut index = Index(request.index);
         if index == Index(0) {
-            let member = request.member;
-            let member = member.ok_or_else(|| Status::invalid_argument("missing member"))?;
-            let committed = node.propose_attributes(attributes(member)).await;
+            // No member has the ID 0, so this entry changes nothing. The caller's attributes may be those of a copy.
+            let nobody = attributes(peer::IntroduceRequest::default());
+            let committed = node.propose_attributes(nobody).await;
             committed.map_err(|error| Status::unavailable(error.to_string()))?;
             index = node.status().applied_index;
         }
