@@ -27,20 +27,20 @@ pub(super) async fn check(
     gates: &mut Gates,
 ) -> Result<(), AdmissionError> {
     let id = admission.member_id();
-    if members.is_removed(id.get()) {
-        return Ok(());
-    }
-    // These flags are for members whose URLs never change.
-    let may_have_moved = config.peer_address.is_none() && !config.auto_joins;
-    let Some(stored) = members.get(id.get()).map(|it| &it.peer_urls) else {
-        probe!(StartsUnlisted);
-        let warn = || {
-            tracing::warn!(code = "not-joined", "{UNLISTED}");
-            UNLISTED.to_owned()
-        };
-        wait(admission, may_have_moved, gates, warn).await?;
-        admission.announce(config.peer_address);
-        return Ok(());
+    let stored = match members.get(id.get()) {
+        Some(own) => &own.peer_urls[..],
+        None if members.is_removed(id.get()) => &[],
+        None => {
+            probe!(StartsUnlisted);
+            let warn = || {
+                tracing::warn!(code = "not-joined", "{UNLISTED}");
+                UNLISTED.to_owned()
+            };
+            // No majority needs this member yet, so it can wait even if it has moved.
+            wait(admission, false, gates, warn).await?;
+            admission.announce(config.peer_address);
+            return Ok(());
+        }
     };
     let is_configured = |url: Url| {
         config
@@ -62,6 +62,8 @@ pub(super) async fn check(
     if members.len() == 1 && config.generation.is_none() {
         return Ok(());
     }
+    // These flags are for members whose URLs never change.
+    let may_have_moved = config.peer_address.is_none() && !config.auto_joins;
     let warn = || {
         let reason = format!(
             "this member may be a copy: its cluster knows it at {}, which is not in --initial-advertise-peer-urls, and no \
