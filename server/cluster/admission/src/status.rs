@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use quorate_core::members::Members;
 use quorate_founding::{
-    RaftState,
+    InitialData, RaftState,
     takeover::{EtcdLog, Mark, Status},
 };
 use quorate_ids::{ClusterId, DirectoryId, Index, MemberId};
@@ -21,6 +21,16 @@ impl Admission {
     pub async fn status(&self, node: Option<&Arc<Node>>, log: Option<EtcdLog>) -> Status {
         let members = node.map(|node| node.members()).filter(|it| !it.is_empty());
         let directory = self.directory.lock().await;
+        let origin_state = self.origin_state();
+        // A founder that has only stored its origin still needs a majority to admit it. Peers with
+        // `--auto-join` would wait for it in turn, if they took it for a member that is reading its data.
+        let has_only_origin = !self.is_member
+            && origin_state.has_lineage()
+            && origin_state.data() == Some(InitialData::Empty);
+        let raft = match raft_state(node) {
+            RaftState::NotStarted if has_only_origin => RaftState::Founding,
+            raft => raft,
+        };
         let mut directories = directory.identity().founders.clone();
         let listed = members.iter().flat_map(Members::iter);
         directories.extend(
@@ -29,13 +39,13 @@ impl Admission {
         Status {
             cluster_id: self.cluster_id,
             member_id: self.member_id,
-            origin_state: self.origin_state(),
+            origin_state,
             directory_id: Some(self.directory_id),
             directories,
             log,
             members,
             chosen: directory.chosen(),
-            raft: raft_state(node),
+            raft,
         }
     }
 }

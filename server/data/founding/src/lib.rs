@@ -33,7 +33,7 @@ pub use origin::{InitialData, NotAnOrigin, Origin, OriginState};
 pub enum RaftState {
     /// It does not run.
     NotStarted,
-    /// It runs, and has never had a leader.
+    /// It runs, and has never had a leader. In a status, also: the member has an origin without data, and has never run it.
     Founding,
     /// It had a leader, but knows none now.
     Leaderless,
