@@ -128,15 +128,16 @@ impl Verdict {
         // A leader that was replaced may rightly lack later entries. Raft refuses it.
         let is_current = own.is_none_or(|it| it.leader_id.term <= term);
         let offered = || ids.clone().into_iter().map(|id| convert::log_position(&id));
-        if let Some(committed) = log.committed().filter(|it| is_current && it.term <= term)
-            && let Some(offered) = offered().find(|offered| contradicts(*offered, committed))
-        {
-            probe!(CommittedContradicted);
-            self.reach(Divergence::Entry {
-                committed,
-                leader_id,
-                offered,
-            });
+        let committed = log.committed().into_iter().flatten();
+        for committed in committed.filter(|it| is_current && it.term <= term) {
+            if let Some(offered) = offered().find(|offered| contradicts(*offered, committed)) {
+                probe!(CommittedContradicted);
+                self.reach(Divergence::Entry {
+                    committed,
+                    leader_id,
+                    offered,
+                });
+            }
         }
         // A leader never removes its own entries.
         if let Some(own) = (log.progress().last).filter(|it| is_current && it.term == term)

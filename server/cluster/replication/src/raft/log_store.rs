@@ -112,11 +112,12 @@ impl LogStore {
         }
     }
 
-    /// Returns the last entry that is known to be committed, in the log or in a checkpoint.
-    pub(super) fn committed(&self) -> Option<LogPosition> {
+    /// Returns the last entry of the log that is known to be committed, and that of the newest checkpoint. The later
+    /// one does not vouch for the other: a member that waits for a value fetches a checkpoint without comparing logs.
+    pub(super) fn committed(&self) -> [Option<LogPosition>; 2] {
         let logged = self.with_state(|state| state.committed);
         let checkpoint = self.checkpoints.latest().map(|latest| latest.position);
-        logged.as_ref().map(convert::log_position).max(checkpoint)
+        [logged.as_ref().map(convert::log_position), checkpoint]
     }
 
     /// Returns the last durable entry of `term`, in which this member must lead. Such entries are
