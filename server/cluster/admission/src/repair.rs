@@ -195,7 +195,7 @@ impl Admission {
         let (mut index, mut helped_at) = (0, clock::now());
         let mut errors = BTreeMap::new();
         for (at, helper) in self.helpers().await.iter().enumerate().cycle() {
-            // Earlier releases commit the attributes of `member`.
+            // Only peers that run an earlier release read `member`, and they require it.
             let (member, mut rpc) = (Some(self.introduction.clone()), helper.rpc());
             let prepared = rpc.prepare_repair(peer::RepairRequest { member, index });
             let prepared = clock::timeout(PREPARE_ELECTIONS * election_timeout, prepared).await;

@@ -22,8 +22,8 @@ impl Admission {
         let members = node.map(|node| node.members()).filter(|it| !it.is_empty());
         let directory = self.directory.lock().await;
         let origin_state = self.origin_state();
-        // A founder that has only stored its origin still needs a majority to admit it. Peers with
-        // `--auto-join` would wait for it in turn, if they took it for a member that is reading its data.
+        // A founder that has stored its origin but never started Raft waits for its peers to admit it.
+        // If it reported `NotStarted`, peers with `--auto-join` would wait for it too: a deadlock.
         let has_only_origin = !self.is_member
             && origin_state.has_lineage()
             && origin_state.data() == Some(InitialData::Empty);

@@ -33,7 +33,8 @@ pub use origin::{InitialData, NotAnOrigin, Origin, OriginState};
 pub enum RaftState {
     /// It does not run.
     NotStarted,
-    /// It runs, and has never had a leader. In a status, also: the member has an origin without data, and has never run it.
+    /// It runs, and has never had a leader. A member also reports this if it has stored the origin of an
+    /// empty cluster, but has never started Raft.
     Founding,
     /// It had a leader, but knows none now.
     Leaderless,

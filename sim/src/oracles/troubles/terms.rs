@@ -75,7 +75,8 @@ impl Troubles {
 
     /// Returns the time of a requested leader transfer during which a fault hit this leader, its successor or their
     /// link. The leader then sends no heartbeats, but its term ends only an election timeout later, at `end_ns`. Entries
-    /// that the fault has delayed start this timeout again; then the result is the beginning of the last timeout.
+    /// that arrive late because of the fault restart the timeout. The result is never more than [`ELECTION_NS`]
+    /// before `end_ns`.
     fn failed_hand_over(&self, history: &History, leader: &Leader, end_ns: u64) -> Option<u64> {
         let timeout = end_ns.saturating_sub(ELECTION_NS)..=end_ns;
         let mut records = history

@@ -112,8 +112,8 @@ impl LogStore {
         }
     }
 
-    /// Returns the last entry of the log that is known to be committed, and that of the newest checkpoint. The later
-    /// one does not vouch for the other: a member that waits for a value fetches a checkpoint without comparing logs.
+    /// Returns the last entry of the log that is known to be committed, and that of the newest checkpoint. They can
+    /// contradict each other, because a member that waits for a value fetches a checkpoint without comparing logs.
     pub(super) fn committed(&self) -> [Option<LogPosition>; 2] {
         let logged = self.with_state(|state| state.committed);
         let checkpoint = self.checkpoints.latest().map(|latest| latest.position);
