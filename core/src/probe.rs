@@ -348,10 +348,12 @@ points! {
     MemberStalls = "member-stalls",
     /// A member starts with data that ends before the entry that adds it.
     StartsUnlisted = "starts-unlisted",
+    /// A member that waits for a value finds that a majority has committed other entries.
+    MajorityContradicts = "majority-contradicts",
 }
 
 const _: () = assert!(
-    Point::StartsUnlisted as usize == 135,
+    Point::MajorityContradicts as usize == 136,
     "add new points at the end"
 );
 

@@ -263,6 +263,14 @@ impl peer_server::Peer for PeerService {
         Ok(Response::new(Box::pin(parts)))
     }
 
+    async fn committed(
+        &self,
+        request: Request<peer::CommittedRequest>,
+    ) -> Result<Response<peer::CommittedResponse>, Status> {
+        let answer = self.raft(&request)?.committed(request.into_inner()).await;
+        answer.map(Response::new)
+    }
+
     async fn prepare_repair(
         &self,
         request: Request<peer::RepairRequest>,

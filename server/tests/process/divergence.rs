@@ -1,6 +1,6 @@
 //! A member that has committed writes which the others have lost stops, and keeps its files.
 
-use std::{fs, process::Command, time::Duration};
+use std::{fs, path::Path, process::Command, time::Duration};
 
 use crate::{
     harness::{Cluster, FAST, Member, QUORATE, copy_directory, eventually, run},
@@ -24,37 +24,51 @@ async fn keys(member: &Member) -> Vec<Vec<u8>> {
     kvs.iter().map(|kv| kv.key.to_vec()).collect()
 }
 
+/// Rolls both followers back to the time before `lose`, which writes through the leader and ends it. They
+/// then write `k/new`. Returns the numbers of the former leader and of the followers.
+pub(crate) async fn roll_back_followers(
+    cluster: &mut Cluster,
+    directory: &Path,
+    lose: impl AsyncFnOnce(&mut Member),
+) -> [usize; 3] {
+    let a = cluster.leader().await;
+    let [b, c] = [1, 2].map(|next| (a + next) % 3);
+    let copy = |member: usize| directory.join(format!("copy-{member}"));
+    for member in [b, c] {
+        assert!(cluster.members[member].stop().await.success());
+        copy_directory(&cluster.members[member].data_dir(), &copy(member));
+        cluster.members[member].start();
+        cluster.wait_until_caught_up().await;
+    }
+    lose(&mut cluster.members[a]).await;
+    let term = cluster.members[b].serves().await.raft_term;
+    for member in [b, c] {
+        cluster.members[member].kill();
+    }
+    for member in [b, c] {
+        let data_dir = cluster.members[member].data_dir();
+        fs::remove_dir_all(&data_dir).expect("replace the directory");
+        fs::rename(copy(member), &data_dir).expect("replace the directory");
+        cluster.members[member].start();
+    }
+    // In a term that the first member has seen, it would refuse the old copies instead.
+    while cluster.members[b].serves().await.raft_term <= term + 1 {
+        let leader = cluster.leader().await;
+        cluster.members[leader].crash().await;
+    }
+    put(&cluster.members[b], "k/new").await;
+    [a, b, c]
+}
+
 #[test]
 fn a_member_with_writes_that_a_majority_has_lost_stops_and_keeps_them() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
-        let a = cluster.leader().await;
-        let [b, c] = [1, 2].map(|next| (a + next) % 3);
-        let copy = |member: usize| directory.join(format!("copy-{member}"));
-        for member in [b, c] {
-            assert!(cluster.members[member].stop().await.success());
-            copy_directory(&cluster.members[member].data_dir(), &copy(member));
-            cluster.members[member].start();
-            cluster.wait_until_caught_up().await;
-        }
-        put(&cluster.members[a], "k/lost").await;
-        let term = cluster.members[a].serves().await.raft_term;
-        for member in [b, c] {
-            cluster.members[member].kill();
-        }
-        assert!(cluster.members[a].stop().await.success());
-        for member in [b, c] {
-            let data_dir = cluster.members[member].data_dir();
-            fs::remove_dir_all(&data_dir).expect("replace the directory");
-            fs::rename(copy(member), &data_dir).expect("replace the directory");
-            cluster.members[member].start();
-        }
-        // In a term that the first member has seen, it would refuse the old copies instead.
-        while cluster.members[b].serves().await.raft_term <= term + 1 {
-            let leader = cluster.leader().await;
-            cluster.members[leader].crash().await;
-        }
-        put(&cluster.members[b], "k/new").await;
+        let lose = async |member: &mut Member| {
+            put(member, "k/lost").await;
+            assert!(member.stop().await.success());
+        };
+        let [a, b, c] = roll_back_followers(&mut cluster, &directory, lose).await;
 
         let member = &mut cluster.members[a];
         member.start();

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use quorate_node::Node;
+use quorate_replication::raft::Divergence;
 
 use super::{Admission, AdmissionError};
 
@@ -15,10 +16,16 @@ impl Admission {
         node: Arc<Node>,
         on_fatal: Arc<dyn Fn(String) + Send + Sync>,
     ) {
-        let cause = node.consensus().diverged().await.to_string();
+        let divergence = node.consensus().diverged().await;
+        on_fatal(self.record_divergence(divergence).await.to_string());
+    }
+
+    /// Records in the data directory that the member has diverged, and returns the error.
+    pub async fn record_divergence(&self, divergence: Divergence) -> AdmissionError {
+        let cause = divergence.to_string();
         let diverged = AdmissionError::Diverged { cause };
         self.remember(&diverged).await;
-        on_fatal(diverged.to_string());
+        diverged
     }
 
     /// Checks that the member has not stopped for this reason at an earlier start, unless it is to go on

@@ -198,9 +198,14 @@ impl<'a> Starting<'a> {
             auth,
             certificates: self.certificates.ports(),
         };
-        let node = recovery::start_node(config, recovered, &self.tuning, &storage, &self.hooks)
-            .await
-            .map_err(StartError::Restore)?;
+        let started = recovery::start_node(config, recovered, &self.tuning, &storage, &self.hooks);
+        let node = match started.await.map_err(io::Error::downcast) {
+            Ok(node) => node,
+            Err(Ok(divergence)) => {
+                return Err(admission.record_divergence(divergence).await.into());
+            }
+            Err(Err(error)) => return Err(StartError::Restore(error)),
+        };
         admission.record_forced(config.force_new_cluster).await?;
         admission
             .take_part(node.clone(), unheard, on_fatal.clone())

@@ -7,6 +7,7 @@ use tonic::Code;
 
 use super::*;
 use crate::{
+    divergence::{DIVERGED, roll_back_followers},
     harness::{QUORATE, put},
     snapshots::{execute, save, text},
     storage_faults::{FIRST_SEGMENT, flip_in_last},
@@ -186,5 +187,43 @@ fn after_a_kill_such_an_entry_stops_the_start_and_ends_the_salvage() {
         assert!(code == 3 && said.contains(missing), "{said}");
         let verdict = inspect(&output, &["verify"]).await.expect("a snapshot");
         assert!(verdict.contains("revision 101, 99 keys"), "{verdict}");
+    });
+}
+
+#[test]
+fn a_member_that_lacks_a_value_takes_no_checkpoint_from_a_rolled_back_majority() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, &[SMALL_MEMORY]).await;
+        let lose = async |member: &mut Member| {
+            put_all(member.client(), 0).await;
+            store_values(member).await;
+            keep_and_overwrite(member.client()).await;
+            member.kill();
+            damage(member);
+        };
+        let [a, b, c] = roll_back_followers(&mut cluster, &directory, lose).await;
+        for round in 1..=2 {
+            put_all(cluster.members[b].client(), round).await;
+        }
+        for member in [b, c] {
+            store_values(&cluster.members[member]).await;
+        }
+
+        let member = &mut cluster.members[a];
+        member.start();
+        assert_eq!(member.ends(LIMIT).await.code(), Some(1));
+        let error = member.fails_to_start().await;
+        assert!(error.contains(DIVERGED), "{error}");
+
+        let (own, output) = (&cluster.members[a..=a], directory.join("saved"));
+        let (code, said) = export(own, &output, &["--allow-minority"]).await;
+        assert!(code == 1 && said.contains("--salvage"), "{said}");
+        let (code, said) = export(own, &output, &["--allow-minority", "--salvage"]).await;
+        assert!(
+            code == 3 && said.contains("too few of the voters"),
+            "{said}"
+        );
+        let verdict = inspect(&output, &["verify"]).await.expect("a snapshot");
+        assert!(verdict.contains("revision 103, 100 keys"), "{verdict}");
     });
 }

@@ -17,6 +17,7 @@ use super::{
     config::ConsensusOptions,
     convert,
     decoded::{self, DecodedEntry},
+    divergence::Verdict,
     log_store::LogStore,
     snapshot::{Snapshot, StoredSnapshot, receive::Receiver},
     types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
@@ -64,6 +65,7 @@ impl Burst {
 pub(super) struct Applier {
     replica: Arc<Replica>,
     peers: Arc<Peers>,
+    log: LogStore,
     checkpoints: Checkpoints,
     snapshots: Receiver,
     checkpoint_chunk_bytes: usize,
@@ -72,6 +74,7 @@ pub(super) struct Applier {
     last_applied: Option<LogId>,
     membership: StoredMembership,
     pub(super) failure: Failure,
+    pub(super) verdict: Verdict,
 }
 
 impl Applier {
@@ -79,6 +82,7 @@ impl Applier {
     pub(super) async fn new(
         replica: Arc<Replica>,
         peers: &Arc<Peers>,
+        log: &LogStore,
         storage: &Storage,
         snapshots: &Receiver,
         options: &ConsensusOptions,
@@ -101,6 +105,7 @@ impl Applier {
         Ok(Self {
             replica,
             peers: peers.clone(),
+            log: log.clone(),
             checkpoints,
             snapshots: snapshots.clone(),
             checkpoint_chunk_bytes: options.checkpoint_chunk_bytes,
@@ -108,6 +113,7 @@ impl Applier {
             last_applied: meta.last_log_id,
             membership: meta.last_membership,
             failure: Failure::default(),
+            verdict: Verdict::default(),
         })
     }
 
@@ -128,13 +134,13 @@ impl Applier {
 
     /// Applies the committed entries after the checkpoint. openraft would do this when it starts, but
     /// it reads only 64 entries at a time, and does not read while it applies them.
-    pub(super) async fn replay(&mut self, mut log: LogStore) -> io::Result<()> {
-        let committed = log.read_committed().await?;
+    pub(super) async fn replay(&mut self) -> io::Result<()> {
+        let committed = self.log.read_committed().await?;
         if committed <= self.last_applied {
             return Ok(());
         }
         let indexes = self.last_applied.next_index()..committed.next_index();
-        let mut batches = decoded::read_ahead(log, indexes)?;
+        let mut batches = decoded::read_ahead(self.log.clone(), indexes)?;
         let mut burst = Burst::begin();
         let mut tidy_bytes = self.replica.size_bytes();
         while let Some(entries) = batches.recv().await {

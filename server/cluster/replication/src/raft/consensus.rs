@@ -80,7 +80,8 @@ impl Consensus {
     /// messages.
     ///
     /// # Errors
-    /// The log or the checkpoint is inconsistent, or openraft refuses its configuration.
+    /// The log or the checkpoint is inconsistent, or openraft refuses its configuration. If the member
+    /// has diverged, the error contains the [`Divergence`](super::Divergence).
     pub fn start(
         options: ConsensusOptions,
         storage: &Storage,
@@ -97,9 +98,21 @@ impl Consensus {
             // The replay may need a repair already.
             task::spawn(repair::run(storage.values.clone(), peers.clone()));
             let snapshots = Receiver::new(storage.state_files());
-            let applier = Applier::new(replica.clone(), &peers, storage, &snapshots, &options);
+            let applier = Applier::new(
+                replica.clone(),
+                &peers,
+                &log_store,
+                storage,
+                &snapshots,
+                &options,
+            );
             let mut applier = applier.await?;
-            applier.replay(log_store.clone()).await?;
+            let verdict = applier.verdict.clone();
+            tokio::select! {
+                biased;
+                replayed = applier.replay() => replayed?,
+                divergence = verdict.reached() => return Err(std::io::Error::other(divergence)),
+            }
             let network = Network {
                 peers: peers.clone(),
                 replica,
@@ -120,7 +133,8 @@ impl Consensus {
             // No follower starts an election earlier than this.
             let contact = LeaderContact::new(options.election_timeout);
             let leaders = LeaderWatch::new(member_id, &raft, contact.clone());
-            let service = RaftService::new(raft.clone(), network.clone(), snapshots, contact);
+            let service =
+                RaftService::new(raft.clone(), network.clone(), snapshots, contact, verdict);
             let (tap, metrics) = (network.tap, peers.metrics().clone());
             let consensus = Self {
                 member_id,

@@ -40,6 +40,17 @@ pub enum Divergence {
         /// An entry of the leader that cannot be in the same log.
         offered: LogPosition,
     },
+    /// A majority has committed entries that contradict those of this member, which waits for a value.
+    #[error(
+        "it has committed entry {} of term {}, but a majority has committed other entries, so the other \
+         members have lost acknowledged writes",
+        committed.entry_index(),
+        committed.term
+    )]
+    Majority {
+        /// The last entry that this member knows to be committed.
+        committed: LogPosition,
+    },
     /// Two members were elected in one term, so entries of this term may differ although their IDs are equal.
     #[error(
         "it has followed {followed_id:x} as the leader of term {term}, but now {leader_id:x} leads in \
@@ -93,9 +104,15 @@ pub(super) struct Verdict {
 }
 
 impl Verdict {
-    fn reach(&self, divergence: Divergence) {
+    pub(super) fn reach(&self, divergence: Divergence) {
         self.divergence.get_or_init(|| divergence);
         self.reached.raise();
+    }
+
+    pub(super) async fn reached(&self) -> Divergence {
+        self.reached.raised().await;
+        let divergence = self.divergence.get();
+        *divergence.expect("it is set before the signal is raised")
     }
 
     /// Fails if this member has diverged. It then takes no part in Raft until its process ends.
@@ -154,7 +171,7 @@ impl Verdict {
 }
 
 /// Whether no log can have both entries. In a log, terms never decrease.
-fn contradicts(one: LogPosition, other: LogPosition) -> bool {
+pub(super) fn contradicts(one: LogPosition, other: LogPosition) -> bool {
     one.index <= other.index && one.term > other.term
         || one.index >= other.index && one.term < other.term
 }
@@ -172,9 +189,7 @@ impl Consensus {
 
     /// Waits until it does.
     pub async fn diverged(&self) -> Divergence {
-        self.verdict.reached.raised().await;
-        let divergence = self.verdict.divergence.get();
-        *divergence.expect("it is set before the signal is raised")
+        self.verdict.reached().await
     }
 }
 

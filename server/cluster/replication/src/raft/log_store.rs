@@ -17,7 +17,7 @@ use prost::Message as _;
 use quorate_core::probe;
 use quorate_ids::Term;
 use quorate_proto::peer;
-use quorate_storage::{Checkpoints, Log, LogPosition, Pace, Progress, Storage};
+use quorate_storage::{Checkpoints, Log, LogEntry, LogPosition, Pace, Progress, Storage};
 use tokio::sync::oneshot;
 
 use super::{
@@ -113,11 +113,23 @@ impl LogStore {
     }
 
     /// Returns the last entry of the log that is known to be committed, and that of the newest checkpoint. They can
-    /// contradict each other, because a member that waits for a value fetches a checkpoint without comparing logs.
+    /// contradict each other if the checkpoint was fetched from a member whose log could not be compared.
     pub(super) fn committed(&self) -> [Option<LogPosition>; 2] {
         let logged = self.with_state(|state| state.committed);
         let checkpoint = self.checkpoints.latest().map(|latest| latest.position);
         [logged.as_ref().map(convert::log_position), checkpoint]
+    }
+
+    /// Returns the committed entry with this index. If that is unknown or purged, returns the nearest one.
+    pub(super) async fn committed_near(&self, index: u64) -> io::Result<Option<LogPosition>> {
+        let [logged, checkpoint] = self.committed();
+        let range = index..logged.map_or(0, |it| it.index + 1);
+        let entries = match range.is_empty() {
+            true => Vec::new(),
+            false => self.log.read(range, 0).await?,
+        };
+        let first = entries.first().map(LogEntry::position);
+        Ok(first.or(logged.max(checkpoint)))
     }
 
     /// Returns the last durable entry of `term`, in which this member must lead. Such entries are

@@ -66,6 +66,7 @@ impl RaftService {
         network: Network,
         snapshots: Receiver,
         contact: LeaderContact,
+        verdict: Verdict,
     ) -> Self {
         Self {
             raft,
@@ -78,7 +79,7 @@ impl RaftService {
             reach: network.reach,
             priorities: network.priorities,
             log_store: network.log_store,
-            verdict: Verdict::default(),
+            verdict,
             stalls: network.stalls,
             inflow: network.peers.inflow().clone(),
         }

@@ -5,16 +5,31 @@
 //! fetches one, and continues with its state. Raft is not told: it passes the entries in between as
 //! usual, and they are skipped. A checkpoint has only committed entries, so that changes no result.
 //!
+//! It first compares the logs. The checkpoint of members that were [rolled back](crate::raft::divergence)
+//! would replace the only copy of some writes.
+//!
 //! A member without peers has nobody to wait for, so it stops.
 
-use std::io;
+use std::{io, time::Duration};
 
 use quorate_core::probe;
 use quorate_ids::Index;
-use quorate_storage::Unreadable;
+use quorate_proto::peer::CommittedRequest;
+use quorate_storage::{LogPosition, Unreadable};
+use tonic::{Code, Status};
 
 use super::{Applier, StoredSnapshot};
-use crate::replica::DecodedProposal;
+use crate::{
+    peers::PeerClient,
+    raft::{
+        convert,
+        divergence::{Divergence, contradicts},
+    },
+    replica::DecodedProposal,
+};
+
+/// How long no bytes may arrive from a member whose log is compared.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 impl Applier {
     /// Waits until the values of earlier entries are in files, and not only in memory.
@@ -80,12 +95,42 @@ impl Applier {
         if let Some(received) = latest.filter(|it| it.position.entry_index() >= index) {
             return StoredSnapshot::open(&self.checkpoints, received).await.ok();
         }
-        for peer in self.peers.others() {
-            match self.snapshots.fetch(&peer, index).await {
+        let [logged, _] = self.log.committed();
+        let (committed, others) = (logged?, self.peers.others());
+        let mut contradicting = 0;
+        for peer in &others {
+            let fetched = match has_other_entries(peer, committed).await {
+                Ok(true) => {
+                    contradicting += 1;
+                    continue;
+                }
+                Ok(false) => self.snapshots.fetch(peer, index).await,
+                Err(status) => Err(status),
+            };
+            match fetched {
                 Ok(snapshot) => return Some(snapshot),
                 Err(status) => tracing::debug!(peer = peer.name(), %status, "no snapshot"),
             }
         }
+        // A minority may itself have diverged.
+        if 2 * contradicting > others.len() + 1 {
+            probe!(MajorityContradicts);
+            self.verdict.reach(Divergence::Majority { committed });
+        }
         None
     }
+}
+
+/// Whether a peer is known to have committed an entry that contradicts this one.
+async fn has_other_entries(peer: &PeerClient, committed: LogPosition) -> Result<bool, Status> {
+    let (mut rpc, index) = (peer.transfer_rpc(), committed.index);
+    let call = rpc.committed(CommittedRequest { index });
+    let nearest = match peer.meter().while_flowing(SILENCE_MAX, call).await {
+        Ok(Ok(answer)) => answer.into_inner().nearest,
+        Ok(Err(status)) if status.code() == Code::Unimplemented => None,
+        Ok(Err(status)) => return Err(status),
+        Err(_) => return Err(Status::deadline_exceeded("no answer in time")),
+    };
+    let nearest = nearest.map(convert::log_id_from_wire);
+    Ok(nearest.is_some_and(|it| contradicts(convert::log_position(&it), committed)))
 }

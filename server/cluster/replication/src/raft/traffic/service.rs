@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use futures_util::{Stream, StreamExt as _};
 use quorate_ids::MemberId;
 use quorate_proto::peer::{
-    AppendRequest, AppendResponse, SnapshotRequest, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendRequest, AppendResponse, CommittedRequest, CommittedResponse, SnapshotRequest,
+    SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use quorate_runtime::BoxFuture;
 use tonic::{Request, Status, Streaming};
@@ -14,7 +14,7 @@ use tonic::{Request, Status, Streaming};
 use super::{End, Tap, text};
 use crate::{
     peers::{PeerMetrics, PeersMetrics},
-    raft::service::RaftService,
+    raft::{convert, service::RaftService},
 };
 
 /// Handles Raft calls from other members, and traces their messages.
@@ -124,5 +124,19 @@ impl TracedService {
         answers: Streaming<SnapshotResponse>,
     ) -> impl Stream<Item = Result<SnapshotRequest, Status>> + Send + use<> {
         self.service.transfers.serve(answers).map(Ok)
+    }
+
+    /// Returns the committed entry that is nearest to an index. This is not a message of Raft, either.
+    pub fn committed(
+        &self,
+        request: CommittedRequest,
+    ) -> BoxFuture<'_, Result<CommittedResponse, Status>> {
+        Box::pin(async move {
+            let nearest = self.service.log_store.committed_near(request.index).await?;
+            let nearest = nearest.map(convert::position_to_log_id);
+            Ok(CommittedResponse {
+                nearest: nearest.map(convert::log_id_to_wire),
+            })
+        })
     }
 }
