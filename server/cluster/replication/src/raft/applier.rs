@@ -67,7 +67,7 @@ pub(super) struct Applier {
     peers: Arc<Peers>,
     log: LogStore,
     checkpoints: Checkpoints,
-    snapshots: Receiver,
+    pub(super) snapshots: Receiver,
     checkpoint_chunk_bytes: usize,
     version: Version,
     /// As Raft sees it. The state can be [ahead](Self::is_ahead).
@@ -84,7 +84,6 @@ impl Applier {
         peers: &Arc<Peers>,
         log: &LogStore,
         storage: &Storage,
-        snapshots: &Receiver,
         options: &ConsensusOptions,
     ) -> io::Result<Self> {
         let needed = replica.with_state(|state| state.cluster_version());
@@ -107,7 +106,7 @@ impl Applier {
             peers: peers.clone(),
             log: log.clone(),
             checkpoints,
-            snapshots: snapshots.clone(),
+            snapshots: Receiver::new(storage.state_files()),
             checkpoint_chunk_bytes: options.checkpoint_chunk_bytes,
             version: options.version,
             last_applied: meta.last_log_id,
@@ -134,7 +133,16 @@ impl Applier {
 
     /// Applies the committed entries after the checkpoint. openraft would do this when it starts, but
     /// it reads only 64 entries at a time, and does not read while it applies them.
-    pub(super) async fn replay(&mut self) -> io::Result<()> {
+    pub(super) async fn replay(mut self) -> io::Result<Self> {
+        let verdict = self.verdict.clone();
+        tokio::select! {
+            biased;
+            applied = self.apply_committed() => applied.map(|()| self),
+            divergence = verdict.reached() => Err(io::Error::other(divergence)),
+        }
+    }
+
+    async fn apply_committed(&mut self) -> io::Result<()> {
         let committed = self.log.read_committed().await?;
         if committed <= self.last_applied {
             return Ok(());

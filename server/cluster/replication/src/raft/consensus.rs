@@ -32,7 +32,7 @@ use super::{
     reach::Reach,
     retries::Retries,
     service::RaftService,
-    snapshot::{receive::Receiver, send::Transfers},
+    snapshot::send::Transfers,
     stalls::{StallWatch, stall_limit},
     traffic::{Tap, TracedService},
     types::{Callback, EncodedProposal, TypeConfig},
@@ -97,22 +97,9 @@ impl Consensus {
             let is_founder = founding::begin(&mut log_store, &options).await?;
             // The replay may need a repair already.
             task::spawn(repair::run(storage.values.clone(), peers.clone()));
-            let snapshots = Receiver::new(storage.state_files());
-            let applier = Applier::new(
-                replica.clone(),
-                &peers,
-                &log_store,
-                storage,
-                &snapshots,
-                &options,
-            );
-            let mut applier = applier.await?;
-            let verdict = applier.verdict.clone();
-            tokio::select! {
-                biased;
-                replayed = applier.replay() => replayed?,
-                divergence = verdict.reached() => return Err(std::io::Error::other(divergence)),
-            }
+            let applier = Applier::new(replica.clone(), &peers, &log_store, storage, &options);
+            let applier = applier.await?.replay().await?;
+            let (snapshots, verdict) = (applier.snapshots.clone(), applier.verdict.clone());
             let network = Network {
                 peers: peers.clone(),
                 replica,
