@@ -63,11 +63,30 @@ fn a_member_with_an_older_copy_of_its_directory_is_refused() {
 
 /// No member can notice this while the third is down. Both histories usually go on in the same term.
 #[test]
-fn a_salvage_does_not_combine_the_histories_before_and_after_a_majority_was_set_back() {
+fn no_tool_combines_the_histories_before_and_after_a_majority_was_rolled_back() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
         write_and_roll_back(&mut cluster).await;
         write_and_stop(&mut cluster, 2, "second/", 50).await;
+        let with_all = async |arguments: &[&str]| {
+            let mut command = Command::new(QUORATE);
+            command.args(arguments);
+            command.args(cluster.members.iter().map(Member::data_dir));
+            execute(command).await
+        };
+        let said = with_all(&["member", "compare"]).await.expect("a table");
+        assert!(
+            said.contains("entries that contradict") && !said.contains("--force"),
+            "{said}"
+        );
+        let output = directory.join("plain");
+        let refusal = with_all(&["export", "--output", text(&output)]).await;
+        let refusal = refusal.expect_err("no file");
+        assert!(
+            refusal.contains("entries that contradict") && !output.exists(),
+            "{refusal}"
+        );
+
         let salvage = async |name: &str, members: &[Member]| {
             let output = directory.join(name);
             let mut export = Command::new(QUORATE);

@@ -31,13 +31,16 @@ pub(crate) async fn run(directories: Vec<PathBuf>) -> Result {
             last.term, last.index, last.revision
         ));
     }
+    let newest = members.iter().max_by_key(|it| it.rank());
+    let newest = newest.ok_or("no directory was given")?;
+    let contradicting = stopped::contradicting(newest, &members).await?;
     let remarks = members
         .iter()
         .filter_map(remark)
         .chain(stopped::uncompared_etcd_log(&members));
     for remark in remarks
         .chain(absent_voters(&ids, &members))
-        .chain(verdict(&members))
+        .chain(verdict(&members, contradicting))
     {
         say(format!("\n{remark}"));
     }
@@ -66,7 +69,7 @@ fn absent_voters(ids: &[MemberId], members: &[Stopped]) -> Option<String> {
 }
 
 /// Says which member has the newest data, or why none has all of it.
-fn verdict(members: &[Stopped]) -> Option<String> {
+fn verdict(members: &[Stopped], contradicting: Option<&Stopped>) -> Option<String> {
     let best = members.iter().max_by_key(|it| it.rank())?;
     if members.iter().any(|it| it.cluster_id != best.cluster_id) {
         return Some("These members belong to different clusters.".to_owned());
@@ -76,6 +79,11 @@ fn verdict(members: &[Stopped]) -> Option<String> {
         (
             other,
             "has stopped because it has diverged from its cluster",
+        )
+    } else if let Some(other) = contradicting {
+        (
+            other,
+            "has log entries that contradict the newest log, as after a rollback to old copies",
         )
     } else if let Some(other) = members.iter().find(|it| !it.has_lineage_of(best)) {
         (other, "was bootstrapped or restored separately")
@@ -130,7 +138,7 @@ mod tests {
 
     #[track_caller]
     fn assert_says(members: &[Stopped], expected: &str) {
-        let said = verdict(members).unwrap();
+        let said = verdict(members, None).unwrap();
         assert!(said.starts_with(expected), "{said}");
     }
 

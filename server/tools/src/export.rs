@@ -52,6 +52,14 @@ pub(crate) async fn run(command: ExportCommand) -> Result<ExitCode> {
         say(warning);
     }
     let directory = &members[&id].directory;
+    if let Some(other) = stopped::contradicting(&members[&id], members.values()).await? {
+        let problem = format!(
+            "has log entries that contradict {}, as after a rollback to old copies; export each by itself, \
+             with --allow-minority, and compare the keys with `quorate inspect`",
+            directory.display()
+        );
+        return Err(at(&other.directory)(problem).into());
+    }
     let (state, values) = match last.filter(|(read, _)| *read == id) {
         Some((_, state)) => state,
         None => {

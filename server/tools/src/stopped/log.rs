@@ -105,15 +105,20 @@ pub(crate) async fn open_values(directories: &[PathBuf]) -> AnyValues {
     allow_open_files();
     let mut all = AnyValues::default();
     for directory in directories.iter().filter(|_| directories.len() > 1) {
-        let files = match directory.join(IDENTITY_FILE).exists() {
-            true => directory.clone(),
-            false => directory.join(MEMBER_DIRECTORY),
-        };
-        let disk = Arc::new(Overlay::new(Arc::new(RealDisk::read_only(&files))));
+        let disk = Arc::new(unlocked_files(directory));
         let opened = Values::open(disk, ValueOptions::default(), Space::default());
         all.0.extend(opened.await);
     }
     all
+}
+
+/// Returns the files of a member without taking a lock, which this process may hold already. Writes stay in memory.
+pub(super) fn unlocked_files(directory: &Path) -> Overlay {
+    let files = match directory.join(IDENTITY_FILE).exists() {
+        true => directory.to_owned(),
+        false => directory.join(MEMBER_DIRECTORY),
+    };
+    Overlay::new(Arc::new(RealDisk::read_only(&files)))
 }
 
 /// Says what to do if a value is damaged.

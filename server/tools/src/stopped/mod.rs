@@ -1,5 +1,6 @@
 //! Reads the data directory of a stopped member, of Quorate or of etcd. Begin at [`StoppedDirectory`].
 
+mod divergence;
 mod etcd;
 mod log;
 mod member;
@@ -21,6 +22,7 @@ use quorate_storage::{EtcdFiles, IDENTITY_FILE, MEMBER_DIRECTORY};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 pub(crate) use self::{
+    divergence::contradicting,
     log::{State, Stopped, open_values, uncompared_etcd_log, with_remedy},
     member::{StoppedMember, state},
 };
