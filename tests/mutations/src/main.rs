@@ -57,6 +57,7 @@ const SUITES: &[(&str, &str)] = &[
     ("model", "-p quorate-model"),
     ("damage", "--workspace --test process damage::"),
     ("syncs", "--workspace --test process syncs::"),
+    ("rollback", "--workspace --test process takes_no_checkpoint"),
 ];
 
 /// Who has to find the bugs.
