@@ -350,10 +350,12 @@ points! {
     StartsUnlisted = "starts-unlisted",
     /// A member that waits for a value finds that a majority has committed other entries.
     MajorityContradicts = "majority-contradicts",
+    /// A member with a damaged log finds that the others lack entries that it has committed.
+    RepairContradicted = "repair-contradicted",
 }
 
 const _: () = assert!(
-    Point::MajorityContradicts as usize == 136,
+    Point::RepairContradicted as usize == 137,
     "add new points at the end"
 );
 

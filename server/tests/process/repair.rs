@@ -3,6 +3,7 @@
 use std::{fs, path::Path, time::Duration};
 
 use crate::{
+    divergence::DIVERGED,
     harness::{
         Acknowledged, Cluster, FAST, Member, Writers, assert_kept, copy_directory, eventually, run,
     },
@@ -148,6 +149,58 @@ fn a_damaged_last_batch_is_not_cut_while_its_leader_is_down() {
         let kvs = cluster.members[b].client().local("last").await;
         assert_eq!(kvs.expect("it answers").len(), 1);
     });
+}
+
+/// Rolls the leader and a follower back, and lets them make `puts` other puts. The third member has a damaged log.
+async fn assert_keeps_lost_writes(directory: &Path, puts: usize) {
+    let (mut cluster, _) = start(directory).await;
+    let copy = |member: &Member| member.data_dir().with_extension("copy");
+    for member in &mut cluster.members {
+        member.kill();
+        copy_directory(&member.data_dir(), &copy(member));
+    }
+    cluster.members.iter_mut().for_each(Member::start);
+    let third = (cluster.leader().await + 1) % 3;
+    let damaged = put_in_log(&cluster.members[third], "damaged").await;
+    for number in 0..20 {
+        put_in_log(&cluster.members[third], &format!("lost {number}")).await;
+    }
+    let term = cluster.members[third].serves().await.raft_term;
+    cluster.members.iter_mut().for_each(Member::kill);
+    let segment = cluster.members[third].files().join(FIRST_SEGMENT);
+    flip_in_last(&segment, damaged.as_bytes());
+    let before = fs::read(&segment).expect("readable");
+
+    let others = [1, 2].map(|next| (third + next) % 3);
+    for other in others {
+        let member = &mut cluster.members[other];
+        fs::remove_dir_all(member.data_dir()).expect("replace the directory");
+        fs::rename(copy(member), member.data_dir()).expect("replace the directory");
+        member.start();
+    }
+    // In an earlier term, the third member would refuse the old copies. Usually both histories have the same term.
+    while cluster.members[others[0]].serves().await.raft_term < term {
+        let leader = cluster.leader().await;
+        cluster.members[leader].crash().await;
+    }
+    for number in 0..puts {
+        put_in_log(&cluster.members[others[0]], &format!("other {number}")).await;
+    }
+
+    let error = cluster.members[third].fails_to_start().await;
+    assert!(error.contains(DIVERGED), "{error}");
+    assert!(fs::read(&segment).is_ok_and(|it| it == before));
+    assert!(files(&cluster.members[third].files(), "checkpoint-").is_empty());
+}
+
+#[test]
+fn a_repair_takes_no_checkpoint_from_a_rolled_back_majority_with_fewer_entries() {
+    run(async |directory| assert_keeps_lost_writes(&directory, 0).await);
+}
+
+#[test]
+fn a_repair_takes_no_checkpoint_from_a_rolled_back_majority_with_more_entries() {
+    run(async |directory| assert_keeps_lost_writes(&directory, 40).await);
 }
 
 #[test]

@@ -7,7 +7,8 @@
 //! 1. It asks a peer to commit a new entry. That takes a leader and a majority without this member. No
 //!    later leader existed before, so each entry that was acknowledged comes before the new one in
 //!    this log, or can never be committed.
-//! 2. It fetches a checkpoint that contains the new entry, and the values that it lacks.
+//! 2. It fetches a checkpoint that contains the new entry, and the values that it lacks. If the others were rolled
+//!    back and lack entries that it has committed, it stops as diverged instead.
 //! 3. It records that it is repairing, sets the log aside, and begins a new one with the copy of its
 //!    vote. A start that finds the record completes this step without the others.
 //!
@@ -23,7 +24,7 @@ use quorate_node::Node;
 use quorate_proto::peer;
 use quorate_replication::{
     peers::PeerClient,
-    raft::{Consensus, Fetcher},
+    raft::{Consensus, Fetched, Fetcher},
 };
 use quorate_runtime::{clock, task};
 use quorate_storage::{
@@ -176,12 +177,18 @@ impl Admission {
             damage = damage.to_string().split("; ").next(),
             "the data is damaged; getting it from the other members; check the disk"
         );
-        let fetcher = Fetcher::new(self.state_files(opening.values).await?);
-        if let Err(status) = self.fetch(&fetcher, opening.election_timeout).await {
-            self.check_not_removed().map_err(OpenError::Refused)?;
-            return Err(OpenError::NotRepaired(damage, status.message().to_owned()));
+        let committed = self.directory.lock().await.last_committed().await?;
+        let fetcher = Fetcher::new(self.state_files(opening.values).await?, committed);
+        match self.fetch(&fetcher, opening.election_timeout).await {
+            Ok(Fetched::Stored) => drop(fetcher),
+            Ok(Fetched::Diverged(divergence)) => {
+                return Err(OpenError::Refused(self.record_divergence(divergence).await));
+            }
+            Err(status) => {
+                self.check_not_removed().map_err(OpenError::Refused)?;
+                return Err(OpenError::NotRepaired(damage, status.message().to_owned()));
+            }
         }
-        drop(fetcher);
         probe!(RepairFetched);
         self.directory.lock().await.begin_repair().await?;
         let storage = self.open_files(opening).await?;
@@ -190,7 +197,11 @@ impl Admission {
     }
 
     /// Asks the peers in turn, until one has sent the checkpoint, or none has been able to for a while.
-    async fn fetch(&self, fetcher: &Fetcher, election_timeout: Duration) -> Result<(), Status> {
+    async fn fetch(
+        &self,
+        fetcher: &Fetcher,
+        election_timeout: Duration,
+    ) -> Result<Fetched, Status> {
         let patience = PATIENCE_MIN.max(PATIENCE_ELECTIONS * election_timeout);
         let (mut index, mut helped_at) = (0, clock::now());
         let mut errors = BTreeMap::new();
@@ -204,7 +215,7 @@ impl Admission {
                 Ok(answer) => {
                     index = answer.get_ref().index;
                     match fetcher.fetch(helper, Index(index)).await {
-                        Ok(()) => return Ok(()),
+                        Ok(fetched) => return Ok(fetched),
                         Err(status) if status.code() == Code::FailedPrecondition => {}
                         Err(status) => {
                             let error = status.message();

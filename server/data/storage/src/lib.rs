@@ -55,8 +55,8 @@ pub use layout::{
     ETCD_WAL, EtcdFiles, FENCE_FILE, LOCK_FILE, Layout, MEMBER_DIRECTORY, REPLACES_FILE, lock_soon,
 };
 pub use log::{
-    Log, LogEntry, LogOptions, LogPosition, LostEnd, OnDurable, OnFatal, Pace, Recovered, Remains,
-    SEGMENT_BYTES, Tolerance, TruncatedTail,
+    CommittedEntry, Log, LogEntry, LogOptions, LogPosition, LostEnd, OnDurable, OnFatal, Pace,
+    Recovered, Remains, SEGMENT_BYTES, Tolerance, TruncatedTail,
 };
 pub use metrics::SyncMetrics;
 pub use progress::{Acknowledgements, Progress};

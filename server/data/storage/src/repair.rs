@@ -7,8 +7,8 @@ use quorate_ids::MemberId;
 use quorate_runtime::{BoxFuture, disk::Disk};
 
 use super::{
-    Directory, Identity, Log, LogOptions, LogPosition, LostEnd, OnFatal, Recovered, Repair, Space,
-    StorageError, Tolerance, checkpoint,
+    CommittedEntry, Directory, Identity, Log, LogOptions, LogPosition, LostEnd, OnFatal, Recovered,
+    Remains, Repair, Space, StorageError, Tolerance, checkpoint,
     error::Context as _,
     file,
     log::{self, vote_copy},
@@ -33,6 +33,23 @@ impl Directory {
         Box::pin(async move {
             let has_peers = !self.identity.peers.is_empty();
             Ok(has_peers && vote_copy::read(&offloaded(&self.disk)?).await?.is_some())
+        })
+    }
+
+    /// Returns the last entry that the checkpoints or the readable parts of the log show to be committed.
+    pub fn last_committed(&self) -> BoxFuture<'_, Result<Option<CommittedEntry>, StorageError>> {
+        Box::pin(async move {
+            let disk = offloaded(&self.disk)?;
+            // Reading twice keeps the earlier entries out of memory.
+            let (marks, _) = Remains::read(&disk, u64::MAX).await?;
+            let checkpoint = checkpoint::newest_checkpoint(&disk).await?;
+            let Some(position) = marks.last_committed().max(checkpoint) else {
+                return Ok(None);
+            };
+            let (end, _) = Remains::read(&disk, position.index).await?;
+            Ok(Some(
+                end.entry(position).map_or(position.into(), Into::into),
+            ))
         })
     }
 

@@ -40,7 +40,7 @@ pub enum Divergence {
         /// An entry of the leader that cannot be in the same log.
         offered: LogPosition,
     },
-    /// A majority has committed entries that contradict those of this member, which waits for a value.
+    /// A majority has committed entries that contradict those of this member, whose data is damaged.
     #[error(
         "it has committed entry {} of term {}, but a majority has committed other entries, so the other \
          members have lost acknowledged writes",

@@ -17,7 +17,7 @@ use prost::Message as _;
 use quorate_core::probe;
 use quorate_ids::Term;
 use quorate_proto::peer;
-use quorate_storage::{Checkpoints, Log, LogEntry, LogPosition, Pace, Progress, Storage};
+use quorate_storage::{Checkpoints, CommittedEntry, Log, LogPosition, Pace, Progress, Storage};
 use tokio::sync::oneshot;
 
 use super::{
@@ -121,15 +121,15 @@ impl LogStore {
     }
 
     /// Returns the committed entry with this index. If that is unknown or purged, returns the nearest one.
-    pub(super) async fn committed_near(&self, index: u64) -> io::Result<Option<LogPosition>> {
+    pub(super) async fn committed_near(&self, index: u64) -> io::Result<Option<CommittedEntry>> {
         let [logged, checkpoint] = self.committed();
         let range = index..logged.map_or(0, |it| it.index + 1);
         let entries = match range.is_empty() {
             true => Vec::new(),
             false => self.log.read(range, 0).await?,
         };
-        let first = entries.first().map(LogEntry::position);
-        Ok(first.or(logged.max(checkpoint)))
+        let first = entries.first().map(CommittedEntry::from);
+        Ok(first.or(logged.max(checkpoint).map(CommittedEntry::from)))
     }
 
     /// Returns the last durable entry of `term`, in which this member must lead. Such entries are

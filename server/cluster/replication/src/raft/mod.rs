@@ -18,6 +18,7 @@
 //! * `purge`, `retries`: what a slow follower may cost in log and in transfers.
 //! * `read_index`: what must be applied before a linearizable read.
 //! * `divergence`: stops a member whose committed entries are not those of its leader.
+//! * `committed`: compares these entries with a peer before its checkpoint is fetched.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
 //! * `heartbeat`: sends heartbeats. `config`: openraft's configuration.
@@ -27,6 +28,7 @@
 
 mod applier;
 mod checkpoint_builder;
+mod committed;
 mod config;
 mod consensus;
 mod contact;
@@ -68,7 +70,7 @@ pub use leadership::Leadership;
 pub use members::{LastChange, NotChanged};
 pub use ranking::{Links, Reason};
 pub use read_index::{ReadIndex, ReadIndexError};
-pub use snapshot::Fetcher;
+pub use snapshot::{Fetched, Fetcher};
 pub use stalls::{Stalls, stall_limit};
 pub use state::RaftState;
 pub use traffic::{

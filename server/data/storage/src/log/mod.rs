@@ -52,7 +52,7 @@ mod zeros;
 
 pub use options::{LogOptions, SEGMENT_BYTES};
 pub use pace::Pace;
-pub use remains::Remains;
+pub use remains::{CommittedEntry, Remains};
 
 use flusher::Flusher;
 use operation::Operation;

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
+use bytes::Bytes;
 use quorate_runtime::disk::Disk;
 
 use super::{
@@ -23,6 +24,33 @@ pub struct Remains {
     committed: BTreeMap<u64, u64>,
     /// The last entry that is known to have been in a log.
     last: Option<LogPosition>,
+}
+
+/// An entry that is known to be committed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommittedEntry {
+    /// Its term and index.
+    pub position: LogPosition,
+    /// `None` if the entry is purged or damaged.
+    pub payload: Option<Bytes>,
+}
+
+impl From<&LogEntry> for CommittedEntry {
+    fn from(entry: &LogEntry) -> Self {
+        Self {
+            position: entry.position(),
+            payload: Some(entry.payload.clone()),
+        }
+    }
+}
+
+impl From<LogPosition> for CommittedEntry {
+    fn from(position: LogPosition) -> Self {
+        Self {
+            position,
+            payload: None,
+        }
+    }
 }
 
 impl Remains {
@@ -101,6 +129,18 @@ impl Remains {
         *index = position.index.max(*index);
     }
 
+    /// The last entry that is known to be committed.
+    pub(crate) fn last_committed(&self) -> Option<LogPosition> {
+        let (&term, &index) = self.committed.last_key_value()?;
+        Some(LogPosition { term, index })
+    }
+
+    /// Returns an entry, if it could be read.
+    pub(crate) fn entry(&self, position: LogPosition) -> Option<&LogEntry> {
+        let mut entries = self.runs.iter().flatten();
+        entries.find(|it| it.position() == position)
+    }
+
     /// Adds the remains of another log.
     pub fn merge(&mut self, other: Self) {
         self.last = self.last.max(other.last);
@@ -119,23 +159,18 @@ impl Remains {
     /// Whether this log shows that it continues the other one: it has the last entry that the other one knows to be
     /// committed. The two must not [contradict](Self::contradicts) each other.
     pub fn continues(&self, other: &Self) -> bool {
-        let Some((&term, &index)) = other.committed.last_key_value().filter(|it| *it.1 > 0) else {
+        let Some(last) = other.last_committed().filter(|it| it.index > 0) else {
             return true;
         };
         self.committed_ranges()
-            .get(&term)
-            .is_some_and(|it| it.contains(&index))
-            || self
-                .runs
-                .iter()
-                .flatten()
-                .any(|it| it.position() == LogPosition { term, index })
+            .get(&last.term)
+            .is_some_and(|it| it.contains(&last.index))
+            || self.entry(last).is_some()
     }
 
     /// The last entry that is known to have existed.
     pub fn last(&self) -> Option<LogPosition> {
-        let committed = self.committed.last_key_value();
-        (self.last).max(committed.map(|(&term, &index)| LogPosition { term, index }))
+        self.last.max(self.last_committed())
     }
 
     /// Returns the next entries to apply after the entry `reached`. The slice is empty if there are none.
@@ -220,8 +255,6 @@ impl Remains {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
 
     fn at(term: u64, index: u64) -> LogPosition {

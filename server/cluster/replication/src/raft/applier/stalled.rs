@@ -5,31 +5,21 @@
 //! fetches one, and continues with its state. Raft is not told: it passes the entries in between as
 //! usual, and they are skipped. A checkpoint has only committed entries, so that changes no result.
 //!
-//! It first compares the logs. The checkpoint of members that were [rolled back](crate::raft::divergence)
-//! would replace the only copy of some writes.
+//! It first [compares the logs](crate::raft::committed).
 //!
 //! A member without peers has nobody to wait for, so it stops.
 
-use std::{io, time::Duration};
+use std::io;
 
 use quorate_core::probe;
 use quorate_ids::Index;
-use quorate_proto::peer::CommittedRequest;
-use quorate_storage::{LogPosition, Unreadable};
-use tonic::{Code, Status};
+use quorate_storage::Unreadable;
 
 use super::{Applier, StoredSnapshot};
 use crate::{
-    peers::PeerClient,
-    raft::{
-        convert,
-        divergence::{Divergence, contradicts},
-    },
+    raft::{committed::has_other_entries, divergence::Divergence},
     replica::DecodedProposal,
 };
-
-/// How long no bytes may arrive from a member whose log is compared.
-const SILENCE_MAX: Duration = Duration::from_secs(1);
 
 impl Applier {
     /// Waits until the values of earlier entries are in files, and not only in memory.
@@ -96,10 +86,11 @@ impl Applier {
             return StoredSnapshot::open(&self.checkpoints, received).await.ok();
         }
         let [logged, _] = self.log.committed();
-        let (committed, others) = (logged?, self.peers.others());
+        let own = self.log.committed_near(logged?.index).await.ok()??;
+        let others = self.peers.others();
         let mut contradicting = 0;
         for peer in &others {
-            let fetched = match has_other_entries(peer, committed).await {
+            let fetched = match has_other_entries(peer, &own).await {
                 Ok(true) => {
                     contradicting += 1;
                     continue;
@@ -115,22 +106,9 @@ impl Applier {
         // A minority may itself have diverged.
         if 2 * contradicting > others.len() + 1 {
             probe!(MajorityContradicts);
+            let committed = own.position;
             self.verdict.reach(Divergence::Majority { committed });
         }
         None
     }
-}
-
-/// Whether a peer is known to have committed an entry that contradicts this one.
-async fn has_other_entries(peer: &PeerClient, committed: LogPosition) -> Result<bool, Status> {
-    let (mut rpc, index) = (peer.transfer_rpc(), committed.index);
-    let call = rpc.committed(CommittedRequest { index });
-    let nearest = match peer.meter().while_flowing(SILENCE_MAX, call).await {
-        Ok(Ok(answer)) => answer.into_inner().nearest,
-        Ok(Err(status)) if status.code() == Code::Unimplemented => None,
-        Ok(Err(status)) => return Err(status),
-        Err(_) => return Err(Status::deadline_exceeded("no answer in time")),
-    };
-    let nearest = nearest.map(convert::log_id_from_wire);
-    Ok(nearest.is_some_and(|it| contradicts(convert::log_position(&it), committed)))
 }

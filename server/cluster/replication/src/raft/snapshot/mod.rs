@@ -7,18 +7,21 @@ use std::io;
 
 use openraft::alias::SnapshotOf;
 use prost::Message as _;
-use quorate_core::StateMachine;
+use quorate_core::{StateMachine, probe};
 use quorate_ids::Index;
 use quorate_proto::peer;
 use quorate_runtime::BoxFuture;
 use quorate_storage::{
-    Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, Extent, LargeValues, StateFiles,
-    Values,
+    Checkpoint, CheckpointReader, CheckpointWriter, Checkpoints, CommittedEntry, Extent,
+    LargeValues, StateFiles, Values,
 };
 use tonic::Status;
 
 use super::{
-    convert, founding,
+    committed::has_other_entries,
+    convert,
+    divergence::Divergence,
+    founding,
     types::{LogId, SnapshotMeta, TypeConfig},
 };
 use crate::peers::PeerClient;
@@ -131,17 +134,33 @@ fn extent_from_wire(wire: peer::SnapshotExtent) -> Extent {
 }
 
 /// Gets checkpoints from other members while Raft does not run.
-pub struct Fetcher(receive::Receiver);
+pub struct Fetcher {
+    receiver: receive::Receiver,
+    committed: Option<CommittedEntry>,
+}
+
+/// The outcome of [`Fetcher::fetch`].
+pub enum Fetched {
+    /// The checkpoint is durable.
+    Stored,
+    /// The peer lacks entries that this member has committed, so nothing was stored.
+    Diverged(Divergence),
+}
 
 impl Fetcher {
-    /// Creates a fetcher that stores checkpoints and their values in these files.
-    pub fn new(files: StateFiles) -> Self {
+    /// Creates a fetcher that stores checkpoints and their values in these files. `committed` is the last
+    /// entry that this member knows to be committed.
+    pub fn new(files: StateFiles, committed: Option<CommittedEntry>) -> Self {
         // If no transfer completes, the member's own checkpoint still needs its values.
         files.values.note_checkpoint(i64::MAX);
-        Self(receive::Receiver::new(files))
+        Self {
+            receiver: receive::Receiver::new(files),
+            committed,
+        }
     }
 
-    /// Stores the newest checkpoint of a peer durably.
+    /// Stores the newest checkpoint of a peer, which has applied an entry with `index` that was proposed after
+    /// this member had stopped.
     ///
     /// # Errors
     /// `FAILED_PRECONDITION` if the checkpoint ends before `index`; others if the transfer has failed.
@@ -149,7 +168,17 @@ impl Fetcher {
         &'a self,
         peer: &'a PeerClient,
         index: Index,
-    ) -> BoxFuture<'a, Result<(), Status>> {
-        Box::pin(async move { self.0.fetch(peer, index).await.map(drop) })
+    ) -> BoxFuture<'a, Result<Fetched, Status>> {
+        Box::pin(async move {
+            if let Some(own) = &self.committed
+                && (index <= own.position.entry_index() || has_other_entries(peer, own).await?)
+            {
+                probe!(RepairContradicted);
+                let committed = own.position;
+                return Ok(Fetched::Diverged(Divergence::Majority { committed }));
+            }
+            self.receiver.fetch(peer, index).await?;
+            Ok(Fetched::Stored)
+        })
     }
 }

@@ -14,7 +14,7 @@ use tonic::{Request, Status, Streaming};
 use super::{End, Tap, text};
 use crate::{
     peers::{PeerMetrics, PeersMetrics},
-    raft::{convert, service::RaftService},
+    raft::{committed, service::RaftService},
 };
 
 /// Handles Raft calls from other members, and traces their messages.
@@ -133,10 +133,7 @@ impl TracedService {
     ) -> BoxFuture<'_, Result<CommittedResponse, Status>> {
         Box::pin(async move {
             let nearest = self.service.log_store.committed_near(request.index).await?;
-            let nearest = nearest.map(convert::position_to_log_id);
-            Ok(CommittedResponse {
-                nearest: nearest.map(convert::log_id_to_wire),
-            })
+            Ok(committed::answer(nearest.as_ref()))
         })
     }
 }
