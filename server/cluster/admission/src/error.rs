@@ -65,9 +65,10 @@ pub enum AdmissionError {
     /// The member has diverged from its cluster.
     #[error(
         "this member has diverged from its cluster: {cause}; its files are unchanged, and may have the \
-         only copy of some writes; save them with `quorate export --allow-minority`, and then empty the \
-         directory and use `quorate member replace`, or, to keep this data instead of that of the cluster, \
-         stop all other members and start this one with --force-new-cluster"
+         only copy of some writes; save them with `quorate export --allow-minority`, or, if they are damaged, \
+         with `quorate export --salvage` of only this directory; then move it away and use `quorate member \
+         replace`, or, to keep this data instead of that of the cluster, stop all other members and start this \
+         one with --force-new-cluster, or restore what was salvaged"
     )]
     Diverged {
         /// How it has noticed that.
@@ -107,7 +108,9 @@ pub enum AdmissionError {
         "the data directory of this member, {member_id:x}, is outdated or incomplete: it is at {}, \
          but this member has acknowledged {} to member {peer_id:x}; starting with it could lose \
          acknowledged writes; if the newest directory was moved, move it back, otherwise run \
-         `etcdctl member remove {member_id:x}`, move this one away and add the member again",
+         `etcdctl member remove {member_id:x}`, move this one away and add the member again; if other \
+         directories were rolled back, too, this one may have the only copy of later writes: first save them \
+         with `quorate export --salvage` of only this directory",
         Shown(found),
         Shown(acknowledged)
     )]
