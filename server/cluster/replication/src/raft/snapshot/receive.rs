@@ -129,10 +129,17 @@ impl Receiver {
         let sender_id = head.vote.as_ref().map_or(0, |vote| vote.voted_for);
         let (vote, offer) = (convert::vote_from_wire(head.vote)?, parse_head(head)?);
         probe!(SnapshotOffered);
+        // Raft would refuse it, but the next start would use the file. Nobody has compared it with the log.
+        if let Some(own) = log.saved_vote()
+            && own.leader_id.term > vote.leader_id.term
+        {
+            tell(answers, offer.content);
+            return Ok(own);
+        }
         let sender = peers.of(MemberId(sender_id));
         let (began, running) = (clock::now(), sender.snapshots_received.begin());
         // A snapshot contains only committed entries. So it may be stored even if Raft then refuses
-        // it because its sender is no longer the leader.
+        // it because its sender was replaced meanwhile.
         let snapshot = self.receive(&offer, parts, answers).await?;
         superseded::truncate(raft, log, vote, snapshot.read().position()).await;
         let snapshot = Snapshot {
