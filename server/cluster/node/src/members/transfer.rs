@@ -55,6 +55,9 @@ impl Node {
         if !matches!(likely.0, Reason::Priority | Reason::NoCommit) {
             return Some(likely);
         }
+        if likely.0 == Reason::Priority && !self.consensus.catches_up(likely.1).await {
+            return None;
+        }
         let chosen = choose(&self.survey.links().await);
         if chosen.is_none() {
             clock::sleep(SURVEY_PAUSE.min(self.election_timeout())).await;

@@ -15,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use openraft::async_runtime::watch::WatchReceiver as _;
 use quorate_ids::{Index, MemberId, Term};
 use quorate_proto::peer::Candidacy;
 use quorate_runtime::clock::{self, Instant};
@@ -156,6 +157,17 @@ impl Consensus {
         let mut able = self.followers();
         able.retain(|it| it.is_in_touch && it.has_fast_disk && it.stored >= previous.committed);
         Some(able.iter().map(|it| it.id).collect())
+    }
+
+    /// Waits briefly for a follower to store the committed entries, and returns whether it has. Its disk may have
+    /// begun to hang since the last examination, and a transfer that fails stops all writes until an election.
+    pub async fn catches_up(&self, member_id: MemberId) -> bool {
+        let (committed, mut metrics) = (self.committed_index(), self.leaders.data_metrics.clone());
+        let lags = || self.replicated(member_id) < committed;
+        let wait = async { while lags() && metrics.changed().await.is_ok() {} };
+        let limit = self.election_timeout().mul_f64(EXAMINATION_ELECTIONS);
+        let _ = clock::timeout(limit, wait).await;
+        !lags()
     }
 
     /// `--leader-priority`.
