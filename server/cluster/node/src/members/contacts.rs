@@ -100,7 +100,8 @@ impl Contacts {
 
     /// Members that have been connected for some time, including this one.
     pub(super) fn stable(&self) -> Vec<MemberId> {
-        self.connected_for(STABLE_AFTER)
+        // A connection is noticed up to a tick late, and scripts for etcd wait exactly this long.
+        self.connected_for(STABLE_AFTER - TICK)
     }
 
     fn connected_for(&self, time: Duration) -> Vec<MemberId> {
