@@ -100,7 +100,7 @@ impl Contacts {
 
     /// Members that have been connected for some time, including this one.
     pub(super) fn stable(&self) -> Vec<MemberId> {
-        // A connection is noticed up to a tick late, and scripts for etcd wait exactly this long.
+        // A connection is noticed up to a tick late, and scripts for etcd wait exactly `STABLE_AFTER`.
         self.connected_for(STABLE_AFTER - TICK)
     }
 

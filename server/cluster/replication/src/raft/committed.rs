@@ -1,7 +1,7 @@
-//! Compares the committed entries with those of a peer, before its checkpoint replaces this member's data. The
-//! checkpoint of members that were [rolled back](super::divergence) would replace the only copy of some writes.
+//! Compares this member's last committed entry with a peer's log before fetching the peer's checkpoint. If the
+//! peer was [rolled back](super::divergence), its checkpoint would replace the only copy of some writes.
 //!
-//! Such members often reach the same term and index again, so the payloads are compared, too.
+//! After a rollback, different entries often get the same term and index, so the payloads are compared, too.
 
 use std::time::Duration;
 
@@ -49,7 +49,7 @@ fn is_contradicted(own: &CommittedEntry, answer: CommittedResponse) -> bool {
         || nearest == own.position && checksums.is_some_and(|(own, other)| own != other)
 }
 
-/// A membership entry has none, because each member encodes it again, in a way that depends on its release.
+/// Returns `None` for a membership entry: each member encodes it again, and the result depends on its release.
 fn checksum(entry: &CommittedEntry) -> Option<u32> {
     let payload = entry.payload.as_deref()?;
     (payload.first() != Some(&convert::MEMBERSHIP_TAG)).then(|| crc32c::crc32c(payload))

@@ -18,7 +18,7 @@
 //! * `purge`, `retries`: what a slow follower may cost in log and in transfers.
 //! * `read_index`: what must be applied before a linearizable read.
 //! * `divergence`: stops a member whose committed entries are not those of its leader.
-//! * `committed`: compares these entries with a peer before its checkpoint is fetched.
+//! * `committed`: compares committed entries with a peer's log before fetching its checkpoint.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
 //! * `heartbeat`: sends heartbeats. `config`: openraft's configuration.

@@ -159,8 +159,8 @@ impl Fetcher {
         }
     }
 
-    /// Stores the newest checkpoint of a peer, which has applied an entry with `index` that was proposed after
-    /// this member had stopped.
+    /// Stores the newest checkpoint of a peer. The peer must have applied the log up to `index`, including
+    /// an entry that was proposed after this member had stopped.
     ///
     /// # Errors
     /// `FAILED_PRECONDITION` if the checkpoint ends before `index`; others if the transfer has failed.

@@ -129,7 +129,8 @@ impl Receiver {
         let sender_id = head.vote.as_ref().map_or(0, |vote| vote.voted_for);
         let (vote, offer) = (convert::vote_from_wire(head.vote)?, parse_head(head)?);
         probe!(SnapshotOffered);
-        // Raft would refuse it, but the next start would use the file. Nobody has compared it with the log.
+        // A snapshot from an earlier term's leader was not compared with the log. Raft would refuse it, but
+        // the next start would use the stored file.
         if let Some(own) = log.saved_vote()
             && own.leader_id.term > vote.leader_id.term
         {
