@@ -13,6 +13,7 @@ impl Node {
             is_cut_off: consensus.is_cut_off(),
             unreachability: self.peers.unreachability(),
             stalls: consensus.stalls(),
+            is_behind_new_leader: consensus.is_behind_new_leader(),
             unapplied: consensus
                 .committed_index()
                 .get()

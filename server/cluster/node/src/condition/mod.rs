@@ -23,6 +23,7 @@ struct Facts {
     /// What helps, if the others do not call it.
     unreachability: Option<String>,
     stalls: Stalls,
+    is_behind_new_leader: bool,
     unapplied: u64,
     disk: Option<DiskTrouble>,
     space: DiskSpace,
@@ -120,6 +121,7 @@ impl Trouble {
 pub struct Condition {
     troubles: Vec<Trouble>,
     is_fit: bool,
+    is_behind_new_leader: bool,
 }
 
 impl Condition {
@@ -159,7 +161,11 @@ impl Condition {
             && troubles
                 .iter()
                 .all(|it| matches!(it, Trouble::NoLeader | Trouble::NoCommit(_)));
-        Self { troubles, is_fit }
+        Self {
+            troubles,
+            is_fit,
+            is_behind_new_leader: facts.is_behind_new_leader,
+        }
     }
 
     fn find(&self, fits: impl Fn(&Trouble) -> bool) -> Option<&Trouble> {
@@ -194,8 +200,11 @@ impl Condition {
 
     /// Whether committed entries do not reach its state. Clients that require a leader are then sent away.
     pub fn cannot_follow(&self) -> bool {
-        self.find(|it| matches!(it, Trouble::NoApply(_) | Trouble::Behind(_)))
-            .is_some()
+        self.troubles.iter().any(|it| match it {
+            Trouble::NoApply(_) | Trouble::Behind(_) => true,
+            Trouble::NoCommit(_) => self.is_behind_new_leader,
+            _ => false,
+        })
     }
 
     /// Whether what it shows may be old.

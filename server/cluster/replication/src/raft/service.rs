@@ -35,7 +35,10 @@ use super::{
     stalls::StallWatch,
     transfer,
 };
-use crate::{peers::PeersMetrics, replica::Replica};
+use crate::{
+    peers::PeersMetrics,
+    replica::{HashMark, Replica},
+};
 
 /// Handles Raft calls from other members.
 #[derive(Clone)]
@@ -101,8 +104,10 @@ impl RaftService {
             let request = requests.next().await?.ok()?;
             let durable = request.leader_durable.map(convert::log_id_from_wire);
             service.disks.set_majority_us(request.majority_sync_us);
-            if let Some(applied) = request.applied {
-                service.replica.running_hash.compare(applied.into());
+            let mut applied = Index(0);
+            if let Some(mark) = request.applied.map(HashMark::from) {
+                service.replica.running_hash.compare(mark);
+                applied = mark.index;
             }
             let commit_stall_ms = request.commit_stall_ms;
             let request = convert::append_from_wire(request).ok()?;
@@ -130,7 +135,7 @@ impl RaftService {
                 .leader_commit
                 .as_ref()
                 .map_or(Index(0), convert::entry_index);
-            service.stalls.heard(committed, commit_stall_ms);
+            service.stalls.heard(committed, applied, commit_stall_ms);
             Some((request, (requests, service, higher_vote, Some(open))))
         });
         let refusal = stream::once(async move { higher_vote.get().copied() })

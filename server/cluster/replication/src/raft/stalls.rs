@@ -57,6 +57,7 @@ struct State {
     reported_bytes: BTreeMap<MemberId, u64>,
     /// What the leader has sent last.
     leader_committed: Index,
+    leader_applied: Index,
     leader_stall: Duration,
 }
 
@@ -105,9 +106,10 @@ impl StallWatch {
     }
 
     /// Records a request of the leader, whether or not Raft gets to it.
-    pub(super) fn heard(&self, committed: Index, commit_stall_ms: u64) {
+    pub(super) fn heard(&self, committed: Index, applied: Index, commit_stall_ms: u64) {
         let mut state = self.state();
         state.leader_committed = committed.max(state.leader_committed);
+        state.leader_applied = applied.max(state.leader_applied);
         state.leader_stall = Duration::from_millis(commit_stall_ms);
     }
 }
@@ -121,6 +123,14 @@ impl Consensus {
             receive: state.receive.idle,
             apply: state.apply.idle,
         }
+    }
+
+    /// Whether the leader sends no commit index, but has applied entries that this member has not. In openraft, a new
+    /// leader may send none until an entry of its own term is committed, so [`Stalls::receive`] misses these entries.
+    pub fn is_behind_new_leader(&self) -> bool {
+        let applied = self.service.replica.applied_index.get();
+        let state = self.service.stalls.state();
+        state.leader_committed == Index(0) && state.leader_applied > applied
     }
 
     /// Runs until Raft stops. `inflow` is the meter of the peer port.
@@ -143,7 +153,8 @@ impl Consensus {
             state.received_bytes += if is_useful { inflow.bytes() - bytes } else { 0 };
             // A member that cannot save its vote hears a leader of which its Raft does not know.
             if now != led || !self.has_just_heard_leader() {
-                (state.leader_committed, state.leader_stall) = Default::default();
+                (state.leader_committed, state.leader_applied) = Default::default();
+                state.leader_stall = Duration::ZERO;
             }
             self.tick_stages(&mut state, leads);
             // A pause ends when a majority begins to need its follower.
