@@ -8,7 +8,7 @@
 //!    later leader existed before, so each entry that was acknowledged comes before the new one in
 //!    this log, or can never be committed.
 //! 2. It fetches a checkpoint that contains the new entry, and the values that it lacks. If the others were rolled
-//!    back and lack entries that it has committed, it reports that it has diverged, and stops.
+//!    back and lack entries that this member has committed, it stops with a divergence error instead.
 //! 3. It records that it is repairing, sets the log aside, and begins a new one with the copy of its
 //!    vote. A start that finds the record completes this step without the others.
 //!

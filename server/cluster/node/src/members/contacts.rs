@@ -100,7 +100,8 @@ impl Contacts {
 
     /// Members that have been connected for some time, including this one.
     pub(super) fn stable(&self) -> Vec<MemberId> {
-        // A connection is noticed up to a tick late, and scripts for etcd wait exactly `STABLE_AFTER`.
+        // Scripts written for etcd wait exactly `STABLE_AFTER` before a membership change. Subtract one tick,
+        // because a new connection can take that long to be noticed.
         self.connected_for(STABLE_AFTER - TICK)
     }
 
