@@ -18,6 +18,7 @@ pub mod auth;
 mod checkpoint;
 pub mod codec;
 pub mod command;
+mod deletions;
 pub mod error;
 mod escape;
 mod hashed;
@@ -43,7 +44,7 @@ mod view;
 pub mod watch;
 mod weight;
 
-pub use checkpoint::{Checkpoint, Forgotten, Import, ImportedAuth, Restore};
+pub use checkpoint::{Checkpoint, Forgotten, Import, ImportedAuth, Restore, Summarize, Summary};
 pub use command::{Command, Entry};
 pub use error::Error;
 pub use escape::escape;

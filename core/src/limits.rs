@@ -6,8 +6,8 @@ pub const LEASE_TTL_MAX_S: i64 = 9_000_000_000;
 /// Maximum number of leases in one replicated batch of renewals or expiries.
 pub const LEASE_BATCH_MAX: usize = 500;
 
-/// Maximum size in bytes of the keys and values that one batch of expiries deletes, unless it has a single
-/// lease. Watchers get them in one response, and gRPC's clients accept 4 MiB by default.
+/// Maximum size in bytes of the keys and values that a batch of
+/// [`View::expiry_batches`](crate::View::expiry_batches) deletes, unless it has a single lease.
 pub const LEASE_BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// What each key adds to that size: about as much as the numbers of its event.
@@ -96,6 +96,9 @@ pub const WATCH_SHORT_SCAN_EVENTS_MAX: usize = 1_000;
 /// hundred microseconds of work.
 pub const WATCH_INLINE_EVENTS_MAX: usize = 2_000;
 
+/// See [`WatchLimits::unpacked_events_max`].
+const WATCH_UNPACKED_FACTOR: usize = 4;
+
 /// Default encoded size in bytes above which a watch response is split for watchers that requested
 /// fragments (`--max-request-bytes` + 512 KiB).
 pub const WATCH_FRAGMENT_BYTES_DEFAULT: usize = 1_572_864 + (512 << 10);
@@ -128,6 +131,14 @@ pub struct WatchLimits {
     pub inline_events_max: usize,
     /// See [`WATCH_FRAGMENT_BYTES_DEFAULT`].
     pub fragment_bytes: usize,
+}
+
+impl WatchLimits {
+    /// Maximum number of events in a revision that are held in memory together, and shared by its watchers:
+    /// 8,000 by default. Watchers get those of larger revisions as [`PackedEvents`](crate::watch::PackedEvents).
+    pub fn unpacked_events_max(&self) -> usize {
+        self.inline_events_max.saturating_mul(WATCH_UNPACKED_FACTOR)
+    }
 }
 
 impl Default for WatchLimits {

@@ -1,6 +1,9 @@
 //! The state machine, which applies committed log entries.
 
-use std::{ops::Deref, sync::Arc};
+use std::{
+    ops::Deref,
+    sync::{Arc, Weak},
+};
 
 use crate::{
     auth::{AuthRequest, Author},
@@ -8,7 +11,7 @@ use crate::{
     command::{Command, Entry, MemberAttributes, Renewal},
     error::Error,
     kv::{Event, LeaseId},
-    lease::LeaseChange,
+    lease::{LeaseChange, table::LeaseTable},
     members::{Member, MemberChange},
     probe,
     quota::QuotaChange,
@@ -52,6 +55,8 @@ pub struct Applied {
 
 #[derive(Default)]
 struct Effects {
+    /// See [`StateMachine::apply_omitting`].
+    events_max: usize,
     events: Arc<[Event]>,
     lease_changes: Vec<LeaseChange>,
     new_values: NewValues,
@@ -121,12 +126,37 @@ impl StateMachine {
         wall_ms: Option<u64>,
         load: Load<'_>,
     ) -> Result<(Applied, NewValues), NotLoaded> {
+        self.apply_omitting(entry, wall_ms, usize::MAX, load)
+    }
+
+    /// Like [`Self::apply_at`], but leaves further deletions out of [`Applied::events`] once there are
+    /// `events_max` events, or one if that is 0. An event takes several times the memory of a deletion in
+    /// the state. [`View::last_changes`] tells whether events are missing. The state does not depend on
+    /// `events_max`.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::apply_with`].
+    ///
+    /// # Panics
+    ///
+    /// Panics if the log goes backwards.
+    pub fn apply_omitting(
+        &mut self,
+        entry: &Entry,
+        wall_ms: Option<u64>,
+        events_max: usize,
+        load: Load<'_>,
+    ) -> Result<(Applied, NewValues), NotLoaded> {
         let before = (self.applied_index, self.applied_term, self.time_ms);
         self.advance(entry.index, entry.term);
         let state = &mut self.0;
         state.time_ms = state.time_ms.max(entry.time_ms);
 
-        let mut effects = Effects::default();
+        let mut effects = Effects {
+            events_max,
+            ..Effects::default()
+        };
         let result = match self.admit(&entry.author, &entry.command) {
             Ok(()) => self.execute(&entry.command, entry.term, &mut effects, load),
             Err(refusal) => {
@@ -141,7 +171,7 @@ impl StateMachine {
         if let Some(wall_ms) = wall_ms.filter(|_| !effects.events.is_empty()) {
             let (store, actor) = (&mut self.0.store, Actor::of(entry));
             let stamp = Stamp { wall_ms, actor };
-            (store.stamps).push(store.revision(), stamp, effects.events.len());
+            (store.stamps).push(store.revision(), stamp, store.last_changes());
         }
         let applied = Applied {
             index: entry.index,
@@ -187,6 +217,30 @@ impl StateMachine {
     /// call it at any time.
     pub fn count_step(&mut self, versions_max: usize) -> bool {
         self.0.store.count_step(versions_max)
+    }
+
+    /// Removes the keys and leases, to make room for another state. Members, users and the other small parts
+    /// remain. Afterwards, nothing may be applied to this state, and its keys and leases must not be read.
+    ///
+    /// Returns the former state, for the caller to drop, and a reference that has no strong count once all
+    /// its views are dropped, too.
+    pub fn release_keys(&mut self) -> (Self, Weak<()>) {
+        let rest = View {
+            store: self.store.without_keys(),
+            leases: LeaseTable::default(),
+            ..self.view()
+        };
+        let users = self
+            .store
+            .clones
+            .as_ref()
+            .map_or_else(Weak::new, Arc::downgrade);
+        (std::mem::replace(self, Self(rest)), users)
+    }
+
+    /// Whether [`Self::release_keys`] was not called.
+    pub fn has_keys(&self) -> bool {
+        self.store.clones.is_some()
     }
 
     /// Adds the members that form the cluster, if they are incomplete. Checkpoints up to version 4
@@ -425,7 +479,7 @@ impl StateMachine {
 
     /// Executes the changes of one command as one revision.
     fn write<R>(&mut self, effects: &mut Effects, change: impl FnOnce(&mut Write<'_>) -> R) -> R {
-        let mut write = Write::begin(&mut self.0.store, &mut self.0.leases);
+        let mut write = Write::begin(&mut self.0.store, &mut self.0.leases, effects.events_max);
         let result = change(&mut write);
         (effects.events, effects.new_values) = write.finish();
         result

@@ -352,10 +352,16 @@ points! {
     MajorityContradicts = "majority-contradicts",
     /// A member with a damaged log finds that the others lack entries that it has committed.
     RepairContradicted = "repair-contradicted",
+    /// A scan for a watcher ends early, and its events wait for those of the next scan.
+    CatchUpHeld = "catch-up-held",
+    /// A watcher gets the events of a very large revision in packed form.
+    EventsPacked = "events-packed",
+    /// A member frees its keys before it restores a snapshot, because both states do not fit into its memory.
+    KeysReleased = "keys-released",
 }
 
 const _: () = assert!(
-    Point::RepairContradicted as usize == 137,
+    Point::KeysReleased as usize == 140,
     "add new points at the end"
 );
 

@@ -167,7 +167,8 @@ impl View {
     }
 
     /// Divides leases that are due into batches, each of which deletes at most
-    /// [`LEASE_BATCH_BYTES_MAX`] of keys and values, or has a single lease.
+    /// [`LEASE_BATCH_BYTES_MAX`] of keys and values, or has a single lease. The server does not use this: it
+    /// gives each lease a revision of its own, because clients limit the size of a revision.
     pub fn expiry_batches(&self, ids: &[LeaseId]) -> Vec<Vec<LeaseId>> {
         let (mut batches, mut room_bytes) = (Vec::<Vec<LeaseId>>::new(), 0);
         for &id in ids {
@@ -307,6 +308,18 @@ impl View {
         from_revision: i64,
     ) -> Result<impl Iterator<Item = (i64, Arc<[Event]>)> + '_, Error> {
         self.store.events(from_revision)
+    }
+
+    /// Number of puts and deletions in the current revision, if this state has applied it.
+    pub fn last_changes(&self) -> usize {
+        self.store.last_changes()
+    }
+
+    /// Iterates over the events of these changes, without previous key-value pairs. Unlike
+    /// [`Self::history`], it creates one event at a time.
+    pub fn last_events(&self) -> impl Iterator<Item = Event> {
+        let changes = self.store.changes_after(self.revision() - 1);
+        changes.map(|version| Event::of(version, || None))
     }
 
     /// Computes the checksum of the key space at a revision; 0 means the current one. At negative

@@ -50,6 +50,10 @@ const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 /// other members. The same as in etcd.
 const FILES_RESERVED: u64 = 150;
 
+/// That includes the files of this many workers. Each further one has [`FILES_OF_A_WORKER`].
+const RESERVED_WORKERS: u64 = 2;
+const FILES_OF_A_WORKER: u64 = 4;
+
 /// Value files stay open. They get this many of the reserved files, and this part of the limit above
 /// [`FILES_OF_A_SMALL_LIMIT`] (1/4).
 const VALUE_FILES_MIN: u64 = 32;
@@ -95,15 +99,17 @@ fn prepare_file_table(file_limit: Option<u64>) {
 }
 
 /// Returns how many clients may be connected with this limit of open files.
-fn client_connections(file_limit: Option<u64>) -> Result<ConnectionLimit, StartError> {
+fn client_connections(
+    file_limit: Option<u64>,
+    config: &Config,
+) -> Result<ConnectionLimit, StartError> {
     let Some(limit) = file_limit else {
         return Ok(ConnectionLimit::default());
     };
-    match limit.checked_sub(FILES_RESERVED + further_value_files(limit)) {
-        None | Some(0) => Err(StartError::FileLimit {
-            limit,
-            needed: FILES_RESERVED,
-        }),
+    let further_workers = (config.workers.get() as u64).saturating_sub(RESERVED_WORKERS);
+    let needed = FILES_RESERVED + further_workers * FILES_OF_A_WORKER;
+    match limit.checked_sub(needed + further_value_files(limit)) {
+        None | Some(0) => Err(StartError::FileLimit { limit, needed }),
         Some(rest) => Ok(ConnectionLimit::new(
             usize::try_from(rest).unwrap_or(usize::MAX),
         )),
@@ -191,7 +197,7 @@ pub(crate) fn run(config: &Config, audit_file: Option<Writer>) -> Result<(), Sta
     handle_panics();
     let file_limit = raise_file_limit();
     prepare_file_table(file_limit);
-    let client_connections = client_connections(file_limit)?;
+    let client_connections = client_connections(file_limit, config)?;
     if config.locks_memory {
         lock_memory()?;
     }

@@ -127,7 +127,7 @@ impl System {
         match polled {
             Poll::Response(response) => Some(Some(response)),
             Poll::CatchUp(catch_up) => {
-                self.hub.caught_up(catch_up.run(&self.swept.view()));
+                self.hub.caught_up(catch_up.run_packing(&self.swept.view()));
                 Some(None)
             }
             Poll::Empty => None,

@@ -24,7 +24,7 @@ mod write;
 use std::ops::RangeInclusive;
 
 pub use self::{
-    read::{Forgotten, Import, ImportedAuth, Restore},
+    read::{Forgotten, Import, ImportedAuth, Restore, Summarize, Summary},
     write::Checkpoint,
 };
 

@@ -1,6 +1,6 @@
 //! Decoding of checkpoints.
 
-use self::frames::Frames;
+use self::{frames::Frames, summary::Counts};
 use super::{
     ATTRIBUTES_VERSION, CHECKPOINT_VERSION, FRAMED_VERSIONS, MAGIC, auth::AuthReader, tag,
 };
@@ -27,8 +27,10 @@ use crate::{
 mod frames;
 mod import;
 mod keys;
+mod summary;
 
 pub use import::{Forgotten, Import, ImportedAuth};
+pub use summary::{Summarize, Summary};
 
 const MISPLACED: DecodeError = DecodeError::Inconsistent("a version is out of order or invalid");
 
@@ -55,6 +57,8 @@ pub struct Restore {
     revisions: Vec<i64>,
     threshold: Option<usize>,
     new_values: NewValues,
+    /// With these, keys and stamps are only checked and counted, and not stored.
+    counts: Option<Counts>,
 }
 
 /// The type of the last record. The records must be in this order.
@@ -112,6 +116,7 @@ impl Restore {
             revisions: Vec::new(),
             threshold: None,
             new_values: Vec::new(),
+            counts: None,
         }
     }
 
@@ -157,17 +162,22 @@ impl Restore {
     /// [`DecodeError::Truncated`] if there were no chunks, [`DecodeError::Inconsistent`] if the
     /// records contradict each other.
     pub fn finish(mut self) -> Result<StateMachine, DecodeError> {
-        let lacks_end = self.frames.as_ref().is_some_and(|it| !it.has_ended());
-        if self.progress == Progress::Nothing || lacks_end {
-            return Err(DecodeError::Truncated);
-        }
-        (self.state.alarms, self.state.auth) = std::mem::take(&mut self.auth).finish()?;
+        self.finish_records()?;
         let stamps = self.stamps.len();
         let machine = self.finish_keys()?;
         match machine.store.stamps.len() == stamps {
             true => Ok(machine),
             false => Err(DecodeError::Inconsistent("a stamp has no version")),
         }
+    }
+
+    fn finish_records(&mut self) -> Result<(), DecodeError> {
+        let lacks_end = self.frames.as_ref().is_some_and(|it| !it.has_ended());
+        if self.progress == Progress::Nothing || lacks_end {
+            return Err(DecodeError::Truncated);
+        }
+        (self.state.alarms, self.state.auth) = std::mem::take(&mut self.auth).finish()?;
+        Ok(())
     }
 
     fn finish_keys(mut self) -> Result<StateMachine, DecodeError> {
@@ -230,7 +240,9 @@ impl Restore {
             tag::STAMP => {
                 self.advance(Progress::Stamps)?;
                 let (revision, stamp) = self.stamp_decoder.decode(reader)?;
-                self.stamps.push(revision, stamp, 1);
+                if self.counts.is_none() {
+                    self.stamps.push(revision, stamp, 1);
+                }
                 Ok(())
             }
             tag::KEY => self.read_key(reader),

@@ -178,6 +178,7 @@ impl LeaseTable {
     }
 }
 
-fn key_bytes(key: &[u8]) -> u64 {
+/// Estimated memory for the copy of a key that its lease has, bytes.
+pub(crate) fn key_bytes(key: &[u8]) -> u64 {
     (key.len() + KEY_OVERHEAD_BYTES) as u64
 }

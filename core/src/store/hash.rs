@@ -67,7 +67,7 @@ impl Store {
 
     /// Iterates over the versions that are live at `revision`.
     fn live_versions(&self, revision: i64) -> impl Iterator<Item = &Record> {
-        let histories = self.keys.iter();
+        let histories = self.tree().iter();
         histories.filter_map(move |history| history.live_at(revision))
     }
 }

@@ -128,6 +128,12 @@ impl History {
         newer.checked_sub(1).map(|position| self.get(position))
     }
 
+    /// Iterates over the versions that one main revision has written.
+    pub(crate) fn written_in(&self, main: i64) -> impl Iterator<Item = &Record> {
+        let versions = self.from(self.count_before(Revision { main, sub: 0 }));
+        versions.take_while(move |version| version.at().main == main)
+    }
+
     /// Returns the version that was created by the change `at`.
     pub(crate) fn find(&self, at: Revision) -> Option<&Record> {
         let position = self.count_before(at);

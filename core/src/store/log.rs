@@ -48,6 +48,11 @@ impl EventLog {
         self.changes.len()
     }
 
+    /// Number of changes in the newest main revision.
+    pub(crate) fn last_changes(&self) -> usize {
+        self.last.map_or(0, |last| last.sub as usize + 1)
+    }
+
     /// Returns the change at a position; the oldest change has position 0.
     pub(crate) fn get(&self, position: usize) -> Option<&Record> {
         self.changes.get(position)

@@ -14,7 +14,7 @@ mod log;
 mod quotas;
 mod range;
 pub(crate) mod record;
-mod size;
+pub(crate) mod size;
 mod sort;
 pub(crate) mod stamps;
 mod tree;
@@ -44,6 +44,9 @@ pub(crate) use self::log::FIRST_CHANGE;
 /// The compact revision before the first compaction (corner case 72).
 pub(crate) const NEVER_COMPACTED: i64 = -1;
 
+/// The events of a revision are counted only if there are more than this, because counting takes two searches.
+const UNCOUNTED_EVENTS_MAX: usize = 32;
+
 /// The key space at one revision, with its history since the compact revision.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
@@ -60,6 +63,8 @@ pub(crate) struct Store {
     pub(crate) compaction_hashes: CompactionHashes,
     pub(crate) stamps: Stamps,
     pub(crate) quotas: Quotas,
+    /// Shared with all clones. `None` after [`Self::without_keys`].
+    pub(crate) clones: Option<Arc<()>>,
 }
 
 /// The result of [`Store::change`].
@@ -92,7 +97,25 @@ impl Store {
             compaction_hashes: CompactionHashes::default(),
             stamps: Stamps::default(),
             quotas: Quotas::default(),
+            clones: Some(Arc::default()),
         }
+    }
+
+    /// Returns a store that has the revisions, sizes and quotas of this one, but must not be read.
+    pub(crate) fn without_keys(&self) -> Self {
+        Self {
+            size: self.size,
+            threshold: self.threshold,
+            quotas: self.quotas.clone(),
+            clones: None,
+            ..Self::restore(self.revision, self.compact_revision)
+        }
+    }
+
+    /// Returns the keys, for a read.
+    fn tree(&self) -> &Tree {
+        debug_assert!(self.clones.is_some(), "released keys are not read");
+        &self.keys
     }
 
     pub(crate) fn revision(&self) -> i64 {
@@ -127,7 +150,7 @@ impl Store {
     }
 
     pub(crate) fn history(&self, key: &[u8]) -> Option<&History> {
-        self.keys.get(key)
+        self.tree().get(key)
     }
 
     /// Iterates over the newest versions of the keys of a range, in key order. Includes deletions since
@@ -159,16 +182,16 @@ impl Store {
     /// Iterates over the histories of the keys of a range, in key order.
     pub(crate) fn histories(&self, range: &KeyRange) -> Histories<'_> {
         match range {
-            KeyRange::Key(key) => self.keys.only(key),
-            KeyRange::From(start) => self.keys.range(start, None),
-            KeyRange::Range { start, end } => self.keys.range(start, Some(end)),
+            KeyRange::Key(key) => self.tree().only(key),
+            KeyRange::From(start) => self.tree().range(start, None),
+            KeyRange::Range { start, end } => self.tree().range(start, Some(end)),
         }
     }
 
     /// Iterates over the logical content in key order, starting at the key `from`: each history with
     /// the position of its oldest logical version.
     pub(crate) fn contents(&self, from: &[u8]) -> impl Iterator<Item = (&History, usize)> {
-        self.keys.range(from, None).filter_map(|history| {
+        self.tree().range(from, None).filter_map(|history| {
             let start = history.logical_start(self.compact_revision);
             (start < history.len()).then_some((history, start))
         })
@@ -187,15 +210,31 @@ impl Store {
         &self,
         from: i64,
     ) -> Result<impl Iterator<Item = (i64, Arc<[Event]>)> + use<'_>, Error> {
+        self.events_while_few(from, usize::MAX)
+    }
+
+    /// Like [`Self::events`], but ends at the first revision that has more than `events_max` events.
+    /// That revision is the last item, and is returned without its events.
+    pub(crate) fn events_while_few(
+        &self,
+        from: i64,
+        events_max: usize,
+    ) -> Result<impl Iterator<Item = (i64, Arc<[Event]>)> + use<'_>, Error> {
         if from < self.compact_revision {
             return Err(Error::Compacted);
         }
         let first = from.max(self.log.first()).max(self.compact_revision);
-        let mut changes = self.log.from(first).peekable();
+        let (mut changes, mut has_ended) = (self.log.from(first).peekable(), false);
         Ok(std::iter::from_fn(move || {
-            let main = changes.peek()?.at().main;
+            let main = changes.peek().filter(|_| !has_ended)?.at().main;
             let mut events = Vec::new();
             while let Some(record) = changes.next_if(|record| record.at().main == main) {
+                if events.len() == events_max.min(UNCOUNTED_EVENTS_MAX)
+                    && self.count_events(main, 1) > events_max
+                {
+                    has_ended = true;
+                    return Some((main, Arc::default()));
+                }
                 events.push(self.event(record));
             }
             Some((main, events.into()))
@@ -210,6 +249,11 @@ impl Store {
     /// Iterates over the versions that these revisions wrote. The range must not begin below the compact revision.
     pub(crate) fn changes_in(&self, mains: Range<i64>) -> impl DoubleEndedIterator<Item = &Record> {
         self.log.between(mains)
+    }
+
+    /// See [`crate::View::last_changes`].
+    pub(crate) fn last_changes(&self) -> usize {
+        self.log.last_changes()
     }
 
     /// See [`watch::History::events_in_whole_revisions`](crate::watch::History).

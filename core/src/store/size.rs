@@ -14,6 +14,11 @@ pub(super) fn version_bytes(record: &Record) -> u64 {
     (record.key().len() + record.value_bytes() + VERSION_OVERHEAD_BYTES) as u64
 }
 
+/// The size of the version that deletes a key.
+pub(crate) fn deletion_bytes(key: &[u8]) -> u64 {
+    (key.len() + VERSION_OVERHEAD_BYTES) as u64
+}
+
 /// The sum of some versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Size {
@@ -25,7 +30,7 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    pub(super) fn add(&mut self, record: &Record) {
+    pub(crate) fn add(&mut self, record: &Record) {
         self.change(record, |sum, part| *sum += part);
     }
 

@@ -26,17 +26,27 @@ pub(crate) struct Write<'a> {
     /// The main revision of the changes. The store advances to it only if there are any.
     main: i64,
     events: Vec<Event>,
+    /// Deletions get no event when there are this many events.
+    events_max: usize,
+    /// Number of changes, with or without an event.
+    changes: u32,
     new_values: NewValues,
 }
 
 impl<'a> Write<'a> {
-    pub(crate) fn begin(store: &'a mut Store, leases: &'a mut LeaseTable) -> Self {
+    pub(crate) fn begin(
+        store: &'a mut Store,
+        leases: &'a mut LeaseTable,
+        events_max: usize,
+    ) -> Self {
         let main = store.revision + 1;
         Self {
             store,
             leases,
             main,
             events: Vec::new(),
+            events_max: events_max.max(1),
+            changes: 0,
             new_values: Vec::new(),
         }
     }
@@ -119,17 +129,18 @@ impl<'a> Write<'a> {
         // unlike in the loop below.
         let there = ids.iter().filter(|id| self.leases.contains(**id)).count();
         let mut ended = Vec::with_capacity(there);
-        let mut keys = Vec::new();
+        let mut sets = Vec::with_capacity(there);
         for &id in ids {
             if let Some(lease) = self.leases.remove(id) {
                 ended.push(id);
-                keys.extend(lease.keys);
+                sets.push(lease.keys);
             }
         }
+        let mut keys: Vec<&Bytes> = sets.iter().flatten().collect();
         keys.sort_unstable();
         probe!(LeaseDeletesKeys if keys.len() > 1);
         for key in keys {
-            self.delete(&key);
+            self.delete(key);
         }
         ended
     }
@@ -146,11 +157,11 @@ impl<'a> Write<'a> {
         key: &[u8],
         change: impl FnOnce(Option<&Record>, Revision) -> Record,
     ) -> Change {
-        let sub = u32::try_from(self.events.len()).expect("a command makes < 2^32 changes");
         let at = Revision {
             main: self.main,
-            sub,
+            sub: self.changes,
         };
+        self.changes = (at.sub.checked_add(1)).expect("a command makes < 2^32 changes");
         let change = self.store.change(key, |before| change(before, at));
         let lease_before = change.before.as_ref().and_then(Record::lease);
         let lease = change.record.lease();
@@ -158,8 +169,10 @@ impl<'a> Write<'a> {
         self.leases.move_key(key, lease_before, lease);
         let follows = self.store.log.push(at, change.record.clone());
         assert!(follows, "changes are logged in order");
-        let prev = || change.prev.as_ref().and_then(Record::key_value);
-        self.events.push(Event::of(&change.record, prev));
+        if self.events.len() < self.events_max || !change.record.is_tombstone() {
+            let prev = || change.prev.as_ref().and_then(Record::key_value);
+            self.events.push(Event::of(&change.record, prev));
+        }
         change
     }
 }
@@ -167,7 +180,7 @@ impl<'a> Write<'a> {
 impl Event {
     /// Creates the event of a version. A put that created the key has no previous key-value pair,
     /// even if the same revision deleted the key first.
-    pub(super) fn of(record: &Record, prev: impl FnOnce() -> Option<KeyValue>) -> Self {
+    pub(crate) fn of(record: &Record, prev: impl FnOnce() -> Option<KeyValue>) -> Self {
         match record.key_value() {
             Some(kv) if kv.version == 1 => Self::Put { kv, prev: None },
             Some(kv) => Self::Put { kv, prev: prev() },

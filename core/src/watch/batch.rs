@@ -107,6 +107,8 @@ pub(super) struct Replay {
     pub(super) events: Vec<Event>,
     pub(super) bytes: usize,
     revisions: usize,
+    /// Whether the events of a further revision did not fit.
+    pub(super) is_full: bool,
 }
 
 impl Replay {
@@ -118,6 +120,7 @@ impl Replay {
             && (self.revisions >= limits.replay_revisions_max
                 || self.bytes + bytes > limits.replay_bytes_max)
         {
+            self.is_full = true;
             return false;
         }
         self.events.extend(events);

@@ -3,14 +3,15 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use super::{
-    StreamId, batch::Replay, create::Spec, index::Index, outgoing::Outgoing,
-    response::WatchResponse, watcher::WatcherId,
+    StreamId, batch::Replay, create::Spec, outgoing::Outgoing, packed::PackedEvents,
+    response::WatchResponse, scan::Scan, watcher::WatcherId,
 };
 use crate::{
-    Error,
+    Error, View,
     kv::Event,
     limits::{WATCH_SHORT_SCAN_EVENTS_MAX, WatchLimits},
     probe,
+    store::Store,
 };
 
 /// Revisions with all their events, in order.
@@ -42,6 +43,7 @@ pub trait History {
 pub struct CatchUp {
     pub(super) work: Work,
     pub(super) limits: WatchLimits,
+    pub(super) encoded_bytes: fn(&Event) -> usize,
 }
 
 #[derive(Debug)]
@@ -52,7 +54,6 @@ pub(super) enum Work {
     Respond {
         stream: StreamId,
         outgoing: Box<Outgoing>,
-        encoded_bytes: fn(&Event) -> usize,
     },
 }
 
@@ -62,6 +63,8 @@ pub(super) struct Lagging {
     pub(super) spec: Arc<Spec>,
     /// The first missing revision.
     pub(super) next: i64,
+    /// Events before `next` that earlier scans have found, and that are not queued yet.
+    pub(super) held: Replay,
 }
 
 /// The result of a [`CatchUp`], for [`super::Hub::caught_up`].
@@ -86,6 +89,11 @@ pub(super) enum Done {
 pub(super) enum Found {
     /// Events to send, if any. `next` is the first revision that is still missing.
     Events { replay: Replay, next: i64 },
+    /// Very many events of one revision: one response or its fragments, each with its size in bytes.
+    Packed {
+        revision: i64,
+        parts: Vec<(PackedEvents, usize)>,
+    },
     /// The missing revisions have been compacted.
     Compacted { compact_revision: i64 },
 }
@@ -94,16 +102,34 @@ impl CatchUp {
     /// Reads a bounded part of `view`'s history. The view must be taken after the hub returned this
     /// catch-up; with an older one the watchers make no progress.
     pub fn run(self, view: &impl History) -> CaughtUp {
-        let Self { work, limits } = self;
-        CaughtUp(match work {
-            Work::Scan(watchers) => scan(watchers, &limits, view),
-            Work::Respond {
+        self.run_with(view, None)
+    }
+
+    /// Like [`Self::run`], but packs the events of revisions that have
+    /// [very many](WatchLimits::unpacked_events_max), for [`super::Hub::poll_packed`].
+    pub fn run_packing(self, view: &View) -> CaughtUp {
+        self.run_with(view, Some(&view.store))
+    }
+
+    fn run_with(self, view: &impl History, packing: Option<&Store>) -> CaughtUp {
+        let (limits, encoded_bytes) = (&self.limits, self.encoded_bytes);
+        CaughtUp(match self.work {
+            Work::Scan(watchers) => {
+                let compact_revision = view.compact_revision();
+                let is_lost = |lagging: &Lagging| lagging.next < compact_revision;
+                let (lost, served): (Vec<_>, Vec<_>) = watchers.into_iter().partition(is_lost);
+                probe!(WatcherCompacted if !lost.is_empty());
+                probe!(WatcherCatchesUp if !served.is_empty());
+                let cancel = |it: Lagging| (it.watcher, Found::Compacted { compact_revision });
+                let found = Scan::new(served, limits, encoded_bytes).run(view, packing);
+                Done::Scanned {
+                    revision: view.revision(),
+                    found: lost.into_iter().map(cancel).chain(found).collect(),
+                }
+            }
+            Work::Respond { stream, outgoing } => Done::Responded {
                 stream,
-                outgoing,
-                encoded_bytes,
-            } => Done::Responded {
-                stream,
-                responses: outgoing.responses(&limits, encoded_bytes),
+                responses: outgoing.responses(limits, encoded_bytes),
             },
         })
     }
@@ -118,130 +144,5 @@ impl CatchUp {
         let short_max =
             (events_max + self.limits.inline_events_max).min(WATCH_SHORT_SCAN_EVENTS_MAX);
         from.is_some_and(|from| view.events_in_whole_revisions(from, events_max) > short_max)
-    }
-}
-
-fn scan(watchers: Vec<Lagging>, limits: &WatchLimits, view: &impl History) -> Done {
-    let compact_revision = view.compact_revision();
-    let (lost, served): (Vec<_>, Vec<_>) = watchers
-        .into_iter()
-        .partition(|lagging| lagging.next < compact_revision);
-    probe!(WatcherCompacted if !lost.is_empty());
-    probe!(WatcherCatchesUp if !served.is_empty());
-    let lost = lost.into_iter().map(|lagging| lagging.watcher);
-    let mut found: Vec<_> = lost
-        .map(|watcher| (watcher, Found::Compacted { compact_revision }))
-        .collect();
-    found.extend(Scan::new(served, limits).run(view));
-    Done::Scanned {
-        revision: view.revision(),
-        found,
-    }
-}
-
-/// One pass over history for several watchers.
-struct Scan<'a> {
-    limits: &'a WatchLimits,
-    /// The watchers. Their ids here are positions in `readers`.
-    index: Index,
-    readers: Vec<Reader>,
-    /// Number of readers that can take more events.
-    open: usize,
-    events_read: usize,
-    bytes_taken: usize,
-}
-
-struct Reader {
-    lagging: Lagging,
-    replay: Replay,
-    /// The first revision that did not fit into the response.
-    full_at: Option<i64>,
-}
-
-impl<'a> Scan<'a> {
-    fn new(watchers: Vec<Lagging>, limits: &'a WatchLimits) -> Self {
-        let mut index = Index::new(1);
-        for (place, lagging) in (0u64..).zip(&watchers) {
-            index.insert(&lagging.spec.range, WatcherId(place));
-        }
-        let open = watchers.len();
-        let reader = |lagging| Reader {
-            lagging,
-            replay: Replay::default(),
-            full_at: None,
-        };
-        let readers = watchers.into_iter().map(reader).collect();
-        Self {
-            limits,
-            index,
-            readers,
-            open,
-            events_read: 0,
-            bytes_taken: 0,
-        }
-    }
-
-    fn run(mut self, view: &impl History) -> Vec<(WatcherId, Found)> {
-        let from = self.readers.iter().map(|reader| reader.lagging.next).min();
-        let next = from.map_or(0, |from| self.read(view, from));
-        let found = self.readers.into_iter().map(|reader| {
-            let next = reader.full_at.unwrap_or(next).max(reader.lagging.next);
-            (
-                reader.lagging.watcher,
-                Found::Events {
-                    replay: reader.replay,
-                    next,
-                },
-            )
-        });
-        found.collect()
-    }
-
-    /// Reads history from `from` on until its end or a limit. Returns the first revision that was
-    /// not read.
-    fn read(&mut self, view: &impl History, from: i64) -> i64 {
-        if from > view.revision() {
-            return from;
-        }
-        let history = view
-            .history(from)
-            .expect("revisions that are not compacted can be read");
-        for (revision, events) in history {
-            if self.is_done() {
-                return revision;
-            }
-            self.take(revision, &events);
-        }
-        view.revision() + 1
-    }
-
-    fn is_done(&self) -> bool {
-        self.open == 0
-            || (self.events_read > 0 && self.events_read >= self.limits.catch_up_events_max)
-            || (self.bytes_taken > 0 && self.bytes_taken >= self.limits.stream_bytes_max)
-    }
-
-    fn take(&mut self, revision: i64, events: &[Event]) {
-        self.events_read += events.len();
-        for (watcher, picked) in self.index.matches(events) {
-            let place = usize::try_from(watcher.0).expect("a place in a vector");
-            let reader = &mut self.readers[place];
-            if reader.full_at.is_some() || revision < reader.lagging.next {
-                continue;
-            }
-            let spec = &reader.lagging.spec;
-            let Some(wanted) = picked.wanted(events, spec) else {
-                continue;
-            };
-            let wanted = wanted.copy(events, spec);
-            let bytes_before = reader.replay.bytes;
-            if reader.replay.add(wanted, self.limits) {
-                self.bytes_taken += reader.replay.bytes - bytes_before;
-            } else {
-                probe!(CatchUpInParts);
-                reader.full_at = Some(revision);
-                self.open -= 1;
-            }
-        }
     }
 }

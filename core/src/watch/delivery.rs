@@ -5,7 +5,7 @@ use super::{
     batch::{Picked, Published, Replay},
     hub::Hub,
     stream::Queued,
-    watcher::{Watcher, WatcherId},
+    watcher::{Recipient, Watcher, WatcherId},
 };
 use crate::{kv::Event, limits::WatchLimits, probe};
 
@@ -88,8 +88,9 @@ impl Hub {
         if let Some((replay, full_at)) = replayed {
             probe!(WatcherRejoins if !replay.events.is_empty());
             probe!(CatchUpInParts if full_at.is_some());
-            watcher.advance(full_at.unwrap_or(self.published + 1));
-            self.queue_replay(id, self.published, replay);
+            let next = full_at.unwrap_or(self.published + 1);
+            watcher.advance(next);
+            self.queue_replay(id, next, replay);
         }
         let watcher = self.watchers.get_mut(&id).expect("found above");
         let last = self.published.max(self.announced);
@@ -103,11 +104,24 @@ impl Hub {
         self.wait_if_drained(id);
     }
 
-    /// Queues past events that were read when the store was at `revision`.
-    pub(super) fn queue_replay(&mut self, id: WatcherId, revision: i64, replay: Replay) {
-        if replay.events.is_empty() {
-            return;
+    /// Queues past events. `next` is the first revision that the watcher still lacks.
+    ///
+    /// The header covers no later revision, because clients such as etcd's gRPC proxy resume from the
+    /// revision after the last header.
+    pub(super) fn queue_replay(&mut self, id: WatcherId, next: i64, replay: Replay) {
+        let Replay { events, bytes, .. } = replay;
+        if !events.is_empty() {
+            self.queue_past(id, |to| Queued::Replay {
+                to,
+                revision: next - 1,
+                events,
+                bytes,
+            });
         }
+    }
+
+    /// Queues a response with past events, whether or not there is room for it.
+    pub(super) fn queue_past(&mut self, id: WatcherId, item: impl FnOnce(Recipient) -> Queued) {
         let watcher = self
             .watchers
             .get_mut(&id)
@@ -116,16 +130,11 @@ impl Hub {
             .streams
             .get_mut(&watcher.stream)
             .expect("a watcher has a stream");
-        let Replay { events, bytes, .. } = replay;
-        watcher.queued_bytes += bytes;
+        let item = item(watcher.recipient(id));
+        watcher.queued_bytes += item.bytes();
         watcher.queued_responses += 1;
         self.pending += 1;
-        stream.push(Queued::Replay {
-            to: watcher.recipient(id),
-            revision,
-            events,
-            bytes,
-        });
+        stream.push(item);
     }
 
     /// Lets a watcher that is behind catch up when its queue is empty. This bounds its queue.

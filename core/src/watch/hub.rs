@@ -1,6 +1,8 @@
 //! The watchers of a member, and the delivery of events to them.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
+
+use bytes::Bytes;
 
 use super::{
     StreamId,
@@ -12,7 +14,12 @@ use super::{
     stream::{Queued, Stream},
     watcher::{Start, Watcher, WatcherId},
 };
-use crate::{hashed, kv::Event, limits::WatchLimits, probe};
+use crate::{
+    hashed,
+    kv::{Event, KeyRange},
+    limits::WatchLimits,
+    probe,
+};
 
 /// All watchers of a member. See [the module](super) for its use.
 #[derive(Debug)]
@@ -221,13 +228,28 @@ impl Hub {
     /// because a checkpoint has replaced the state. Live watchers catch up on the revisions that
     /// they missed. Returns the streams to wake, in ascending order and without duplicates.
     pub fn restored(&mut self, revision: i64) -> Vec<StreamId> {
+        self.skip_to(revision, |_| true)
+    }
+
+    /// Publishes a revision that has too many events to hold them in memory. It has changed only keys
+    /// in the range `keys`, whose watchers catch up on it. Returns the streams to wake, as [`Self::publish`] does.
+    pub fn publish_range(&mut self, revision: i64, keys: &RangeInclusive<Bytes>) -> Vec<StreamId> {
+        let is_touched =
+            |range: &KeyRange| range.contains(keys.start()) || keys.contains(range.start());
+        let mut woken = self.restored(revision - 1);
+        woken.extend(self.skip_to(revision, is_touched));
+        sorted(woken)
+    }
+
+    /// Advances to `revision` without its events. The live watchers of touched ranges fall behind.
+    fn skip_to(&mut self, revision: i64, is_touched: impl Fn(&KeyRange) -> bool) -> Vec<StreamId> {
         if revision <= self.published {
             return Vec::new();
         }
         let live = self
             .watchers
             .iter()
-            .filter(|(_, watcher)| watcher.takes(revision));
+            .filter(|(_, watcher)| watcher.takes(revision) && is_touched(&watcher.spec.range));
         let live: Vec<WatcherId> = live.map(|(id, _)| *id).collect();
         let missed = self.published + 1;
         probe!(CheckpointUnderWatch if !live.is_empty());
@@ -265,6 +287,9 @@ impl Hub {
             return;
         };
         let mut on = self.streams.get_mut(&watcher.stream);
+        if let Some(stream) = &mut on {
+            stream.take_held(id);
+        }
         if watcher.is_live() {
             self.index.remove(&watcher.spec.range, id);
             if let Some(stream) = &mut on {

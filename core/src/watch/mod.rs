@@ -6,7 +6,9 @@
 //!
 //! **Guarantees.** A watcher receives each event that it asked for exactly once and in order, with
 //! all events of a revision in one response. No event precedes the created response or follows the
-//! canceled response. A progress response follows all events up to its revision.
+//! canceled response. No event follows a header of its watcher that covers its revision, except after
+//! the created response and between the fragments of a response. So a client may resume from the
+//! revision after the last header.
 //!
 //! **Cost.** Publishing takes one lookup per event and one queue entry per interested watcher,
 //! regardless of the size of the revision; the events are shared. The memory queued for a watcher
@@ -66,7 +68,8 @@
 //! ```
 //!
 //! A revision with very many events is published with a [`Matching`], which finds the watchers
-//! without holding the lock.
+//! without holding the lock. If the events of a revision would not even fit into memory, call
+//! [`Hub::publish_range`], and let watchers read them with [`CatchUp::run_packing`].
 //!
 //! The hub requires no particular lock order: the store's revision for [`Hub::create`] may be read,
 //! and a view taken, before or after a revision is published. Only the view for a catch-up must be
@@ -83,10 +86,12 @@ mod invariants;
 mod lag;
 mod matching;
 mod outgoing;
+mod packed;
 mod poll;
 mod progress;
 mod recent;
 mod response;
+mod scan;
 mod stream;
 mod watcher;
 mod watchers;
@@ -99,6 +104,7 @@ pub use create::CreateRequest;
 pub use hub::{Hub, WatchCounts};
 pub use lag::Lag;
 pub use matching::Matching;
+pub use packed::PackedEvents;
 pub use poll::Poll;
 pub use response::{NO_WATCH_ID, WatchResponse};
 

@@ -7,9 +7,12 @@ use super::{
     catch_up::{CatchUp, CaughtUp, Done, Found, Lagging, Work},
     hub::Hub,
     outgoing::{Events, Outgoing},
+    packed::PackedEvents,
     response::WatchResponse,
     stream::Queued,
+    watcher::WatcherId,
 };
+use crate::probe;
 
 /// The next action of a stream.
 #[derive(Debug)]
@@ -26,6 +29,23 @@ pub enum Poll {
 impl Hub {
     /// Returns the next action of a stream. Call this until it returns [`Poll::Empty`].
     pub fn poll(&mut self, stream: StreamId) -> Poll {
+        match self.poll_packed(stream) {
+            (Poll::Response(mut response), packed) => {
+                response.events.extend(packed.iter());
+                Poll::Response(response)
+            }
+            (poll, _) => poll,
+        }
+    }
+
+    /// Like [`Self::poll`]. If [`CatchUp::run_packing`] has packed the events of a response, they are
+    /// returned beside the response instead of in it.
+    pub fn poll_packed(&mut self, stream: StreamId) -> (Poll, PackedEvents) {
+        let mut packed = PackedEvents::default();
+        (self.next_action(stream, &mut packed), packed)
+    }
+
+    fn next_action(&mut self, stream: StreamId, packed: &mut PackedEvents) -> Poll {
         let Some(on) = self.streams.get_mut(&stream) else {
             return Poll::Empty;
         };
@@ -43,21 +63,15 @@ impl Hub {
         let Some(queued) = self.pop(stream) else {
             return Poll::Empty;
         };
-        let outgoing = match self.hand_over(queued) {
+        let outgoing = match self.hand_over(queued, packed) {
             Ok(response) => return Poll::Response(response),
             Err(outgoing) => outgoing,
         };
         let on = self.streams.get_mut(&stream).expect("found above");
         if outgoing.is_long(&self.limits) {
             on.is_responding = true;
-            return Poll::CatchUp(CatchUp {
-                work: Work::Respond {
-                    stream,
-                    outgoing: Box::new(outgoing),
-                    encoded_bytes: self.encoded_bytes,
-                },
-                limits: self.limits,
-            });
+            let outgoing = Box::new(outgoing);
+            return Poll::CatchUp(self.catch_up(Work::Respond { stream, outgoing }));
         }
         let mut parts = outgoing.responses(&self.limits, self.encoded_bytes);
         let first = parts.pop_front().expect("there is at least one response");
@@ -65,33 +79,67 @@ impl Hub {
         Poll::Response(first)
     }
 
+    fn catch_up(&self, work: Work) -> CatchUp {
+        CatchUp {
+            work,
+            limits: self.limits,
+            encoded_bytes: self.encoded_bytes,
+        }
+    }
+
     /// Takes the result of a catch-up. The stream must be polled afterwards.
     pub fn caught_up(&mut self, result: CaughtUp) {
-        let (revision, found) = match result.0 {
-            Done::Scanned { revision, found } => (revision, found),
+        match result.0 {
+            Done::Scanned { revision, found } => {
+                for (id, found) in found {
+                    self.take_found(id, found, revision);
+                }
+            }
             Done::Responded { stream, responses } => {
                 if let Some(on) = self.streams.get_mut(&stream) {
                     on.parts = responses;
                     on.is_responding = false;
                 }
-                return;
             }
+        }
+    }
+
+    /// Takes what a scan has found for a watcher while the store was at `store_revision`.
+    fn take_found(&mut self, id: WatcherId, found: Found, store_revision: i64) {
+        let Some(watcher) = self.watchers.get_mut(&id) else {
+            return;
         };
-        for (id, found) in found {
-            let Some(watcher) = self.watchers.get_mut(&id) else {
-                continue;
-            };
-            match found {
-                Found::Compacted { compact_revision } => {
-                    self.cancel_compacted(id, compact_revision);
-                }
-                Found::Events { replay, next } => {
-                    if watcher.finish_catch_up(next) {
-                        self.queue_replay(id, revision, replay);
-                        self.rejoin(id);
-                    }
-                }
+        match found {
+            Found::Compacted { compact_revision } => self.cancel_compacted(id, compact_revision),
+            Found::Events { replay, next } if watcher.finish_catch_up(next) => {
+                // If the scan has only run out of time, these may be the last events. Their response waits
+                // for the end of the history, so that it has the store's revision, as in etcd.
+                let may_grow = next <= store_revision && !replay.is_full;
+                let complete = match self.streams.get_mut(&watcher.stream) {
+                    Some(stream) if may_grow => stream.hold(id, replay, &self.limits),
+                    _ => Some(replay),
+                };
+                let Some(replay) = complete else {
+                    probe!(CatchUpHeld);
+                    return self.wait_if_drained(id);
+                };
+                self.queue_replay(id, next, replay);
+                self.rejoin(id);
             }
+            Found::Packed { revision, parts } if watcher.finish_catch_up(revision + 1) => {
+                let count = parts.len();
+                for (number, (events, bytes)) in (1..).zip(parts) {
+                    self.queue_past(id, |to| Queued::Packed {
+                        to,
+                        revision,
+                        events,
+                        bytes,
+                        fragment: number < count,
+                    });
+                }
+                self.rejoin(id);
+            }
+            Found::Events { .. } | Found::Packed { .. } => {}
         }
     }
 
@@ -119,6 +167,7 @@ impl Hub {
                     watcher: id,
                     spec: Arc::clone(&watcher.spec),
                     next,
+                    held: on.take_held(id),
                 });
             } else {
                 others.push(id);
@@ -129,10 +178,7 @@ impl Hub {
             .rev()
             .for_each(|id| on.waiting.push_front(id));
         on.responses_first = true;
-        (!watchers.is_empty()).then_some(CatchUp {
-            work: Work::Scan(watchers),
-            limits: self.limits,
-        })
+        (!watchers.is_empty()).then(|| self.catch_up(Work::Scan(watchers)))
     }
 
     fn pop(&mut self, stream: StreamId) -> Option<Queued> {
@@ -143,9 +189,21 @@ impl Hub {
         Some(queued)
     }
 
-    /// Returns the response for a queued item, or the events to build it from.
-    fn hand_over(&mut self, queued: Queued) -> Result<WatchResponse, Outgoing> {
-        let bytes = queued.bytes();
+    /// Returns the response for a queued item, or the events to build it from. Packed events are moved to
+    /// `packed`.
+    fn hand_over(
+        &mut self,
+        queued: Queued,
+        packed: &mut PackedEvents,
+    ) -> Result<WatchResponse, Outgoing> {
+        if let Some(id) = queued.events_of()
+            && let Some(watcher) = self.watchers.get_mut(&id)
+        {
+            watcher.queued_bytes -= queued.bytes();
+            watcher.queued_responses -= 1;
+            watcher.active = true;
+            self.wait_if_drained(id);
+        }
         let (to, revision, events) = match queued {
             Queued::Answer(response) => return Ok(response),
             Queued::Progress { to, revision } => {
@@ -153,6 +211,20 @@ impl Hub {
                     watcher.progress_queued = false;
                 }
                 return Ok(WatchResponse::progress(to.watch_id, revision));
+            }
+            Queued::Packed {
+                to,
+                revision,
+                events,
+                fragment,
+                ..
+            } => {
+                *packed = events;
+                let response = WatchResponse::events(to.watch_id, revision, Vec::new());
+                return Ok(WatchResponse {
+                    fragment,
+                    ..response
+                });
             }
             Queued::Live {
                 to,
@@ -166,12 +238,6 @@ impl Hub {
                 ..
             } => (to, revision, Events::Own(events)),
         };
-        if let Some(watcher) = self.watchers.get_mut(&to.id) {
-            watcher.queued_bytes -= bytes;
-            watcher.queued_responses -= 1;
-            watcher.active = true;
-            self.wait_if_drained(to.id);
-        }
         Err(Outgoing {
             watch_id: to.watch_id,
             revision,

@@ -16,8 +16,9 @@ const RESPONSE_BYTES: usize = 64;
 pub struct WatchResponse {
     /// The watcher, or [`NO_WATCH_ID`].
     pub watch_id: i64,
-    /// The revision in the header: that of live events, otherwise the store's. 0 if compaction has
-    /// cancelled the watcher.
+    /// The revision in the header. With events, it is the last revision that this response completes: that
+    /// of live events, or the store's at the end of a catch-up. Without events, it is the store's, or 0 if
+    /// compaction has cancelled the watcher.
     pub revision: i64,
     /// Whether this answers a create request.
     pub created: bool,
@@ -91,31 +92,32 @@ impl WatchResponse {
         bytes_max: usize,
         encoded_bytes: fn(&Event) -> usize,
     ) -> VecDeque<Self> {
-        let whole = RESPONSE_BYTES + self.events.iter().map(encoded_bytes).sum::<usize>();
-        if whole < bytes_max || self.events.len() < 2 {
+        let lengths = fragment_lengths(self.events.iter().map(encoded_bytes), bytes_max);
+        if lengths.len() < 2 {
             return VecDeque::from([self]);
         }
-        let mut parts = VecDeque::new();
-        let mut part = Vec::new();
-        let mut part_bytes = RESPONSE_BYTES;
-        for event in std::mem::take(&mut self.events) {
-            let bytes = encoded_bytes(&event);
-            if !part.is_empty() && part_bytes + bytes >= bytes_max {
-                let events = std::mem::take(&mut part);
-                parts.push_back(Self {
-                    fragment: true,
-                    events,
-                    ..self.clone()
-                });
+        let mut rest = std::mem::take(&mut self.events).into_iter();
+        let part = |length| Self {
+            events: rest.by_ref().take(length).collect(),
+            fragment: rest.len() > 0,
+            ..self.clone()
+        };
+        lengths.into_iter().map(part).collect()
+    }
+}
+
+/// Returns the number of events in each fragment of a response whose events have these encoded sizes.
+pub(super) fn fragment_lengths(sizes: impl Iterator<Item = usize>, bytes_max: usize) -> Vec<usize> {
+    let (mut lengths, mut part_bytes) = (Vec::new(), RESPONSE_BYTES);
+    for bytes in sizes {
+        match lengths.last_mut() {
+            Some(length) if part_bytes + bytes < bytes_max => *length += 1,
+            _ => {
+                lengths.push(1);
                 part_bytes = RESPONSE_BYTES;
             }
-            part.push(event);
-            part_bytes += bytes;
         }
-        parts.push_back(Self {
-            events: part,
-            ..self
-        });
-        parts
+        part_bytes += bytes;
     }
+    lengths
 }

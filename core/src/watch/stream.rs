@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{
-    batch::{Picked, Published},
+    batch::{Picked, Published, Replay},
+    packed::PackedEvents,
     progress::Readiness,
     response::WatchResponse,
     watcher::{Recipient, WatcherId},
@@ -37,6 +38,9 @@ pub(super) struct Stream {
     bytes: usize,
     /// Number of queued answers to requests.
     answers: usize,
+    /// What earlier scans have found for watchers that wait for their next one.
+    held: BTreeMap<WatcherId, Replay>,
+    held_bytes: usize,
 }
 
 /// A queued item to send.
@@ -52,12 +56,20 @@ pub(super) enum Queued {
         published: Published,
         picked: Picked,
     },
-    /// Past events, read when the store was at `revision`.
+    /// Past events, which complete all revisions up to `revision`.
     Replay {
         to: Recipient,
         revision: i64,
         events: Vec<Event>,
         bytes: usize,
+    },
+    /// Events of one very large revision.
+    Packed {
+        to: Recipient,
+        revision: i64,
+        events: PackedEvents,
+        bytes: usize,
+        fragment: bool,
     },
 }
 
@@ -68,7 +80,7 @@ impl Queued {
         match self {
             Self::Answer(_) | Self::Progress { .. } => 0,
             Self::Live { published, .. } => published.bytes,
-            Self::Replay { bytes, .. } => *bytes,
+            Self::Replay { bytes, .. } | Self::Packed { bytes, .. } => *bytes,
         }
     }
 
@@ -76,7 +88,9 @@ impl Queued {
     pub(super) fn events_of(&self) -> Option<WatcherId> {
         match self {
             Self::Answer(_) | Self::Progress { .. } => None,
-            Self::Live { to, .. } | Self::Replay { to, .. } => Some(to.id),
+            Self::Live { to, .. } | Self::Replay { to, .. } | Self::Packed { to, .. } => {
+                Some(to.id)
+            }
         }
     }
 }
@@ -121,6 +135,28 @@ impl Stream {
         Some(queued)
     }
 
+    /// Keeps the events of a scan that has ended early, so that the next scan can complete their response.
+    /// Returns them if the stream holds too many already.
+    pub(super) fn hold(
+        &mut self,
+        id: WatcherId,
+        replay: Replay,
+        limits: &WatchLimits,
+    ) -> Option<Replay> {
+        if replay.events.is_empty() || self.held_bytes + replay.bytes > limits.stream_bytes_max {
+            return Some(replay);
+        }
+        self.held_bytes += replay.bytes;
+        self.held.insert(id, replay)
+    }
+
+    /// Returns the events that are held for a watcher, if any.
+    pub(super) fn take_held(&mut self, id: WatcherId) -> Replay {
+        let replay = self.held.remove(&id).unwrap_or_default();
+        self.held_bytes -= replay.bytes;
+        replay
+    }
+
     /// Whether another `bytes` of events may be queued. Always true if no events are queued.
     pub(super) fn has_room(&self, bytes: usize, limits: &WatchLimits) -> bool {
         self.bytes == 0 || self.bytes + bytes <= limits.stream_bytes_max
@@ -149,10 +185,15 @@ impl Stream {
         self.queue.iter()
     }
 
-    /// `bytes` and `answers` match the queue.
+    /// `bytes` and `answers` match the queue, and events are held only for watchers that wait.
     pub(super) fn invariant_totals(&self) -> Result<(), &'static str> {
         if self.bytes != self.queue.iter().map(Queued::bytes).sum::<usize>() {
             return Err("bytes of a stream are wrong");
+        }
+        let waits = |id: &WatcherId| self.waiting.contains(id);
+        let held_bytes = self.held.values().map(|it| it.bytes).sum::<usize>();
+        if self.held_bytes != held_bytes || !self.held.keys().all(waits) {
+            return Err("held events of a stream are wrong");
         }
         let answers = self
             .queue

@@ -85,7 +85,11 @@ impl RotatingFile {
 
     /// Renames the file and creates a new one. If that fails, the old file stays in use.
     fn rotate(&mut self) -> io::Result<()> {
-        fs::rename(&self.path, old_path(&self.path, UtcDateTime::now()))?;
+        match fs::rename(&self.path, old_path(&self.path, UtcDateTime::now())) {
+            // Somebody has removed the file or its directory, or an earlier attempt has renamed it.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => create_parents(&self.path)?,
+            renamed => renamed?,
+        }
         self.file = open(&self.path, self.mode)?;
         self.bytes = 0;
         if self.cleaning.as_ref().is_none_or(JoinHandle::is_finished) {
@@ -229,6 +233,24 @@ mod tests {
         );
         assert_eq!(names[2..], ["server-audit.log", "server.log"]);
         assert_eq!(fs::metadata(&path).expect("exists").len(), BYTES_PER_MB / 2);
+        fs::remove_dir_all(&directory).expect("removed");
+    }
+
+    #[test]
+    fn a_removed_file_is_created_again_at_the_next_rotation() {
+        let directory =
+            std::env::temp_dir().join(format!("quorate-removed-{}", std::process::id()));
+        let path = directory.join("server.log");
+        let rotation = Rotation {
+            maxsize: 1,
+            ..Rotation::default()
+        };
+        let mut log = RotatingFile::open(path.clone(), rotation, 0o600).expect("a file");
+        log.write_all(&vec![b'x'; BYTES_PER_MB as usize])
+            .expect("written");
+        fs::remove_dir_all(&directory).expect("removed");
+        log.write_all(b"again").expect("written");
+        assert_eq!(fs::read_to_string(&path).expect("exists"), "again");
         fs::remove_dir_all(&directory).expect("removed");
     }
 

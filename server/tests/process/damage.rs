@@ -169,7 +169,8 @@ fn check_start(directory: &Path, states: &States) -> bool {
     let started = with_member(directory, async |server| {
         let node = server.node();
         node.read_barrier().await.expect("a leader");
-        let (view, (revision, expected)) = (node.view(), states.last_key_value().expect("states"));
+        let (view, (revision, expected)) =
+            (node.view().await, states.last_key_value().expect("states"));
         assert_eq!(
             (view.revision(), view.live_keys()),
             (*revision, expected.len())

@@ -49,7 +49,8 @@ fn copy(version: &str) -> PathBuf {
 }
 
 fn with_all_values(node: &Node) -> StateMachine {
-    let (mut checkpoint, values) = (node.view().checkpoint(), node.values());
+    let view = node.replica().try_view().expect("no snapshot is installed");
+    let (mut checkpoint, values) = (view.checkpoint(), node.values());
     let mut load = |reference| values.read_blocking(reference);
     let chunks = std::iter::from_fn(|| checkpoint.next_with(&mut load).expect("intact values"));
     StateMachine::from_checkpoint(chunks).expect("a valid state")

@@ -75,7 +75,7 @@ fn requests_continue_the_traces_of_their_clients() {
         );
         let signals = PortSignals::default();
         signals.ready.raise();
-        let workers = Workers::start_per_core().expect("threads");
+        let workers = Workers::start(std::num::NonZeroUsize::MIN).expect("a thread");
         let options = ServeOptions::default();
         tokio::spawn(serve(listener, services.into(), workers, signals, options));
 

@@ -154,6 +154,7 @@ impl Case {
             switch_percent: 20,
             retry_percent: 0,
             backoff_ms: None,
+            watches_per_stream: None,
             stay_percent: 0,
             watchers: 0,
             slow_watch_percent: 0,

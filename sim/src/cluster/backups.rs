@@ -253,7 +253,7 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
     )
     .await?;
     // Leases begin to expire when the member leads.
-    let view = server.node().view();
+    let view = server.node().view().await;
     server.node().read_barrier().await?;
     let all = RangeRequest::new(KeyRange::From("\0".into()));
     let mut read = view.range(&Valid::<RangeRequest>::check(all)?)?;

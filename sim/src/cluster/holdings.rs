@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use madsim::time::sleep;
+use quorate_core::StateMachine;
 use quorate_core::escape;
 use quorate_node::{Load, Node};
 use quorate_replication::raft::{Leadership, RaftState};
@@ -81,7 +82,7 @@ pub(super) fn progress(node: &Node) -> Told {
 
 /// Has rules of its own, so that it does not share the bugs of the server.
 fn tell_due_marks(number: u64, node: &Node, recorder: &Recorder) {
-    for (quota, usage) in node.view().quotas() {
+    for (quota, usage) in node.with_state(StateMachine::view).quotas() {
         let is_wrong = match quota.is_full {
             true => usage.bytes < quota.limit_bytes - quota.limit_bytes / 16,
             false => usage.bytes >= quota.limit_bytes,

@@ -192,6 +192,9 @@ fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {
     if let Some(retention_ms) = plan.knobs.retention_ms {
         flags.push(format!("--auto-compaction-retention={retention_ms}ms"));
     }
+    if let Some(interval_ms) = plan.knobs.watch_progress_ms {
+        flags.push(format!("--watch-progress-notify-interval={interval_ms}ms"));
+    }
     if let Some(bytes) = plan.knobs.quota_bytes {
         flags.push(format!("--quota-backend-bytes={bytes}"));
     }
@@ -288,6 +291,7 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
         value_files_from_index: Index(knobs.value_files_from_index),
         version: Version::LATEST,
         state_memory_bytes_max: Some(knobs.state_memory_bytes.unwrap_or(u64::MAX)),
+        state_peak_bytes_max: Some(knobs.state_peak_bytes.unwrap_or(u64::MAX)),
         watch: WatchLimits {
             replay_revisions_max: size(knobs.watch_replay_revisions),
             buffer_bytes_max: size(knobs.watch_buffer_bytes),

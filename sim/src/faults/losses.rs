@@ -100,7 +100,10 @@ impl Losses {
     /// end, and those whose machines have failed with a raised alarm, unless they were removed. The leader
     /// must clear those.
     pub fn lost_members(&self, plan: &Plan) -> Vec<u64> {
-        let view = self.roster.newest_server().map(|server| server.view());
+        let view = self
+            .roster
+            .newest_server()
+            .map(|server| server.with_state(|state| state.view()));
         let has_alarm = |member: &Member| {
             let is_removed = |id| view.as_ref().is_some_and(|it| it.members().is_removed(id));
             let alarms = view.iter().flat_map(|it| it.alarms());

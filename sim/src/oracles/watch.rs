@@ -10,6 +10,7 @@
 //! | ordered, unique | `deliver` compares with the next expected event |
 //! | atomic: a revision is delivered in one response | `deliver` |
 //! | bookmarkable: progress covers delivered events only | `progress` |
+//! | a header covers delivered events only, because clients resume after it | `deliver` |
 //! | resumable: no event since the start revision is omitted | `created`, `deliver` |
 //! | reliable: no event is omitted | `deliver`; `convergence` at the end of a run |
 //! | isCreate: version and revisions of each event | `deliver` compares whole events |
@@ -182,6 +183,14 @@ impl<'a> Watch<'a> {
             return self.broken(format!("omitted `{}`", without_prev(due).text()), at);
         }
         self.check_time(last, ledger, at)?;
+        let header = self.part_revision;
+        if let Some(due) = self.first_wanted(ledger, last + 1, header) {
+            let text = format!(
+                "sent a header with revision {header} without having delivered `{}`",
+                without_prev(due).text()
+            );
+            return self.broken(text, at);
+        }
         self.next = Some(last + 1);
         self.last_record = at.record;
         Ok(())
@@ -272,10 +281,7 @@ impl<'a> Watch<'a> {
             let text = format!("reported revision {revision} after delivering {}", next - 1);
             return self.broken(text, at);
         }
-        let mut events = ledger
-            .between(next, revision)
-            .flat_map(|revision| &revision.events);
-        if let Some(due) = events.find(|event| self.open.wants(event)) {
+        if let Some(due) = self.first_wanted(ledger, next, revision) {
             let text = format!(
                 "reported revision {revision} without having delivered `{}`",
                 without_prev(due).text()
@@ -286,6 +292,12 @@ impl<'a> Watch<'a> {
         self.next = Some(revision + 1);
         self.last_record = at.record;
         Ok(())
+    }
+
+    /// Returns the first event for this watch in the revisions `from` to `to`.
+    fn first_wanted<'l>(&self, ledger: &'l Ledger<'_>, from: i64, to: i64) -> Option<&'l Event> {
+        let mut events = ledger.between(from, to).flat_map(|it| &it.events);
+        events.find(|event| self.open.wants(event))
     }
 
     /// A watch may be cancelled only if it needs compacted revisions.

@@ -51,7 +51,7 @@ pub struct Limits {
     pub watch_catch_up_events: u64,
     /// Size from which responses are split for watchers that allow it, in bytes.
     pub watch_fragment_bytes: u64,
-    /// Maximum number of leases in one batch of renewals or expiries.
+    /// Maximum number of leases in one batch of renewals.
     pub lease_batch: u64,
     /// Maximum number of keys that a command may touch to be applied in place.
     pub inline_command_keys: u64,
@@ -74,6 +74,12 @@ pub struct Limits {
     /// Limit of the state's memory, in bytes. `memory_bytes` limits only responses.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state_memory_bytes: Option<u64>,
+    /// Memory for the state together with that of a snapshot, in bytes. Beyond it, the old keys are released first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub state_peak_bytes: Option<u64>,
+    /// Interval between the progress notifications of idle watchers, in milliseconds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watch_progress_ms: Option<u64>,
     /// Growth of the log that triggers a checkpoint, in bytes. With it, `snapshot_entries` has no effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub checkpoint_log_bytes: Option<u64>,
@@ -121,6 +127,8 @@ impl Default for Limits {
             memory_bytes: None,
             quota_bytes: None,
             state_memory_bytes: None,
+            state_peak_bytes: None,
+            watch_progress_ms: None,
             checkpoint_log_bytes: None,
             retention_ms: None,
             audit_queue_bytes: None,
@@ -168,6 +176,8 @@ impl Limits {
             scrub_interval_ms: stream.magnitude(500, 60_000),
             value_files_from_index: stream.pick(&[0, 0, 1]) * stream.magnitude(10, 1_000),
             audit_queue_bytes: stream.pick(&[None, Some(500), Some(1 << 20), Some(1 << 20)]),
+            state_peak_bytes: stream.pick(&[None, Some(0)]),
+            watch_progress_ms: Some(stream.magnitude(100, 5_000)),
         }
     }
 }

@@ -44,6 +44,10 @@ pub struct Workload {
     pub backoff_ms: Option<u64>,
     /// Number of clients that watch keys, and resume broken watches.
     pub watchers: u64,
+    /// Maximum number of watches that such a client has on its stream. If this is set, the client also
+    /// creates and cancels watches while the stream is open, and asks for progress notifications.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub watches_per_stream: Option<u64>,
     /// How often, in percent, a watcher is slow to read its events.
     pub slow_watch_percent: u64,
     /// Number of clients that hold one lease after another, with keys attached.
@@ -173,6 +177,7 @@ impl Workload {
             lease_revoke_percent: stream.pick(&[0, 10, 30]),
             weights: Weights::generate(stream),
             backoff_ms: None,
+            watches_per_stream: None,
             contenders: 0,
             large: None,
             bursts: None,
@@ -188,6 +193,7 @@ impl Workload {
         workload.large = Some(large).filter(|_| stream.chance(15));
         workload.greedy_gap_ms = Some(Span(50, 500)).filter(|_| stream.chance(25));
         workload.backoff_ms = Some(stream.pick(&[200, 500, 1_000]));
+        workload.watches_per_stream = stream.pick(&[None, Some(3), Some(3), Some(8), Some(20)]);
         workload
     }
 }

@@ -1,31 +1,28 @@
-//! A client that watches keys. When a watch ends, it resumes at another member without a gap.
+//! A client that watches keys as Go's client does: all its watches share one stream, and are created one at a
+//! time. When the stream ends, they resume at another member without a gap.
+
+mod subscription;
 
 use std::time::Duration;
 
 use madsim::time::sleep;
 use quorate_client::BidiStream;
-use quorate_core::{
-    kv::KeyRange,
-    watch::{self, CreateRequest},
-};
+use quorate_core::watch::{self, NO_WATCH_ID};
 use quorate_proto::{
     core_requests, core_responses,
-    etcdserverpb::{WatchProgressRequest, WatchRequest, WatchResponse},
+    etcdserverpb::{WatchCancelRequest, WatchProgressRequest, WatchRequest, WatchResponse},
 };
 use quorate_runtime::clock;
-use tonic::Status;
 
-use super::{
-    Session,
-    keys::{KeyChooser, all_keys},
-};
+use self::subscription::{State, Subscription};
+use super::{Session, keys::KeyChooser};
 use crate::{
-    history::{WatchEnd, WatchOpen, What, reason},
+    history::{WatchEnd, reason},
     plan::{Span, Stream, Workload},
     recorder::Recorder,
 };
 
-/// Pause before a watch is resumed, in milliseconds.
+/// Pause before a stream is opened again, in milliseconds.
 const REOPEN_MS: Span = Span(10, 200);
 
 /// How long a slow watcher takes to process a response, in milliseconds.
@@ -40,10 +37,10 @@ const NAP_MS: Span = Span(1_000, 4_000);
 const PROGRESS_MS: Span = Span(200, 5_000);
 const PROGRESS_IN_QUIET: Duration = Duration::from_millis(300);
 
-/// Timeout for opening the stream, and again for creating the watch.
+/// Timeout for opening the stream, and for each response until a watch is created.
 const CREATE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often, in percent, a watcher closes an idle watch instead of requesting progress.
+/// How often, in percent, a watcher closes an idle stream instead of requesting progress.
 const LEAVE_PERCENT: u64 = 5;
 
 /// How often, in percent of the responses, a watcher closes its stream although more responses may
@@ -53,158 +50,187 @@ const DROP_PERCENT: u64 = 1;
 /// How often, in percent of the responses, a watcher requests progress immediately.
 const ASK_AT_ONCE_PERCENT: u64 = 10;
 
-/// How often, in percent of the resumed watches, a watcher starts at a future revision, and the
-/// maximum distance of this revision.
-const FUTURE_PERCENT: u64 = 8;
-const FUTURE_MAX: u64 = 20;
+/// How often, in percent of the responses and of the pauses, a watcher adds a watch, and how often it cancels one.
+const CHANGE_PERCENT: u64 = 3;
+const CHANGE_IN_PAUSE_PERCENT: u64 = 40;
+
+/// How often, in percent, a cancelled watch is resumed on the same stream.
+const RESUME_PERCENT: u64 = 50;
+
+type Calls = BidiStream<WatchRequest, WatchResponse>;
 
 pub(super) struct Watcher {
     session: Session,
     stream: Stream,
     slow_percent: u64,
     recorder: Recorder,
-    /// The request. Number, member and start revision are those of the current watch.
-    open: WatchOpen,
-    fragment: bool,
-    /// The first revision that was not received yet; 0 before the first watch is created.
-    next: i64,
-    /// The last refused watch had no token.
-    lacks_token: bool,
+    chooser: KeyChooser,
+    /// At least one.
+    subscriptions: Vec<Subscription>,
+    /// See [`Workload::watches_per_stream`].
+    subscriptions_max: Option<u64>,
+    /// Whether every further watch would be refused, provided that users and roles do not change any more.
+    is_refused_for_good: bool,
 }
 
 impl Watcher {
     pub(super) fn new(
         session: Session,
-        mut stream: Stream,
+        stream: Stream,
         workload: &Workload,
         recorder: Recorder,
     ) -> Self {
-        let chooser = KeyChooser::new(session.client(), workload);
-        let keys = match stream.between(0, 3) {
-            0 => KeyRange::Key(chooser.one(&mut stream)),
-            1 => chooser.neighbours(&mut stream),
-            _ => all_keys(),
-        };
-        let open = WatchOpen {
-            watch: 0,
-            client: session.client(),
-            member: 0,
-            keys,
-            start_revision: 0,
-            prev_kv: stream.chance(50),
-            no_put: stream.chance(10),
-            no_delete: stream.chance(10),
-        };
-        let fragment = stream.chance(50);
-        let slow_percent = workload.slow_watch_percent;
-        Self {
+        let mut watcher = Self {
+            chooser: KeyChooser::new(session.client(), workload),
             session,
             stream,
-            slow_percent,
+            slow_percent: workload.slow_watch_percent,
             recorder,
-            open,
-            fragment,
-            next: 0,
-            lacks_token: false,
+            subscriptions: Vec::new(),
+            subscriptions_max: workload.watches_per_stream,
+            is_refused_for_good: false,
+        };
+        let most = workload.watches_per_stream.filter(|most| *most > 1);
+        for _ in 0..most.map_or(1, |most| watcher.stream.between(1, most)) {
+            watcher.subscribe();
         }
+        watcher
+    }
+
+    fn subscribe(&mut self) {
+        self.subscriptions.push(Subscription::new(
+            self.session.client(),
+            &self.chooser,
+            self.subscriptions_max.is_some(),
+            &mut self.stream,
+            self.recorder.clone(),
+        ));
     }
 
     /// Runs until the end of the run, or until every further watch would be refused.
     pub(super) async fn run(mut self) {
         loop {
             self.session.log_in_if_due().await;
-            self.open.watch = self.recorder.next_watch();
-            self.open.member = self.session.member();
-            if self.next > 0 && !self.recorder.is_quiet() && self.stream.chance(FUTURE_PERCENT) {
-                let ahead = self.stream.between(1, FUTURE_MAX).cast_signed();
-                self.next = self.next.max(self.recorder.revision() + ahead);
-            }
-            self.open.start_revision = self.next;
-            self.recorder.push(What::WatchOpen(self.open.clone()));
-            self.note_next();
+            self.is_refused_for_good = false;
             let why = self.watch().await;
-            let refused_for_good = self.is_refused_for_good(&why);
-            if let WatchEnd::Compacted(revision) = why {
-                self.next = revision;
-            } else {
-                self.session.go_on();
+            self.session.go_on();
+            for subscription in &mut self.subscriptions {
+                subscription.end(why.clone());
             }
-            self.recorder.push(What::WatchEnd {
-                watch: self.open.watch,
-                why,
-            });
-            self.recorder.watch_over(self.open.watch);
-            if self.recorder.is_closed() || self.recorder.is_quiet() && refused_for_good {
+            if self.recorder.is_closed() || self.recorder.is_quiet() && self.is_refused_for_good {
                 return;
             }
             sleep(Duration::from_millis(self.stream.within(REOPEN_MS))).await;
-            if refused_for_good {
+            if self.is_refused_for_good {
                 self.session.rest().await;
             }
         }
     }
 
-    /// Whether every further watch would be refused, provided that users and roles do not change
-    /// any more.
-    fn is_refused_for_good(&self, why: &WatchEnd) -> bool {
-        *why == WatchEnd::Denied || (self.lacks_token && self.session.cannot_log_in())
-    }
-
-    fn note_next(&self) {
-        self.recorder
-            .watch_at(self.open.watch, self.open.member, self.next);
-    }
-
-    /// Creates a watch, and processes its responses. Returns why it ended.
+    /// Opens a stream, and processes its responses. Returns why its watches have ended.
     async fn watch(&mut self) -> WatchEnd {
-        let connected = clock::timeout(CREATE_TIMEOUT, self.connect()).await;
-        let Ok(Ok(mut watch)) = connected else {
+        let first = self.next_create().expect("no subscription has a watch");
+        let connected = clock::timeout(CREATE_TIMEOUT, self.session.library().call(first)).await;
+        let Ok(Ok(mut calls)) = connected else {
             return WatchEnd::Broken;
         };
-        let created = clock::timeout(CREATE_TIMEOUT, watch.message()).await;
-        let Ok(Ok(created)) = created else {
-            return WatchEnd::Broken;
-        };
-        if let Some(end) = self.take(created) {
-            return end;
-        }
-        if self.stream.chance(ASK_AT_ONCE_PERCENT) {
-            watch.send(WatchProgressRequest {});
-        }
         loop {
-            let patience = self.patience();
-            match clock::timeout(patience, watch.message()).await {
-                Ok(Ok(response)) => {
-                    if let Some(end) = self.take(response) {
-                        return end;
-                    }
-                    if self.stream.chance(ASK_AT_ONCE_PERCENT) {
-                        watch.send(WatchProgressRequest {});
-                    }
-                    if !self.recorder.is_quiet() && self.stream.chance(DROP_PERCENT) {
-                        return WatchEnd::Closed;
-                    }
-                    if self.is_slow() {
-                        let napping = self.stream.chance(NAP_PERCENT);
-                        let time = if napping { NAP_MS } else { SLOW_MS };
-                        sleep(Duration::from_millis(self.stream.within(time))).await;
-                    }
-                }
-                Ok(_) => return WatchEnd::Broken,
-                Err(clock::Elapsed) => {
-                    if !self.recorder.is_quiet() && self.stream.chance(LEAVE_PERCENT) {
-                        return WatchEnd::Closed;
-                    }
-                    watch.send(WatchProgressRequest {});
-                }
+            if let Some(create) = self.next_create() {
+                calls.send(create);
+            }
+            let is_creating = self.position(State::Asked).is_some();
+            let patience = match is_creating {
+                true => CREATE_TIMEOUT,
+                false => self.patience(),
+            };
+            let end = match clock::timeout(patience, calls.message()).await {
+                Ok(Ok(response)) => self.after_response(response, &calls).await,
+                Err(clock::Elapsed) if !is_creating => self.after_pause(&calls),
+                _ => Some(WatchEnd::Broken),
+            };
+            if let Some(end) = end {
+                return end;
             }
         }
     }
 
-    /// Whether to delay the next read. Not in the quiet phase, because the cluster must then
-    /// deliver all events within a time limit.
-    fn is_slow(&mut self) -> bool {
-        self.stream.chance(self.slow_percent) && !self.recorder.is_quiet()
+    /// Returns the request for the next subscription without a watch, unless another request is unanswered.
+    fn next_create(&mut self) -> Option<WatchRequest> {
+        let is_creating = self.position(State::Asked).is_some();
+        let idle = self.position(State::Idle).filter(|_| !is_creating)?;
+        let create = self.subscriptions[idle].ask(self.session.member(), &mut self.stream);
+        Some(core_requests::create(create).into())
+    }
+
+    fn position(&self, state: State) -> Option<usize> {
+        self.subscriptions.iter().position(|it| it.state == state)
+    }
+
+    async fn after_response(&mut self, response: WatchResponse, calls: &Calls) -> Option<WatchEnd> {
+        if let Some(end) = self.take(core_responses::watch_response(response)) {
+            return Some(end);
+        }
+        if self.stream.chance(ASK_AT_ONCE_PERCENT) {
+            calls.send(WatchProgressRequest {});
+        }
+        if self.recorder.is_quiet() {
+            // The cluster must now deliver all events within a time limit, so nothing is delayed.
+            return None;
+        }
+        // More watches get more responses.
+        let watches = self.subscriptions.len() as u64;
+        if watches > 1 && self.stream.between(1, watches) > 1 {
+            return None;
+        }
+        self.change_watches(CHANGE_PERCENT, calls);
+        if self.stream.chance(DROP_PERCENT) {
+            return Some(WatchEnd::Closed);
+        }
+        if self.stream.chance(self.slow_percent) {
+            let napping = self.stream.chance(NAP_PERCENT);
+            let time = if napping { NAP_MS } else { SLOW_MS };
+            sleep(Duration::from_millis(self.stream.within(time))).await;
+        }
+        None
+    }
+
+    fn after_pause(&mut self, calls: &Calls) -> Option<WatchEnd> {
+        if !self.recorder.is_quiet() {
+            if self.stream.chance(LEAVE_PERCENT) {
+                return Some(WatchEnd::Closed);
+            }
+            self.change_watches(CHANGE_IN_PAUSE_PERCENT, calls);
+        } else if self.subscriptions.len() > 1
+            && let Some(early) = self.subscriptions.iter().position(Subscription::is_early)
+        {
+            // Its start revision may never come, and until then the stream reports no progress.
+            self.cancel(early, calls);
+        }
+        calls.send(WatchProgressRequest {});
+        None
+    }
+
+    /// May add a subscription, and may cancel a watch.
+    fn change_watches(&mut self, percent: u64, calls: &Calls) {
+        let Some(most) = self.subscriptions_max else {
+            return;
+        };
+        let count = self.subscriptions.len() as u64;
+        if count < most && self.stream.chance(percent) {
+            self.subscribe();
+        }
+        if self.stream.chance(percent) {
+            let chosen = self.stream.between(0, count - 1);
+            self.cancel(usize::try_from(chosen).expect("a position"), calls);
+        }
+    }
+
+    fn cancel(&mut self, position: usize, calls: &Calls) {
+        let state = &mut self.subscriptions[position].state;
+        if let State::Created(watch_id) = *state {
+            *state = State::Canceling(watch_id);
+            calls.send(WatchCancelRequest { watch_id });
+        }
     }
 
     fn patience(&mut self) -> Duration {
@@ -216,67 +242,57 @@ impl Watcher {
         }
     }
 
-    async fn connect(&self) -> Result<BidiStream<WatchRequest, WatchResponse>, Status> {
-        let create = core_requests::create(CreateRequest {
-            range: self.open.keys.clone(),
-            start_revision: self.open.start_revision,
-            progress_notify: false,
-            no_put: self.open.no_put,
-            no_delete: self.open.no_delete,
-            prev_kv: self.open.prev_kv,
-            watch_id: 0,
-            fragment: self.fragment,
-        });
-        self.session
-            .library()
-            .call(WatchRequest::from(create))
-            .await
-    }
-
-    fn cancelled(&mut self, response: watch::WatchResponse) -> WatchEnd {
-        let (compacted, why) = (response.compact_revision, response.cancel_reason);
-        let lacks_token = self.session.hear_refusal(&why);
-        self.lacks_token = why.contains(reason::NO_TOKEN);
-        if compacted > 0 {
-            WatchEnd::Compacted(compacted)
-        } else if why.contains(reason::DENIED) {
-            WatchEnd::Denied
-        } else if lacks_token || why.contains(reason::DAMAGED_VALUE) {
-            WatchEnd::Broken
-        } else {
-            WatchEnd::Cancelled(why)
+    /// Passes a response to its subscriptions. If it ends the stream, returns why the other watches end.
+    fn take(&mut self, response: watch::WatchResponse) -> Option<WatchEnd> {
+        let id = response.watch_id;
+        if id == NO_WATCH_ID && !response.created {
+            let created = (self.subscriptions.iter_mut()).filter(|it| it.watch_id().is_some());
+            created.for_each(|it| it.take(response.clone()));
+            return None;
         }
-    }
-
-    /// Records a response. If it ends the watch, returns the reason.
-    fn take(&mut self, response: WatchResponse) -> Option<WatchEnd> {
-        let response = core_responses::watch_response(response);
-        let (watch, revision) = (self.open.watch, response.revision);
-        if response.canceled {
-            return Some(self.cancelled(response));
-        }
-        if response.created {
-            self.recorder.push(What::WatchCreated { watch, revision });
-            if self.next == 0 {
-                self.next = revision + 1;
-            }
-        } else if response.events.is_empty() {
-            self.recorder.push(What::WatchProgress { watch, revision });
-            self.next = revision + 1;
-        } else {
-            let (events, fragment) = (response.events, response.fragment);
-            let last = events.last().map_or(0, |event| event.mod_revision());
-            self.recorder.push(What::WatchEvents {
-                watch,
-                revision,
-                fragment,
-                events,
-            });
-            if !fragment {
-                self.next = last + 1;
+        let position = match response.created {
+            true => self.position(State::Asked),
+            false => (self.subscriptions.iter()).position(|it| it.watch_id() == Some(id)),
+        };
+        match position {
+            Some(position) if response.canceled => return self.end_watch(position, &response),
+            Some(position) => self.subscriptions[position].take(response),
+            // A compaction has ended this watch before the member got the cancel request.
+            None if response.canceled => {}
+            None => {
+                return Some(WatchEnd::Cancelled(format!(
+                    "a response for the unknown ID {id}"
+                )));
             }
         }
-        self.note_next();
         None
+    }
+
+    /// Ends a watch that the member has cancelled or refused. A refusal also ends the stream, because the
+    /// next one may have another token.
+    fn end_watch(&mut self, position: usize, response: &watch::WatchResponse) -> Option<WatchEnd> {
+        let text = &response.cancel_reason;
+        let lacks_token = self.session.hear_refusal(text);
+        let was_asked = matches!(self.subscriptions[position].state, State::Canceling(_));
+        let why = match response.compact_revision {
+            0 if text.contains(reason::DENIED) => WatchEnd::Denied,
+            0 if lacks_token || text.contains(reason::DAMAGED_VALUE) => WatchEnd::Broken,
+            0 if was_asked && text.is_empty() => WatchEnd::Closed,
+            0 => WatchEnd::Cancelled(text.clone()),
+            revision => WatchEnd::Compacted(revision),
+        };
+        let goes_on = matches!(why, WatchEnd::Closed | WatchEnd::Compacted(_));
+        let is_given_up = match why {
+            WatchEnd::Closed => self.recorder.is_quiet() || !self.stream.chance(RESUME_PERCENT),
+            _ => why == WatchEnd::Denied,
+        };
+        let is_last = self.subscriptions.len() == 1;
+        self.is_refused_for_good = why == WatchEnd::Denied && is_last
+            || text.contains(reason::NO_TOKEN) && self.session.cannot_log_in();
+        self.subscriptions[position].end(why);
+        if is_given_up && !is_last {
+            self.subscriptions.remove(position);
+        }
+        (!goes_on).then_some(WatchEnd::Closed)
     }
 }

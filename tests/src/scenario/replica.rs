@@ -120,8 +120,11 @@ impl Replica {
         }
         let term = self.term;
         let renew = (!renewals.is_empty()).then_some(Command::LeaseRenew { renewals });
-        let expire = (!ids.is_empty()).then_some(Command::LeaseExpire { term, ids });
-        for command in renew.into_iter().chain(expire) {
+        let expiries = ids.into_iter().map(|id| Command::LeaseExpire {
+            term,
+            ids: vec![id],
+        });
+        for command in renew.into_iter().chain(expiries) {
             let done = self.propose(&Author::Member, command);
             // Leases do not expire while the CORRUPT alarm is raised.
             assert!(matches!(done, Ok(_) | Err(Error::Corrupt)), "{done:?}");

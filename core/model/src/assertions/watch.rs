@@ -215,9 +215,9 @@ impl Watch {
         assert!(mains.len() <= limits.replay_revisions_max.max(1));
         assert!(last.mod_revision() <= *revision && *revision <= model.revision());
         self.seen.extend(events.iter().cloned());
-        // Revisions are never split: no event of the last one may be missing.
+        // Clients resume after the header, so no event that it covers may be missing.
         if !fragment {
-            self.check_to(last.mod_revision(), model);
+            self.check_to(*revision, model);
         }
     }
 

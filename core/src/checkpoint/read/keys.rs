@@ -45,6 +45,10 @@ impl Restore {
                 "a key is attached to a lease that does not exist",
             ));
         }
+        if let Some(counts) = &mut self.counts {
+            counts.add_key(versions.newest());
+            return Ok(());
+        }
         self.state.leases.move_key(key, None, lease);
         self.state.store.restore_key(versions);
         Ok(())
@@ -74,11 +78,15 @@ impl Restore {
         let lease = decode_lease(reader)?;
         let put = |content| Record::put(at, generation, lease, key, content);
         if tag == tag::STORED_PUT {
-            return self.add_version(put(Content::Stored(read_reference(at, reader)?)));
+            let reference = read_reference(at, reader)?;
+            if let Some(counts) = &mut self.counts {
+                counts.references.push(reference);
+            }
+            return self.add_version(put(Content::Stored(reference)));
         }
         let value = reader.slice()?;
         let version = put(Content::of(value, at, self.threshold));
-        if let Some(stored) = StoredValue::of(&version) {
+        if let Some(stored) = StoredValue::of(&version).filter(|_| self.counts.is_none()) {
             self.new_values
                 .push((stored, Bytes::copy_from_slice(value)));
         }
@@ -87,6 +95,12 @@ impl Restore {
 
     pub(super) fn add_version(&mut self, version: Record) -> Result<(), DecodeError> {
         self.check_version(&version)?;
+        if let Some(counts) = &mut self.counts {
+            counts.size.add(&version);
+            // The next version is checked only against this one.
+            self.versions = Some(History::new(version));
+            return Ok(());
+        }
         if version.at().main >= self.state.store.compact_revision() {
             self.changes.push((version.at(), version.clone()));
         }

@@ -134,11 +134,11 @@ impl Watch {
         if last > response.revision {
             return Err("the header has an older revision than the events".to_owned());
         }
-        // Revisions are never split: no event of the last one may be missing.
+        // No event that the header covers may be missing.
         if self.in_fragment {
             Ok(())
         } else {
-            self.check_seen_to(last, past)
+            self.check_seen_to(response.revision, past)
         }
     }
 
@@ -245,6 +245,11 @@ mod rejects {
             responses.insert(2, second);
         };
         assert!(verdict(split).is_err());
+    }
+
+    #[test]
+    fn a_header_that_covers_later_events() {
+        assert!(verdict(|responses| responses[1].revision += 1).is_err());
     }
 
     #[test]

@@ -1,71 +1,194 @@
 //! Limits the number of open connections, so that clients cannot use up all file descriptors.
+//!
+//! A port at its limit must still answer a probe, or the kubelet would kill a healthy member. So a connection
+//! can *keep* its place only after a request, and some places are never kept. When a further client arrives,
+//! the connection that has been quiet for longest among the others is closed.
 
 use std::{
+    collections::BTreeMap,
     convert::Infallible,
-    sync::{Arc, Mutex},
+    pin::pin,
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
-use quorate_runtime::clock::{self, Instant};
+use quorate_runtime::{
+    Signal,
+    clock::{self, Instant},
+};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 /// Number of connections that may wait to be accepted; these are still served when the port is
 /// stopped. Linux applies the lower `net.core.somaxconn`, if it is set.
 pub(super) const CONNECTIONS_WAITING_MAX: usize = 4096;
 
+/// Number of places that clients cannot keep, unless that is more than half of all.
+const PROBE_PLACES: usize = 16;
+
+/// A connection is not closed for another one within this time after it was opened or has sent a request.
+/// Otherwise a series of new connections could close each probe before its answer.
+const QUIET_MIN: Duration = Duration::from_millis(100);
+
 /// Minimum time between two warnings that the limit is reached.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The maximum number of open connections of one or more ports. Further clients are accepted when
-/// others have disconnected. By default, there is no limit. Clones share the count.
+/// The maximum number of open connections of one or more ports. By default, there is no limit. Clones share
+/// the count.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectionLimit(Option<Arc<Places>>);
 
 #[derive(Debug)]
 struct Places {
     max: usize,
+    kept_max: usize,
     free: Arc<Semaphore>,
-    warned_at: Mutex<Option<Instant>>,
+    next_number: AtomicU64,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    kept: usize,
+    /// The connections that may be closed for others: since when each is quiet, and what closes it.
+    quiet: BTreeMap<(Instant, u64), Signal>,
+    /// That time by the number of the connection.
+    quiet_since: BTreeMap<u64, Instant>,
+    warned_at: Option<Instant>,
+}
+
+/// The right of a connection to be open.
+#[derive(Debug)]
+pub(super) struct Place {
+    places: Arc<Places>,
+    number: u64,
+    is_kept: AtomicBool,
+    _permit: OwnedSemaphorePermit,
 }
 
 impl ConnectionLimit {
-    /// Allows `max` connections.
+    /// Allows `max` connections of clients.
     pub fn new(max: usize) -> Self {
+        Self::keeping(max, max - PROBE_PLACES.min(max / 2))
+    }
+
+    /// Allows `max` connections that send only short requests, so that each may be closed for a new one.
+    pub fn for_probes(max: usize) -> Self {
+        Self::keeping(max, 0)
+    }
+
+    fn keeping(max: usize, kept_max: usize) -> Self {
         let max = max.min(Semaphore::MAX_PERMITS);
         Self(Some(Arc::new(Places {
             max,
+            kept_max,
             free: Arc::new(Semaphore::new(max)),
-            warned_at: Mutex::default(),
+            next_number: AtomicU64::new(0),
+            state: Mutex::default(),
         })))
     }
 
-    /// Waits until another connection is allowed.
-    pub(super) async fn place(&self) -> Option<OwnedSemaphorePermit> {
+    /// Waits until another connection is allowed. If necessary, closes a quiet one.
+    pub(super) async fn place(&self) -> Option<Place> {
         let places = self.0.as_ref()?;
-        if let Ok(place) = places.free.clone().try_acquire_owned() {
-            return Some(place);
-        }
-        places.warn();
-        let place = places.free.clone().acquire_owned().await;
-        Some(place.expect("the semaphore is never closed"))
+        let permit = match places.free.clone().try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => Box::pin(places.make_room()).await,
+        };
+        Some(Place {
+            places: places.clone(),
+            number: places.next_number.fetch_add(1, Relaxed),
+            is_kept: AtomicBool::new(false),
+            _permit: permit,
+        })
     }
 }
 
 impl Places {
-    fn warn(&self) {
-        let mut warned_at = self
-            .warned_at
-            .lock()
-            .expect("no holder of this lock panics");
-        if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
-            *warned_at = Some(clock::now());
-            tracing::warn!(
-                code = "too-many-connections",
-                connections = self.max,
-                "new clients have to wait, because the limit of open files is nearly reached; \
-                 raise it, for example with LimitNOFILE="
-            );
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no holder of this lock panics")
+    }
+
+    async fn make_room(&self) -> OwnedSemaphorePermit {
+        self.warn();
+        let mut freed = pin!(self.free.clone().acquire_owned());
+        loop {
+            let again_at = self.state().close_quietest(clock::now());
+            if let Ok(permit) = clock::timeout_at(again_at, &mut freed).await {
+                return permit.expect("the semaphore is never closed");
+            }
         }
+    }
+
+    fn warn(&self) {
+        let warned_at = &mut self.state().warned_at;
+        if warned_at.is_some_and(|at| at.elapsed() < WARNING_INTERVAL) {
+            return;
+        }
+        *warned_at = Some(clock::now());
+        let remedy = match self.kept_max {
+            0 => "find the client that leaves its connections to --listen-metrics-urls open",
+            _ => "raise the limit of open files, for example with LimitNOFILE=",
+        };
+        tracing::warn!(
+            code = "too-many-connections",
+            connections = self.max,
+            "a port has reached its limit of connections, and closes some to accept new ones; {remedy}"
+        );
+    }
+}
+
+impl State {
+    /// Closes the connection that has been quiet for longest, if that is long enough. Returns when to try again.
+    fn close_quietest(&mut self, now: Instant) -> Instant {
+        match self.quiet.first_key_value() {
+            Some((&(since, _), _)) if now < since + QUIET_MIN => return since + QUIET_MIN,
+            Some((&(_, number), close)) => {
+                close.raise();
+                self.forget(number);
+            }
+            None => {}
+        }
+        now + QUIET_MIN
+    }
+
+    fn note_quiet(&mut self, number: u64, close: Signal) {
+        let now = clock::now();
+        self.quiet_since.insert(number, now);
+        self.quiet.insert((now, number), close);
+    }
+
+    fn forget(&mut self, number: u64) -> Option<Signal> {
+        let since = self.quiet_since.remove(&number)?;
+        self.quiet.remove(&(since, number))
+    }
+}
+
+impl Place {
+    fn note_request(&self) {
+        if self.is_kept.load(Relaxed) {
+            return;
+        }
+        let mut state = self.places.state();
+        match state.forget(self.number) {
+            Some(_) if state.kept < self.places.kept_max => {
+                state.kept += 1;
+                self.is_kept.store(true, Relaxed);
+            }
+            Some(close) => state.note_quiet(self.number, close),
+            // The connection is being closed.
+            None => {}
+        }
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let mut state = self.places.state();
+        state.forget(self.number);
+        state.kept -= usize::from(*self.is_kept.get_mut());
     }
 }
 
@@ -74,17 +197,26 @@ impl Places {
 pub(super) struct Open {
     /// The port is not closed before this is dropped.
     _port: mpsc::Sender<Infallible>,
-    _place: Option<Arc<OwnedSemaphorePermit>>,
+    place: Option<Arc<Place>>,
+    /// Raised when the connection has to be closed at once.
+    pub(super) close: Signal,
 }
 
 impl Open {
-    pub(super) fn new(
-        port: &mpsc::Sender<Infallible>,
-        place: Option<OwnedSemaphorePermit>,
-    ) -> Self {
+    pub(super) fn new(port: &mpsc::Sender<Infallible>, place: Option<Place>) -> Self {
+        let close = Signal::new();
+        if let Some(place) = &place {
+            place.places.state().note_quiet(place.number, close.clone());
+        }
         Self {
             _port: port.clone(),
-            _place: place.map(Arc::new),
+            place: place.map(Arc::new),
+            close,
         }
+    }
+
+    /// Lets the connection keep its place if it may, and otherwise makes it the last one to be closed.
+    pub(super) fn note_request(&self) {
+        self.place.iter().for_each(|place| place.note_request());
     }
 }

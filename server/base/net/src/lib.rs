@@ -24,6 +24,7 @@ mod framing;
 pub mod fuzz;
 mod gathered;
 mod grpc_status;
+mod heads;
 mod huffman;
 mod hyper_rt;
 #[cfg(madsim)]

@@ -14,6 +14,8 @@ use std::{
 use quorate_runtime::clock::{self, Elapsed, Sleep};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::heads::HeadTimer;
+
 /// A read of this size belongs to a transfer. Heartbeats and pings are smaller, and a full packet is larger.
 const TRANSFER_BYTES_MIN: usize = 1 << 10;
 
@@ -82,6 +84,7 @@ pub(super) struct Metered<S> {
     io: S,
     meter: Option<Meter>,
     watchdog: Option<Box<Watchdog>>,
+    heads: Option<HeadTimer>,
 }
 
 struct Watchdog {
@@ -96,7 +99,14 @@ impl<S> Metered<S> {
             io,
             meter,
             watchdog: None,
+            heads: None,
         }
+    }
+
+    /// Tells this timer about all reads and writes.
+    pub(super) fn with_heads(self, heads: HeadTimer) -> Self {
+        let heads = Some(heads);
+        Self { heads, ..self }
     }
 
     /// Lets reads fail when nothing has arrived, and the meter has not moved, for `limit`.
@@ -120,6 +130,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
     ) -> Poll<io::Result<()>> {
         let (this, before) = (self.get_mut(), buf.filled().len());
         let read = Pin::new(&mut this.io).poll_read(cx, buf);
+        if buf.filled().len() > before {
+            this.heads.iter().for_each(HeadTimer::note_read);
+        }
         let Some(meter) = &this.meter else {
             return read;
         };
@@ -148,6 +161,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
         cx: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
+        self.heads.iter().for_each(HeadTimer::note_write);
         Pin::new(&mut self.io).poll_write(cx, bytes)
     }
 

@@ -19,6 +19,7 @@ use super::{
     connections::{CONNECTIONS_WAITING_MAX, ConnectionLimit, Open},
     frames,
     gathered::Gathered,
+    heads::HeadTimer,
     hyper_rt::{Executor, Timer},
     meter::{Meter, Metered},
     net::{Accepted, Listener},
@@ -39,6 +40,9 @@ const HANDSHAKE_TIME: Duration = Duration::from_millis(50);
 /// Time limit for TLS handshakes that are in progress when the port is stopped. Their clients have
 /// not sent any request yet.
 const TLS_HANDSHAKE_GRACE: Duration = Duration::from_secs(1);
+
+/// The default of [`ServeOptions::head_timeout`].
+const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The default flow control window of a stream.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
@@ -78,6 +82,9 @@ pub struct ServeOptions {
     pub stream_window_bytes: u32,
     /// Limit on the open connections.
     pub connections: ConnectionLimit,
+    /// An HTTP/1.1 connection that has sent only a part of the head of a request is closed after once to twice
+    /// this time. Idle connections stay open, as in etcd.
+    pub head_timeout: Duration,
     /// How long calls in progress may continue after the port is stopped.
     pub grace: Duration,
     /// Counts what arrives.
@@ -96,6 +103,7 @@ impl Default for ServeOptions {
             concurrent_streams_max: None,
             stream_window_bytes: STREAM_WINDOW_BYTES,
             connections: ConnectionLimit::default(),
+            head_timeout: HEAD_TIMEOUT,
             grace: Duration::from_secs(5),
             meter: None,
         }
@@ -132,11 +140,6 @@ pub fn serve(
         let (open, mut all_closed) = mpsc::channel::<Infallible>(1);
         let mut late = 0;
         while late < CONNECTIONS_WAITING_MAX {
-            let place = tokio::select! {
-                biased;
-                place = options.connections.place() => place,
-                () = phases.stop.raised() => break,
-            };
             // Connections that were made before the stop are also served, and closed gracefully.
             let accepted = tokio::select! {
                 biased;
@@ -147,6 +150,11 @@ pub fn serve(
             late += usize::from(is_stopping);
             match accepted {
                 Ok(accepted) => {
+                    let place = tokio::select! {
+                        biased;
+                        place = options.connections.place() => place,
+                        () = phases.stop.raised() => break,
+                    };
                     let connection = Connection {
                         services: services.clone(),
                         options: options.clone(),
@@ -186,7 +194,12 @@ struct Connection {
 impl Connection {
     async fn serve(self, accepted: Accepted) {
         let remote = accepted.remote().map(display);
-        if let Err(error) = self.run(accepted).await {
+        let ended = tokio::select! {
+            biased;
+            ended = self.run(accepted) => ended,
+            () = self.open.close.raised() => Ok(()),
+        };
+        if let Err(error) = ended {
             debug!(remote, error, "connection ended");
         }
     }
@@ -217,15 +230,19 @@ impl Connection {
             return Ok(());
         }
         let stream = Gathered::new(stream);
-        let stream = AuthorityFix::new(Metered::new(stream, self.options.meter.clone()));
+        let heads = HeadTimer::default();
+        let stream = Metered::new(stream, self.options.meter.clone()).with_heads(heads.clone());
+        let stream = AuthorityFix::new(stream);
         let stream = PingLimiter::new(stream, self.options.keep_alive_min_time);
-        let (builder, disconnect) = (http_settings(&self.options), Disconnect::default());
+        let builder = http_settings(&self.options, heads);
         let service = service_fn(|mut request: Request<Incoming>| {
+            self.open.note_request();
             if let Some(name) = &common_name {
                 request.extensions_mut().insert(name.clone());
             }
             if request.version() == Version::HTTP_11 {
-                request.extensions_mut().insert(disconnect.clone());
+                let disconnect = Disconnect(self.open.close.clone());
+                request.extensions_mut().insert(disconnect);
             }
             Upgrade::offer(&mut request, &self.cut, &self.open);
             let answer = self.services.answer(request, origin, refuses_grpc);
@@ -244,7 +261,6 @@ impl Connection {
             biased;
             ended = connection.as_mut() => return ended,
             () = stopped => connection.as_mut().graceful_shutdown(),
-            () = disconnect.0.raised() => return Ok(()),
         }
         tokio::select! {
             biased;
@@ -315,13 +331,12 @@ impl Connection {
     }
 }
 
-fn http_settings(options: &ServeOptions) -> auto::Builder<Executor> {
+fn http_settings(options: &ServeOptions, heads: HeadTimer) -> auto::Builder<Executor> {
     let mut builder = auto::Builder::new(Executor);
     builder
         .http1()
-        .timer(Timer)
-        // Idle connections stay open, as in etcd.
-        .header_read_timeout(None)
+        .timer(heads)
+        .header_read_timeout(options.head_timeout)
         // Go's spelling, which scripts search for.
         .title_case_headers(true)
         // Otherwise hyper copies each part of a body, however large, into a buffer that the connection keeps.

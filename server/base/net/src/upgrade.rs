@@ -52,7 +52,7 @@ impl Upgrade {
                     Err(error) => debug!(%error, "the connection has ended before its upgrade"),
                 }
             };
-            cut.unless_raised(session).await;
+            cut.unless_raised(open.close.unless_raised(session)).await;
             drop(open);
         }));
     }

@@ -15,7 +15,7 @@ use std::{
 
 use tokio::runtime::Runtime;
 
-use crate::{Signal, task, vital::Vital};
+use crate::{Signal, garbage::Bin, task, vital::Vital};
 
 thread_local! {
     static CURRENT: RefCell<Option<Group>> = const { RefCell::new(None) };
@@ -31,6 +31,7 @@ struct Shared {
     failure: OnceLock<String>,
     polling: Arc<Count>,
     alive: Arc<Count>,
+    bin: OnceLock<Bin>,
 }
 
 impl Group {
@@ -65,6 +66,11 @@ impl Group {
     pub fn kill(&self) {
         self.0.end.raise();
         self.0.alive.wait_for_zero();
+    }
+
+    /// The queue of the thread that drops the large values of this group.
+    pub(crate) fn bin(&self) -> &OnceLock<Bin> {
+        &self.0.bin
     }
 
     fn start<F: Future<Output = ()>>(

@@ -8,6 +8,7 @@ use std::{future::Future, pin::Pin};
 mod changes;
 pub mod clock;
 pub mod disk;
+mod garbage;
 #[cfg(not(madsim))]
 mod group;
 pub mod memory;

@@ -1,12 +1,12 @@
-//! Runtimes and threads. In production, each core has a current-thread runtime for connections, and
+//! Runtimes and threads. In production, a few current-thread runtimes serve connections, and
 //! blocking work has separate threads. In the simulator, everything is a task of a single
 //! deterministic scheduler.
 
-use std::{fmt, future::Future, io, num::NonZeroUsize, pin::Pin, time::Duration};
+use std::{fmt, future::Future, io, num::NonZeroUsize, pin::Pin};
 
 pub use tokio::task::JoinHandle;
 
-pub use crate::vital::on_panic;
+pub use crate::{garbage::drop_in_background, vital::on_panic};
 use crate::{
     turns::{self, Turn},
     vital::Vital,
@@ -16,10 +16,6 @@ use crate::{
 use real as source;
 #[cfg(madsim)]
 use simulated as source;
-
-/// Delay before a large value is dropped. Longer than any request holds a reference to a part of
-/// it.
-const DROP_DELAY: Duration = Duration::from_secs(1);
 
 /// Creates the runtime for the main thread.
 ///
@@ -101,24 +97,6 @@ pub fn lower_priority() {
     source::lower_priority();
 }
 
-/// Drops a large value on a new thread, after a delay. Without the delay, a request that holds a
-/// reference to a part of the value could be the last owner of this part, and would have to free
-/// it.
-pub fn drop_in_background<T: Send + 'static>(value: T) {
-    let drop_it = || async move {
-        lower_priority();
-        tokio::time::sleep(DROP_DELAY).await;
-        drop(value);
-    };
-    if let Err(error) = spawn_thread("drop", drop_it) {
-        tracing::warn!(
-            code = "thread-not-started",
-            %error,
-            "cannot start a thread to drop a large value"
-        );
-    }
-}
-
 /// Handle of a thread started by [`spawn_thread`]. Dropping it detaches the thread.
 pub struct ThreadHandle<T> {
     output: tokio::sync::oneshot::Receiver<T>,
@@ -131,7 +109,7 @@ impl<T> ThreadHandle<T> {
     }
 }
 
-/// A pool of current-thread runtimes for connections, one per core. This needs less time per
+/// A pool of current-thread runtimes for connections. This needs less time per
 /// request than a work-stealing runtime. Clones share the pool; the threads end when the last clone
 /// is dropped.
 #[derive(Clone)]
@@ -155,14 +133,6 @@ impl Workers {
     /// Returns a pool that consists of the caller's runtime.
     pub fn current() -> Self {
         Self(source::Workers::current())
-    }
-
-    /// Starts a pool with one thread per core.
-    ///
-    /// # Errors
-    /// A thread or its runtime cannot be created.
-    pub fn start_per_core() -> io::Result<Self> {
-        Self::start(std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN))
     }
 
     /// Runs `future` on the next thread, in round-robin order.
@@ -228,11 +198,11 @@ mod real {
     /// Number of threads for [`super::run_reading`]. Devices are faster with several reads at a time.
     const READING_THREADS_MAX: usize = 16;
 
-    /// Niceness of background threads. If all cores are busy, they get about a tenth of the CPU
+    /// Niceness of background threads, added to that of the process. If all cores are busy, they get about a tenth of the CPU
     /// time of normal threads.
     const BACKGROUND_NICE: i32 = 10;
 
-    /// Niceness of threads for long computations that a request waits for: about a third of the CPU
+    /// The same for threads for long computations that a request waits for: about a third of the CPU
     /// time.
     const APART_NICE: i32 = 5;
 
@@ -244,7 +214,7 @@ mod real {
         let runtime = Builder::new_current_thread()
             .enable_all()
             .thread_name("run_blocking")
-            .on_thread_start(|| set_niceness(APART_NICE))
+            .on_thread_start(|| add_niceness(APART_NICE))
             .build()?;
         runtime.spawn(Vital::new(wake::run()));
         Ok(runtime)
@@ -300,17 +270,24 @@ mod real {
     }
 
     pub(super) fn lower_priority() {
-        set_niceness(BACKGROUND_NICE);
+        add_niceness(BACKGROUND_NICE);
     }
 
-    fn set_niceness(nice: i32) {
+    /// Makes this thread nicer than the main thread. OpenShift starts etcd with `nice -n -19`, and an absolute
+    /// value would leave this thread behind all other processes.
+    fn add_niceness(added: i32) {
         // On other systems, the niceness applies to the whole process.
         #[cfg(target_os = "linux")]
-        if let Err(error) = rustix::process::setpriority_process(None, nice) {
-            tracing::debug!(%error, "cannot change the priority of a thread");
+        {
+            use rustix::process::{getpid, getpriority_process, setpriority_process};
+            // The ID of the process names its main thread. The kernel limits the sum.
+            let main = getpriority_process(Some(getpid()));
+            if let Err(error) = main.and_then(|nice| setpriority_process(None, nice + added)) {
+                tracing::debug!(%error, "cannot change the priority of a thread");
+            }
         }
         #[cfg(not(target_os = "linux"))]
-        let _ = nice;
+        let _ = added;
     }
 
     pub(super) fn spawn_thread<F, T>(
@@ -385,7 +362,7 @@ mod real {
             .enable_all()
             .max_blocking_threads(APART_THREADS_MAX)
             .thread_name(format!("run_blocking-{index}"))
-            .on_thread_start(|| set_niceness(APART_NICE))
+            .on_thread_start(|| add_niceness(APART_NICE))
             .build()?;
         runtime.spawn(Vital::new(wake::run()));
         let handle = runtime.handle().clone();

@@ -37,7 +37,9 @@ pub use tls::TlsFlags;
 pub use values::{ClusterState, CompactionMode, MetricsLevel, UrlList};
 pub use yaml::FILE_BYTES_MAX;
 
-use crate::{GenerationConfig, LogFormat, LogLevel, version::EtcdVersion};
+use crate::{
+    GenerationConfig, LogFormat, LogLevel, resources::WORKER_THREADS_MAX, version::EtcdVersion,
+};
 
 /// Default of `--listen-client-urls` and `--advertise-client-urls`.
 pub(crate) const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
@@ -208,6 +210,11 @@ pub struct Options {
     /// container's memory
     #[arg(long, value_name = "BYTES", help_heading = LIMITS, default_value_t = 0)]
     pub memory_limit: u64,
+    /// Number of threads that serve clients; 0 means one for each core, but at most 16, and one for each
+    /// 64 MiB of --memory-limit
+    #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = 0,
+          value_parser = clap::value_parser!(u16).range(..=WORKER_THREADS_MAX))]
+    pub worker_threads: u16,
     /// Maximum number of open calls and streams per client connection
     #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = u32::MAX,
           value_parser = go::integer::<u32>)]

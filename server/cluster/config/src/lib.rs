@@ -1,12 +1,11 @@
 //! Configuration of a member, created from the command-line flags and validated as a whole.
 
-use std::{iter, net::IpAddr, path::PathBuf, time::Duration};
+use std::{iter, net::IpAddr, num::NonZeroUsize, path::PathBuf, time::Duration};
 
 use http::uri::Authority;
 use quorate_auth::{AuthConfig, AuthConfigError};
 use quorate_core::members::Rules;
 use quorate_net::url::{ListenAddr, Url, UrlError};
-use quorate_runtime::memory;
 
 use crate::{
     cli::{FeatureGates, Invocation, MetricsLevel, Options, Sources},
@@ -25,6 +24,7 @@ mod dns;
 mod generation;
 mod port;
 mod reporting;
+mod resources;
 mod retention;
 mod timing;
 mod urls;
@@ -114,6 +114,8 @@ pub struct Config {
     pub max_txn_keys: u64,
     /// Memory that the state and responses to clients may use together, in bytes.
     pub memory_limit_bytes: u64,
+    /// Number of threads that serve clients.
+    pub workers: NonZeroUsize,
     /// Maximum number of open streams per client connection. `None` means no limit.
     pub concurrent_streams_max: Option<u32>,
     /// Settings for HTTP/2 pings in both directions.
@@ -349,7 +351,8 @@ impl Config {
             max_request_bytes: options.max_request_bytes,
             max_txn_ops: options.max_txn_ops,
             max_txn_keys: options.max_txn_keys,
-            memory_limit_bytes: memory_limit_bytes(options.memory_limit),
+            memory_limit_bytes: resources::memory_limit_bytes(options.memory_limit),
+            workers: resources::workers(options.worker_threads, options.memory_limit),
             concurrent_streams_max: streams_max(options.max_concurrent_streams),
             progress: ProgressInterval::new(options.watch_progress_notify_interval.0),
             auth: AuthConfig::new(&options.auth_token, token_ttl, options.bcrypt_cost)?,
@@ -415,13 +418,6 @@ fn quota_bytes(flag: i64) -> Option<u64> {
     match flag {
         0 => Some(DEFAULT_QUOTA_BYTES),
         bytes => u64::try_from(bytes).ok(),
-    }
-}
-
-fn memory_limit_bytes(flag: u64) -> u64 {
-    match flag {
-        0 => memory::available_bytes().map_or(u64::MAX, |bytes| bytes / 4 * 3),
-        bytes => bytes,
     }
 }
 

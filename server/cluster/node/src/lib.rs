@@ -57,7 +57,7 @@ pub use self::{
 use self::{
     leases::{LeaseUpkeep, Leases},
     members::Reconfiguration,
-    proposals::{Asked, HeavyCommands, LeaderLog, Proposer, check_values, kept_values},
+    proposals::{Asked, HeavyCommands, LeaderLog, Proposer, check_values, deletions, kept_values},
     reads::{CatchUp, Reads},
     space::{PrefixQuotas, SpaceGuard},
     survey::Survey,
@@ -158,7 +158,7 @@ impl Node {
         let corruption_check = CorruptionCheck::start(&setup, proposer.clone(), reads.clone());
         let space = surroundings.space.clone();
         let space = SpaceGuard::new(&setup, space, proposer.clone(), reads.clone());
-        let checkpoints = Arc::new(Checkpoints::new(&setup));
+        let checkpoints = Arc::new(Checkpoints::new(&setup, surroundings.log.clone()));
         let compaction = Arc::new(Compaction::new(&setup));
         let reconfiguration = Reconfiguration::start(&setup, log.clone(), lease_upkeep.clone());
         let cluster_version = Arc::new(ClusterVersion::new(&setup, log.clone()));
@@ -346,7 +346,7 @@ impl Node {
         let mut kept_bytes = 0;
         if command.reads_values() {
             Box::pin(check_values(&self.replica, command)).await?;
-            kept_bytes = self.with_state(|state| kept_values::bytes(state, command));
+            kept_bytes = self.with_keys(|it| kept_values::bytes(it, command)).await;
         }
         let keys = self.heavy_commands.weigh(command);
         let keys = keys.filter(|_| kept_bytes <= kept_values::LIGHT_BYTES_MAX);
@@ -355,9 +355,19 @@ impl Node {
             kept_bytes,
             turn: turns::connection().zip(keys),
         };
-        match keys {
-            Some(_) => self.proposer.propose_for(asked, author, command).await,
-            None => Box::pin(self.propose_heavy(asked, author, command)).await,
+        if keys.is_none() {
+            return Box::pin(self.propose_heavy(asked, author, command)).await;
+        }
+        self.check_deletions(command).await?;
+        self.proposer.propose_for(asked, author, command).await
+    }
+
+    /// Refuses a command whose deletions do not fit into the memory.
+    async fn check_deletions(&self, command: &Command) -> Result<(), NodeError> {
+        let limit_bytes = self.options.state_peak_bytes_max;
+        match deletions::has_range(command) && deletions::may_not_fit(&self.replica, limit_bytes) {
+            true => Box::pin(deletions::check(&self.replica, command, limit_bytes)).await,
+            false => Ok(()),
         }
     }
 
@@ -370,8 +380,9 @@ impl Node {
     ) -> Result<(i64, Response), NodeError> {
         let turn = self.heavy_commands.turn().await?;
         if asked.kept_bytes > kept_values::LIGHT_BYTES_MAX {
-            kept_values::check(&self.view(), command)?;
+            kept_values::check(&self.view().await, command)?;
         }
+        self.check_deletions(command).await?;
         let proposer = self.proposer.clone();
         let (author, command) = (author.clone(), command.clone());
         let proposed = task::spawn(async move {
@@ -417,14 +428,18 @@ impl Node {
         &self.memory
     }
 
-    /// Calls `f` with the state under the read lock. Only for short reads; use [`Self::view`] for
-    /// scans.
+    /// See [`Replica::with_state`].
     pub fn with_state<T>(&self, f: impl FnOnce(&StateMachine) -> T) -> T {
         self.replica.with_state(f)
     }
 
-    /// Returns an immutable view of the state, for scans.
-    pub fn view(&self) -> View {
+    /// See [`Replica::with_keys`].
+    pub fn with_keys<T>(&self, f: impl FnOnce(&StateMachine) -> T) -> impl Future<Output = T> {
+        self.replica.with_keys(f)
+    }
+
+    /// Returns an immutable view of the state, for scans. See [`Replica::view`].
+    pub fn view(&self) -> impl Future<Output = View> {
         self.replica.view()
     }
 

@@ -35,7 +35,7 @@ const DAMAGED_NAMED_MAX: usize = 5;
 impl Node {
     /// Returns the state of this member. It has a hash if the revision is positive and can be read.
     pub async fn report(&self, hash_revision: i64) -> ReportResponse {
-        let (status, view) = (self.status(), self.view());
+        let (view, status) = (self.view().await, self.status());
         let alarms = view.alarms().map(|alarm| match alarm.kind {
             AlarmKind::Corrupt => "CORRUPT".to_owned(),
             AlarmKind::NoSpace => "NOSPACE".to_owned(),

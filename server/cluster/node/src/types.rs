@@ -43,6 +43,12 @@ pub enum NodeError {
     /// All members would have to read too many values to apply the command.
     #[error("the transaction compares too many values")]
     TooManyValues,
+    /// The deletions of the command do not fit into the memory. Nothing was proposed.
+    #[error("the delete needs too much memory")]
+    TooManyDeletions {
+        /// How many keys a delete should have at most.
+        keys_max: usize,
+    },
     /// Too many proposals are waiting.
     #[error("too many requests")]
     TooManyRequests,
@@ -113,6 +119,9 @@ pub struct NodeOptions {
     pub memory_limit_bytes: u64,
     /// Memory of the state at which writes that need space are refused, bytes.
     pub state_memory_bytes_max: u64,
+    /// Memory that the state may use for a while: with deletions that are not compacted yet, or together with
+    /// the state of a snapshot, bytes.
+    pub state_peak_bytes_max: u64,
     /// The cluster version is not raised to [`Version::VALUE_FILES`](quorate_core::Version::VALUE_FILES)
     /// before this log index.
     pub value_files_from_index: Index,
@@ -120,7 +129,7 @@ pub struct NodeOptions {
     pub version: quorate_core::Version,
     /// Maximum number of keys that one step of physical compaction examines.
     pub compact_step_keys: usize,
-    /// Maximum number of leases in one replicated batch of renewals or expiries.
+    /// Maximum number of leases in one replicated batch of renewals.
     pub lease_batch_max: usize,
     /// Which revisions are kept. `None` disables automatic compaction.
     pub retention: Option<Retention>,

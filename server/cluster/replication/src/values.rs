@@ -63,17 +63,10 @@ pub async fn answer(values: &Values, request: &ValuesRequest) -> ValuesResponse 
     }
 }
 
-/// Stores the intact values of an answer to `batch`, and returns the others.
-pub(crate) fn accept(
-    values: &Values,
-    batch: &[Reference],
-    answer: ValuesResponse,
-) -> Vec<Reference> {
-    let mut received = answer.values.into_iter();
-    let mut is_missing = |it: &Reference| {
-        // A part of the message would keep all of it in memory.
-        let value = Bytes::copy_from_slice(&received.next().unwrap_or_default());
-        !values.supply(*it, value)
-    };
-    batch.iter().copied().filter(|it| is_missing(it)).collect()
+/// Stores the intact values of an answer to `batch`.
+pub(crate) fn accept(values: &Values, batch: &[Reference], answer: ValuesResponse) {
+    for (reference, value) in batch.iter().zip(answer.values) {
+        // A part of the message would keep all of it in memory. A value that does not match stays missing.
+        let _ = values.supply(*reference, Bytes::copy_from_slice(&value));
+    }
 }

@@ -82,7 +82,7 @@ fn leadership(node: &Node) -> Option<Leadership> {
 async fn back_up(node: &Node, writer: &mut Writer) -> Result<(), Box<dyn Error>> {
     // A leader that was replaced without noticing it must not write the newest backup.
     node.read_barrier().await?;
-    let (view, now) = (node.view(), clock::wall());
+    let (view, now) = (node.view().await, clock::wall());
     let written = writer.back_up(view, now).await?;
     node.metrics()
         .backups

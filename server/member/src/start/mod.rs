@@ -122,7 +122,7 @@ impl<'a> Starting<'a> {
             let consul = mem::take(&mut listeners.consul);
             let discovery = DiscoveryPorts::open(config, &tuning, consul).await?;
             let client_addrs = listeners.client_addrs();
-            let workers = start_workers(&tuning).map_err(StartError::System)?;
+            let workers = start_workers(config, &tuning).map_err(StartError::System)?;
             let gates = Gates::new(config, &tuning, listeners, &workers);
             Ok(Self {
                 config,

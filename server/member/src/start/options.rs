@@ -74,6 +74,8 @@ pub struct Tuning {
     pub version: Version,
     /// See [`NodeOptions::state_memory_bytes_max`]. By default, it follows from `--memory-limit`.
     pub state_memory_bytes_max: Option<u64>,
+    /// See [`NodeOptions::state_peak_bytes_max`]. By default, it follows from `--memory-limit`.
+    pub state_peak_bytes_max: Option<u64>,
     /// Limits of watchers.
     pub watch: WatchLimits,
     /// Size above which watch responses are split. By default, it follows from
@@ -112,6 +114,7 @@ impl Tuning {
             value_files_from_index: Index(0),
             version: Version::LATEST,
             state_memory_bytes_max: None,
+            state_peak_bytes_max: None,
             watch: WatchLimits::default(),
             watch_fragment_bytes: None,
             compact_step_keys: COMPACT_STEP_KEYS,
@@ -145,6 +148,7 @@ pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> N
     let state_bytes_max = (config.memory_limit_bytes / 4 * 3).max(STATE_MEMORY_BYTES_MIN);
     NodeOptions {
         state_memory_bytes_max: tuning.state_memory_bytes_max.unwrap_or(state_bytes_max),
+        state_peak_bytes_max: (tuning.state_peak_bytes_max).unwrap_or(state_bytes_max / 3 * 4),
         value_files_from_index: tuning.value_files_from_index,
         version: tuning.version,
         reported_version: config.reported_version,

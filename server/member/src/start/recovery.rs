@@ -77,6 +77,7 @@ pub(super) async fn start_node(
         ReplicaOptions {
             watch_limits,
             inline_keys_max: tuning.inline_command_keys,
+            memory_bytes_max: node_options.state_peak_bytes_max,
             checkpoint_bytes,
             first_request: random_id()?,
             observer: hooks.observer.clone(),

@@ -44,8 +44,8 @@ pub(super) async fn evict_old_entries(log: Log) {
 }
 
 /// Starts the threads that serve clients.
-pub(super) fn start_workers(tuning: &Tuning) -> io::Result<Workers> {
-    let workers = Workers::start_per_core()?;
+pub(super) fn start_workers(config: &Config, tuning: &Tuning) -> io::Result<Workers> {
+    let workers = Workers::start(config.workers)?;
     if let Some(release) = tuning.release_memory {
         let repeat = || async move {
             loop {
@@ -87,7 +87,7 @@ impl Gates {
             ..impatient.clone()
         };
         let for_monitoring = ServeOptions {
-            connections: ConnectionLimit::new(MONITORING_CONNECTIONS_MAX),
+            connections: ConnectionLimit::for_probes(MONITORING_CONNECTIONS_MAX),
             ..impatient
         };
         let for_clients = client_serve_options(config, tuning);

@@ -143,6 +143,17 @@ impl Effort {
         })
     }
 
+    /// Runs `work` on another thread if the response may take long, and otherwise on this one.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        match self.memory {
+            None => work(),
+            Some(_) => task::run_blocking(work).await,
+        }
+    }
+
     /// Marks the response as that of a write.
     pub(super) fn of_write(self) -> Self {
         Self {
@@ -161,10 +172,7 @@ pub(super) async fn respond<R: Pairs + Send + 'static, T: Default + Send + 'stat
     effort: Effort,
     build: impl FnOnce() -> Result<Answer<R, T>, Error> + Send + 'static,
 ) -> Result<Response<T>, ApiError> {
-    let answer = match &effort.memory {
-        None => build()?,
-        Some(_) => task::run_blocking(build).await?,
-    };
+    let answer = effort.run(build).await?;
     send(context, effort, answer).await
 }
 

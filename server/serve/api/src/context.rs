@@ -5,11 +5,9 @@ use std::{borrow::Borrow, ops::Deref, sync::Arc};
 use futures_util::TryFutureExt as _;
 use quorate_auth::{SimpleToken, SimpleTokens, Tokens};
 use quorate_core::{
-    Command, Error, Response as Outcome, Valid, View,
+    Command, Error, Response as Outcome, View,
     auth::{AuthError, Author},
     probe,
-    request::RangeRequest,
-    response::RangeResponse,
     values::{self, Load, ReadError},
 };
 use quorate_ids::Index;
@@ -187,7 +185,7 @@ impl Context {
         may: impl Fn(&View, &Author) -> Result<(), Error>,
     ) -> Result<Author, ApiError> {
         let author = self.author(caller).await?;
-        self.node.with_state(|state| may(state, &author))?;
+        self.node.with_keys(|state| may(state, &author)).await?;
         Ok(author)
     }
 
@@ -234,24 +232,6 @@ impl Context {
             probe!(ProposedForNewRights);
             author = now;
         }
-    }
-
-    /// Reads linearizably as the caller. Not suitable for large ranges, or for sorting by value.
-    ///
-    /// # Errors
-    /// The errors of [`Self::author`] and [`Node::read_barrier`], and missing permissions.
-    pub(super) async fn range(
-        &self,
-        caller: &Caller,
-        request: &Valid<RangeRequest>,
-    ) -> Result<RangeResponse, ApiError> {
-        self.node.read_barrier().await?;
-        let author = self.author(caller).await?;
-        let view = self.node.view();
-        view.authorize_range(&author, request)?;
-        let mut read = view.range(request)?;
-        self.node.values().load(&mut read).await?;
-        Ok(read)
     }
 
     /// Runs a read that may need stored values on another thread.

@@ -118,6 +118,13 @@ impl From<ApiError> for Status {
                 let prefix = escape(&prefix);
                 Self::new(code, format!("{text}: {prefix}; {FULL_PREFIX_REMEDY}"))
             }
+            ApiError::Node(NodeError::TooManyDeletions { keys_max }) => {
+                let remedy = format!(
+                    "delete at most {keys_max} keys at a time, with longer prefixes or `etcdctl del FIRST END`, \
+                     and run `etcdctl compact --physical REVISION` with the current revision after each part"
+                );
+                Self::new(code, format!("{text}; {remedy}"))
+            }
             _ => Self::new(code, text),
         }
     }
@@ -368,6 +375,10 @@ fn of_node(error: &NodeError) -> (Code, &'static str) {
         NodeError::TooManyValues => (
             Code::InvalidArgument,
             "quorate: the transaction would compare more than 256 MiB of values; compare fewer keys, or their revisions",
+        ),
+        NodeError::TooManyDeletions { .. } => (
+            Code::ResourceExhausted,
+            "quorate: the delete needs more memory than --memory-limit leaves, and nothing was deleted",
         ),
         NodeError::TooLarge => (Code::InvalidArgument, "etcdserver: request is too large"),
         // etcd intends RESOURCE_EXHAUSTED, but loses the code on the way to the client.

@@ -161,7 +161,7 @@ impl Insight for InsightService {
     async fn sizes(&self, request: Request<SizesRequest>) -> Answer<SizesResponse> {
         let (caller, request) = self.accept(request)?;
         permission::admin(&self.0, &caller).await?;
-        let view = self.0.node.view();
+        let view = self.0.node.view().await;
         let header = Some(self.0.header(view.revision()));
         let found =
             task::run_blocking(move || browse::sizes(&view, &request.prefix, items(request.limit)))
@@ -173,7 +173,7 @@ impl Insight for InsightService {
         let (caller, request) = self.accept(request)?;
         permission::admin(&self.0, &caller).await?;
         let (node, limit) = (&self.0.node, items(request.limit));
-        let (view, watches) = (node.view(), &node.replica().watches);
+        let (view, watches) = (node.view().await, &node.replica().watches);
         let header = Some(self.0.header(view.revision()));
         let (changes, busiest) =
             task::run_blocking(move || browse::busiest(&view, &request.prefix, limit)).await;
@@ -227,7 +227,7 @@ impl InsightService {
         may: impl Fn(&View, &Author) -> Result<(), Error>,
     ) -> Result<View, ApiError> {
         let author = self.0.permit(caller, &may).await?;
-        let view = self.0.node.view();
+        let view = self.0.node.view().await;
         may(&view, &author)?;
         Ok(view)
     }

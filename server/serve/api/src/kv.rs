@@ -15,7 +15,7 @@ use quorate_proto::etcdserverpb::{
     PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
     kv_server::Kv, request_op,
 };
-use quorate_runtime::{stages, task};
+use quorate_runtime::stages;
 use tonic::{Request, Response, Status};
 
 use super::{
@@ -27,11 +27,8 @@ use super::{
     convert,
     errors::ApiError,
     metadata, quota, range_stream,
+    reads::{self, check_size, is_key},
 };
-
-/// How many more keys a transaction may read than compare. All members evaluate its compares before they
-/// continue, but only one reads, on another thread.
-const READS_PER_COMPARE: usize = 10;
 
 pub(super) struct KvService(Context);
 
@@ -88,7 +85,7 @@ impl Kv for KvService {
         let request = request.into_inner();
         stages::set_key(&request.key);
         let request = convert::delete_range(request)?;
-        let is_long = request.prev_kv && self.is_wide(&request.range);
+        let is_long = request.prev_kv && self.is_wide(&request.range).await;
         let effort = Effort::new(&self.0, is_long).await?;
         let command = Command::DeleteRange(request);
         let (_, Outcome::DeleteRange(deleted)) = self.0.propose(&caller, command).await? else {
@@ -141,33 +138,12 @@ impl KvService {
         if !serializable {
             self.0.node.read_barrier().await?;
         }
-        let author = self.0.author(caller).await?;
-        if is_key(&request.range) && !request.sorts_by_value() {
-            let read = self.0.node.with_state(|state| {
-                state.authorize_range(&author, &request)?;
-                state.select(&request)
-            })?;
-            self.0.node.replica().metrics.keys.read();
-            return answer::send(&self.0, Effort::default(), answer::range(read, &self.0)).await;
-        }
-        stages::begin(READING);
-        let (view, context) = (self.0.node.view(), self.0.clone());
-        view.authorize_range(&author, &request)?;
-        let is_long = view.is_wide(&request.range, INLINE_KEYS_MAX);
-        let effort = Effort::new(&self.0, is_long).await?;
-        self.0.node.replica().metrics.keys.read();
-        if request.sorts_by_value() {
-            let read = move |load: Load<'_>| {
-                Ok(answer::range(view.select_with(&request, load)?, &context))
-            };
-            return answer::send(&self.0, effort, self.0.with_values(read).await?).await;
-        }
-        let build = move || Ok(answer::range(view.select(&request)?, &context));
-        answer::respond(&self.0, effort, build).await
+        let (effort, answer) = reads::range(&self.0, caller, request, answer::range).await?;
+        answer::send(&self.0, effort, answer).await
     }
 
-    fn is_wide(&self, range: &KeyRange) -> bool {
-        !is_key(range) && self.0.node.view().is_wide(range, INLINE_KEYS_MAX)
+    async fn is_wide(&self, range: &KeyRange) -> bool {
+        !is_key(range) && self.0.node.view().await.is_wide(range, INLINE_KEYS_MAX)
     }
 
     async fn transact(
@@ -196,7 +172,7 @@ impl KvService {
         let needs_values = request.reads_values() || request.sorts_by_value();
         if request.has_only_keys() {
             let values = self.0.node.values();
-            let read = self.0.node.with_state(|state| {
+            let read = self.0.node.with_keys(|state| {
                 state
                     .authorize_txn(&author, &request)
                     .map_err(Error::from)?;
@@ -204,14 +180,14 @@ impl KvService {
                 Ok(check_age(&author, state).map(|()| read)?)
             });
             // If a value has to be read from the disk, the transaction is repeated below.
-            if let Ok(read) = values::refusal(read) {
+            if let Ok(read) = values::refusal(read.await) {
                 let read = read?;
                 self.0.node.replica().metrics.keys.read_txn(&read);
                 return answer::send(&self.0, Effort::default(), answer::txn(read, &self.0)).await;
             }
         }
         stages::begin(READING);
-        let (view, context) = (self.0.node.view(), self.0.clone());
+        let (view, context) = (self.0.node.view().await, self.0.clone());
         view.authorize_txn(&author, &request)?;
         let is_long = view.is_wide_txn(&request, INLINE_KEYS_MAX);
         let effort = Effort::new(&self.0, is_long).await?;
@@ -242,14 +218,7 @@ impl KvService {
         caller: &Caller,
         request: Valid<CoreTxn>,
     ) -> Result<Response<TxnResponse>, ApiError> {
-        let is_long = !request.has_only_keys()
-            && returns_keys(&request)
-            && self.0.node.view().is_wide_txn(&request, INLINE_KEYS_MAX);
-        let request = match is_long {
-            true => Box::pin(self.check_reads(request)).await?,
-            false => request,
-        };
-        let effort = Effort::new(&self.0, is_long).await?.of_write();
+        let (effort, request) = reads::prepare_txn(&self.0, request).await?;
         let sorts_by_value = request.sorts_by_value();
         let command = match compares_range(&request) {
             true => Box::pin(self.bounded(caller, request)).await?,
@@ -271,19 +240,12 @@ impl KvService {
         answer::respond(&self.0, effort, build).await
     }
 
-    /// Refuses a transaction that reads too many keys, because it could not be refused later.
-    async fn check_reads(&self, request: Valid<CoreTxn>) -> Result<Valid<CoreTxn>, ApiError> {
-        let (view, keys_max) = (self.0.node.view(), self.0.node.limits().max_txn_keys);
-        let check = move || check_size(&view, &request, keys_max).map(|()| request);
-        Ok(task::run_blocking(check).await?)
-    }
-
     /// Returns the command for a transaction. If it compares too many keys, refuses it here, because
     /// otherwise all members would have to evaluate it.
     async fn bounded(&self, caller: &Caller, request: Valid<CoreTxn>) -> Result<Command, ApiError> {
         let may = |state: &View, author: &Author| Ok(state.authorize_txn(author, &request)?);
         self.0.permit(caller, may).await?;
-        let view = self.0.node.view();
+        let view = self.0.node.view().await;
         let is_known = view.cluster_version() >= Some(Version::BOUNDED_TXN);
         let keys_max = self.0.node.limits().max_txn_keys;
         let checked = request.clone();
@@ -334,35 +296,9 @@ fn check_age(author: &Author, state: &View) -> Result<(), Error> {
     }
 }
 
-/// Checks how many keys a transaction reads.
-fn check_size(view: &View, request: &CoreTxn, keys_max: u64) -> Result<(), Error> {
-    let keys_max = usize::try_from(keys_max).unwrap_or(usize::MAX);
-    match view.is_wide_txn(request, keys_max.saturating_mul(READS_PER_COMPARE)) {
-        true => Err(Error::TooManyTxnKeys),
-        false => Ok(()),
-    }
-}
-
-/// Whether the response of a transaction may contain keys.
-fn returns_keys(txn: &CoreTxn) -> bool {
-    let mut ops = txn.success.iter().chain(&txn.failure);
-    ops.any(|op| match op {
-        Op::Range(_) => true,
-        Op::Put(put) => put.prev_kv,
-        Op::DeleteRange(delete) => delete.prev_kv,
-        Op::Txn(nested) => returns_keys(nested),
-    })
-}
-
 /// Whether a transaction compares all keys of a range, also in nested ones.
 fn compares_range(txn: &CoreTxn) -> bool {
     let mut ops = txn.success.iter().chain(&txn.failure);
     let has_range = txn.compares.iter().any(|compare| !is_key(&compare.range));
     has_range || ops.any(|op| matches!(op, Op::Txn(nested) if compares_range(nested)))
-}
-
-/// Returns whether the range is a single key. Single keys are read under the lock of the state,
-/// which takes nanoseconds. Other ranges are read from a view, so that they never delay a write.
-fn is_key(range: &KeyRange) -> bool {
-    matches!(range, KeyRange::Key(_))
 }

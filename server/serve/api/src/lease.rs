@@ -17,7 +17,9 @@ use quorate_proto::etcdserverpb::{
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
-    ResponseStream, audit,
+    INLINE_KEYS_MAX, ResponseStream,
+    answer::Effort,
+    audit,
     caller::Caller,
     context::Context,
     errors::ApiError,
@@ -128,24 +130,25 @@ impl Lease for LeaseService {
         let caller = metadata::check(&self.0, &request)?;
         let may = |state: &View, author: &Author| Ok(state.authorize_all_leases(author)?);
         let author = self.0.permit(&caller, may).await?;
-        let view = self.0.node.view();
+        let view = self.0.node.view().await;
         may(&view, &author).map_err(ApiError::from)?;
-        let mut leases: Vec<_> = view
-            .leases()
-            .map(|(id, ttl_s, renewed_at_ms)| {
-                let ttl_ms = u64::try_from(ttl_s).unwrap_or(0).saturating_mul(1000);
-                (renewed_at_ms.saturating_add(ttl_ms), id)
-            })
-            .collect();
-        leases.sort_unstable();
-        Ok(Response::new(LeaseLeasesResponse {
-            header: Some(self.0.header(view.revision())),
-            leases: leases
-                .into_iter()
-                .map(|(_, id)| LeaseStatus { id: id.get() })
-                .collect(),
-        }))
+        let header = Some(self.0.header(view.revision()));
+        let is_long = view.leases().nth(INLINE_KEYS_MAX).is_some();
+        let effort = Effort::new(&self.0, is_long).await?;
+        let leases = effort.run(move || by_expiry(&view)).await;
+        Ok(Response::new(LeaseLeasesResponse { header, leases }))
     }
+}
+
+fn by_expiry(view: &View) -> Vec<LeaseStatus> {
+    let with_expiry = |(id, ttl_s, renewed_at_ms): (LeaseId, i64, u64)| {
+        let ttl_ms = u64::try_from(ttl_s).unwrap_or(0).saturating_mul(1000);
+        (renewed_at_ms.saturating_add(ttl_ms), id)
+    };
+    let mut leases: Vec<_> = view.leases().map(with_expiry).collect();
+    leases.sort_unstable();
+    let status = |(_, id): (u64, LeaseId)| LeaseStatus { id: id.get() };
+    leases.into_iter().map(status).collect()
 }
 
 impl LeaseService {
@@ -185,9 +188,11 @@ impl LeaseService {
             response.granted_ttl = times.granted_ttl_s;
             if request.keys {
                 // Keys may have been attached to the lease while the leader was asked.
-                let view = self.0.node.view();
+                let view = self.0.node.view().await;
                 may(&view, &author)?;
-                response.keys = view.lease(id).map_or(Vec::new(), |lease| lease.keys);
+                let is_long = view.is_expensive(&Command::LeaseRevoke { id }, INLINE_KEYS_MAX);
+                let keys = move || view.lease(id).map_or(Vec::new(), |lease| lease.keys);
+                response.keys = Effort::new(&self.0, is_long).await?.run(keys).await;
             }
         }
         Ok(response)

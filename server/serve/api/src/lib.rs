@@ -27,6 +27,7 @@ mod prefix_quotas;
 mod queue;
 mod quota;
 mod range_stream;
+mod reads;
 mod reflection;
 mod snapshot;
 mod watch;

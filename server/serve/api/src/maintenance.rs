@@ -112,7 +112,7 @@ impl Maintenance for MaintenanceService {
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
         permission::admin(&self.0, &caller).await?;
-        let view = self.0.node.view();
+        let view = self.0.node.view().await;
         let header = self.0.header(view.revision());
         let began = clock::now();
         stages::begin_at("hashing", began);
@@ -135,7 +135,7 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<HashKvResponse>, Status> {
         let caller = metadata::check(&self.0, &request)?;
         permission::admin(&self.0, &caller).await?;
-        let view = self.0.node.view();
+        let view = self.0.node.view().await;
         let header = self.0.header(view.revision());
         let revision = request.into_inner().revision;
         let began = clock::now();

@@ -59,7 +59,7 @@ pub(super) async fn open(
         context.node.read_barrier().await?;
     }
     let author = context.author(caller).await?;
-    let view = context.node.view();
+    let view = context.node.view().await;
     view.authorize_range(&author, &request)?;
     let header = context.header(view.revision());
     if order == Order::Sorted {
@@ -199,7 +199,7 @@ impl Chunks {
 
     /// Returns the next chunk and the rest of the stream. Only the last chunk has a header.
     async fn read(mut self) -> Result<(RangeResponse, Option<Self>), ApiError> {
-        let view = self.context.node.view();
+        let view = self.context.node.view().await;
         // Depends on the whole rest and not on the chunk: the last chunk counts all keys beyond the
         // limit.
         let is_wide = view.is_wide(&self.next.range, INLINE_KEYS_MAX);

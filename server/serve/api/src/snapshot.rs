@@ -47,7 +47,7 @@ struct Sending {
 pub(super) async fn open(context: &Context) -> Result<ResponseStream<SnapshotResponse>, Status> {
     let turn = context.node.memory().snapshot().await;
     let turn = turn.ok_or(ApiError::TooManySnapshots)?;
-    let (view, began) = (context.node.view(), clock::now());
+    let (view, began) = (context.node.view().await, clock::now());
     let export = task::run_blocking(move || Export::new(&view)).await;
     let export =
         export.map_err(|error| Status::failed_precondition(format!("quorate: {error}")))?;

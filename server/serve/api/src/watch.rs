@@ -8,7 +8,7 @@ use quorate_core::{
     auth::Author,
     kv::{Event, KeyValue},
     limits::WATCH_INLINE_EVENTS_MAX,
-    watch::CreateRequest,
+    watch::{CreateRequest, PackedEvents},
 };
 use quorate_net::{SteppedMessages, to_grpc_go_status};
 use quorate_node::NodeError;
@@ -16,7 +16,7 @@ use quorate_proto::etcdserverpb::{
     ResponseHeader, WatchRequest, WatchResponse, watch_request::RequestUnion, watch_server::Watch,
 };
 use quorate_replication::replica::WatchStream;
-use quorate_runtime::{clock, task};
+use quorate_runtime::clock;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
@@ -102,7 +102,7 @@ enum Step {
     Over(NodeError),
     ProgressDue,
     Request(Option<Result<WatchRequest, Status>>),
-    Response(Option<quorate_core::watch::WatchResponse>),
+    Response(Option<(quorate_core::watch::WatchResponse, PackedEvents)>),
 }
 
 impl Session {
@@ -148,11 +148,13 @@ impl Session {
                     return Some((Err(to_grpc_go_status(status)), None));
                 }
                 Step::Request(None) => session.requests.stream = None,
-                Step::Response(Some(response)) => match session.deliver(response).await {
-                    Ok(Some(response)) => return Some((Ok(response), Some(session))),
-                    Ok(None) => {}
-                    Err(error) => return Some((Err(error.into()), None)),
-                },
+                Step::Response(Some((response, packed))) => {
+                    match session.deliver(response, packed).await {
+                        Ok(Some(response)) => return Some((Ok(response), Some(session))),
+                        Ok(None) => {}
+                        Err(error) => return Some((Err(error.into()), None)),
+                    }
+                }
                 Step::Response(None) => {
                     return Some((Err(ApiError::from(NodeError::Stopped).into()), None));
                 }
@@ -172,6 +174,7 @@ impl Session {
     async fn deliver(
         &mut self,
         mut response: quorate_core::watch::WatchResponse,
+        packed: PackedEvents,
     ) -> Result<Option<WatchResponse>, ApiError> {
         let (watch_id, header) = (response.watch_id, self.context.header(response.revision));
         if self.given_up.contains(&watch_id) {
@@ -180,13 +183,13 @@ impl Session {
             }
             return Ok(None);
         }
-        let many = response.events.len() > WATCH_INLINE_EVENTS_MAX;
+        let many = response.events.len() > WATCH_INLINE_EVENTS_MAX || !packed.is_empty();
         let sent = if !many && data_bytes(&response) <= WHOLE_BYTES_MAX {
             let loaded = self.context.node.values().load(&mut response.events).await;
             let loaded = loaded.map_err(ApiError::from);
             loaded.map(|()| Some(convert::watch_response(response, header)))
         } else {
-            let sent = send_large(&self.context, &self.large, response, header, many);
+            let sent = send_large(&self.context, &self.large, response, packed, header, many);
             Box::pin(sent).await.map(|()| None)
         };
         match sent {
@@ -208,7 +211,7 @@ impl Session {
     async fn step(&mut self) -> Step {
         // Read no requests while responses pile up.
         let request = self.requests.next(self.watch.is_congested());
-        let response = self.watch.next();
+        let response = self.watch.next_packed();
         if self.requests_first {
             tokio::select! {
                 biased;
@@ -266,18 +269,17 @@ async fn send_large(
     context: &Context,
     messages: &SteppedMessages,
     response: quorate_core::watch::WatchResponse,
+    packed: PackedEvents,
     header: ResponseHeader,
     many: bool,
 ) -> Result<(), ApiError> {
+    let bytes = response.events.len() * size_of::<Event>() + packed.memory_bytes();
     let effort = match many {
-        true => Effort::reserve(context, response.events.len() * size_of::<Event>()).await?,
+        true => Effort::reserve(context, bytes).await?,
         false => Effort::default(),
     };
-    let encode = move || Encoding::watch(response, header);
-    let encoding = match many {
-        true => task::run_blocking(encode).await,
-        false => encode(),
-    };
+    let encode = move || Encoding::watch(response, packed, header);
+    let encoding = effort.run(encode).await;
     let message = answer::steps(context, effort, encoding).await?;
     messages.send(message).await;
     Ok(())

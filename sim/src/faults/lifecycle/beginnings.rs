@@ -146,7 +146,7 @@ impl Beginnings {
     /// Saves a snapshot of the member that has applied most, and reads it again.
     pub(super) fn snapshot(&self) -> Option<Import> {
         let server = self.roster.newest_server()?;
-        let view = server.view();
+        let view = server.replica().try_view()?;
         if view.revision() < self.cluster.lineage().recorder.inherited_revision() {
             return None;
         }

@@ -169,7 +169,10 @@ impl Remedies {
 
     /// Returns the member IDs of all CORRUPT alarms. An alarm has the ID 0 if no majority had the same hash.
     fn corrupt_members(&self) -> Vec<u64> {
-        let view = self.roster.newest_server().map(|server| server.view());
+        let view = self
+            .roster
+            .newest_server()
+            .map(|server| server.with_state(|state| state.view()));
         let alarms = view.iter().flat_map(|it| it.alarms());
         let corrupt = alarms.filter(|alarm| alarm.kind == AlarmKind::Corrupt);
         corrupt.map(|alarm| alarm.member_id).collect()

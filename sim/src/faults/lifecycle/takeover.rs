@@ -213,8 +213,10 @@ impl<'a> Run<'a> {
                 .members()
                 .filter_map(|(_, it)| it.server());
             let found = servers.find(|it| !it.members().is_empty());
-            if let Some(server) = found.filter(|_| !self.has_begun) {
-                self.begin(&with_all_values(&server.view(), server.values()));
+            if let Some(server) = found.filter(|_| !self.has_begun)
+                && let Some(view) = server.replica().try_view()
+            {
+                self.begin(&with_all_values(&view, server.values()));
             }
         }
     }

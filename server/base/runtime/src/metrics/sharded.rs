@@ -5,8 +5,11 @@ use std::{
     thread,
 };
 
+/// Maximum number of values, so that the memory does not grow with the cores of a large machine.
+const SHARDS_MAX: usize = 16;
+
 /// One value for each thread, so that threads do not compete for the same memory. If there are more
-/// threads than cores, some share a value.
+/// threads than cores or [`SHARDS_MAX`], some share a value.
 #[derive(Debug)]
 pub struct Sharded<T>(Box<[Padded<T>]>);
 
@@ -19,7 +22,11 @@ impl<T> Sharded<T> {
     /// Creates the values with `make`.
     pub fn new(mut make: impl FnMut() -> T) -> Self {
         let threads = thread::available_parallelism().map_or(1, usize::from);
-        Self((0..threads).map(|_| Padded(make())).collect())
+        Self(
+            (0..threads.min(SHARDS_MAX))
+                .map(|_| Padded(make()))
+                .collect(),
+        )
     }
 
     /// Returns the value of this thread.

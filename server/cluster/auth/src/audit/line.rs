@@ -119,11 +119,12 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// Describes an entry that has changed keys.
+    /// Describes an entry that has changed keys. `applied` lacks the events of its last `omitted` deletions.
     pub fn change(
         wall_ms: u64,
         entry: &'a Entry,
         applied: &'a Applied,
+        omitted: usize,
         client: Option<&'a Client>,
     ) -> Self {
         let (events, mut bytes, mut deleted) = (&applied.events, 0, 0);
@@ -154,11 +155,11 @@ impl<'a> Line<'a> {
                 Actor::Anonymous | Actor::Expiry => None,
             },
             revision: Some(applied.revision),
-            subject: (keys.len() < events.len())
+            subject: (keys.len() < events.len() + omitted)
                 .then(|| deletions(&entry.command).join("; ").into()),
             keys,
-            count: Some(events.len() as u64),
-            deleted: Some(deleted),
+            count: Some((events.len() + omitted) as u64),
+            deleted: Some(deleted + omitted),
             ..Self::new(wall_ms, Event::Change, client)
         }
     }

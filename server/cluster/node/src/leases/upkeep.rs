@@ -7,15 +7,16 @@ use quorate_core::{Command, probe};
 use quorate_ids::Term;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
+use tokio::sync::Semaphore;
 
 use crate::{Setup, proposals::LeaderLog};
 
 /// How often the leader checks for expired leases and for renewals to replicate.
 const LEASE_TICK: Duration = Duration::from_millis(100);
 
-/// Maximum number of batches of expired leases that are proposed at each check. This limits the
-/// rate to about 100,000 leases per second, so that other commands are not blocked.
-const EXPIRY_BATCHES_MAX: usize = 20;
+/// Maximum number of expiries that are proposed and not applied yet. Writes of clients wait behind them.
+/// With one round at each check, up to 20,000 leases end in a second; in etcd, 1,000 do.
+const EXPIRIES_PENDING_MAX: usize = 2_000;
 
 /// How long a leader that transfers leadership or stops tries to replicate the renewals of its
 /// leases. The next leader allows for missing renewals by extending leases.
@@ -26,8 +27,10 @@ pub(crate) struct LeaseUpkeep {
     replica: Arc<Replica>,
     consensus: Consensus,
     log: Arc<LeaderLog>,
-    /// Maximum number of leases in one command.
+    /// Maximum number of leases in one command, and in one step that holds the lock of the keeper.
     batch_max: usize,
+    /// Has a permit for each further expiry that may be proposed.
+    expiries: Arc<Semaphore>,
 }
 
 impl LeaseUpkeep {
@@ -37,6 +40,7 @@ impl LeaseUpkeep {
             consensus: setup.consensus.clone(),
             log,
             batch_max: setup.options.lease_batch_max,
+            expiries: Arc::new(Semaphore::new(EXPIRIES_PENDING_MAX)),
         }
     }
 
@@ -74,7 +78,7 @@ impl LeaseUpkeep {
             if self.replica.with_state(|state| Term(state.applied_term())) != term {
                 return None;
             }
-            if leases.take_over(term, self.batch_max, || self.replica.view()) {
+            if leases.take_over(term, self.batch_max, || self.replica.try_view()) {
                 return Some(term);
             }
             // A million leases at once would delay heartbeats by most of an election timeout.
@@ -82,27 +86,28 @@ impl LeaseUpkeep {
         }
     }
 
-    /// Proposes the expiry of leases whose deadline has passed.
+    /// Proposes the expiry of leases whose deadline has passed. Each lease gets its own entry, and so its own
+    /// revision, as in etcd: clients such as `etcdctl make-mirror` limit the size of a revision.
     async fn propose_expiries(&self, term: Term) {
-        for _ in 0..EXPIRY_BATCHES_MAX {
-            let ids = self.replica.leases.expired(term, self.batch_max);
+        let mut room = self.expiries.available_permits();
+        while room > 0 {
+            let ids = self.replica.leases.expired(term, room.min(self.batch_max));
             if ids.is_empty() {
                 return;
             }
-            debug_assert!(
-                ids.len() <= self.batch_max,
-                "other members refuse a larger batch"
-            );
-            let batches = self.replica.view().expiry_batches(&ids);
-            for ids in batches {
-                let (replica, failed) = (self.replica.clone(), ids.clone());
+            room -= ids.len();
+            for id in ids {
+                // Raft drops the callback, and with it the permit, when the entry is applied or lost.
+                let pending = self.expiries.clone().try_acquire_owned();
+                let replica = self.replica.clone();
                 let refused = move |_| {
                     probe!(ExpiryRefused);
-                    replica.leases.expiries_failed(term, &failed);
+                    replica.leases.expiries_failed(term, &[id]);
+                    drop(pending);
                 };
                 let command = Command::LeaseExpire {
                     term: term.get(),
-                    ids,
+                    ids: vec![id],
                 };
                 self.log.propose(term, &command, refused).await;
             }

@@ -42,7 +42,7 @@ impl HeavyCommands {
             _ => false,
         };
         match command {
-            _ if may_be_heavy => self.replica.view().weight(command, LIGHT_KEYS_MAX),
+            _ if may_be_heavy => self.replica.try_view()?.weight(command, LIGHT_KEYS_MAX),
             Command::Txn(request) => Some(operations(request)),
             _ => Some(1),
         }

@@ -1,6 +1,7 @@
 //! Proposes commands and waits for their outcomes.
 
 mod attempt;
+pub(crate) mod deletions;
 mod forward;
 mod heavy_commands;
 pub(crate) mod kept_values;

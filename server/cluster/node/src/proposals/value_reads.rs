@@ -20,17 +20,17 @@ const VALUE_BYTES_MAX: usize = 256 << 20;
 /// # Errors
 /// [`NodeError::DamagedValue`] and [`NodeError::TooManyValues`].
 pub(crate) async fn check_values(replica: &Replica, command: &Command) -> Result<(), NodeError> {
-    let is_checked = replica.with_state(|state| {
+    let is_checked = replica.with_keys(|state| {
         state.stored_value_bytes() == 0
             || !state.is_expensive(command, INLINE_COMMAND_KEYS_MAX)
                 && state
                     .check_values(command, &mut replica.values.prompt())
                     .is_ok()
     });
-    if is_checked {
+    if is_checked.await {
         return Ok(());
     }
-    let (view, command) = (replica.view(), command.clone());
+    let (view, command) = (replica.view().await, command.clone());
     let check =
         move |load: Load<'_>| within_value_limit(load, |load| view.check_values(&command, load));
     replica.values.compute(check).await?

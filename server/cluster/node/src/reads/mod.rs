@@ -56,7 +56,15 @@ impl ReadQueue {
 
     fn join(&self) -> oneshot::Receiver<Round> {
         let (sender, receiver) = oneshot::channel();
-        self.waiting().push(sender);
+        let mut waiting = self.waiting();
+        // Canceled reads must not accumulate while a round takes long.
+        if waiting.len() == waiting.capacity() {
+            waiting.retain(|reader| !reader.is_closed());
+            let open = waiting.len();
+            waiting.reserve(open);
+        }
+        waiting.push(sender);
+        drop(waiting);
         self.arrived.notify_one();
         receiver
     }
@@ -240,13 +248,15 @@ impl Reads {
     /// Gets one confirmation, from this member or from its leader.
     async fn round(&self) -> Option<Round> {
         let leader = self.consensus.leadership().leader?;
+        let limit = self.consensus.election_timeout() * ROUND_ELECTIONS;
         if leader == self.consensus.member_id() {
-            let ReadIndex { term, index } = self.consensus.read_index().await.ok()?;
+            // Raft does not answer at all while it waits for its disk.
+            let confirmed = clock::timeout(limit, self.consensus.read_index()).await;
+            let ReadIndex { term, index } = confirmed.ok()?.ok()?;
             let basis = Basis::leads(term);
             return Some(Round { index, basis });
         }
         let mut rpc = self.peers.get(leader)?.rpc();
-        let limit = self.consensus.election_timeout() * ROUND_ELECTIONS;
         let sent = self.consensus.moment();
         let request = ReadIndexRequest {
             member_id: self.consensus.member_id().get(),
@@ -258,5 +268,20 @@ impl Reads {
             index: Index(response.ok()?.ok()?.into_inner().index),
             basis: Basis::Asked { sent },
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn canceled_reads_do_not_accumulate_during_a_round() {
+        let queue = ReadQueue::default();
+        let patient: Vec<_> = (0..10).map(|_| queue.join()).collect();
+        (0..10_000).for_each(|_| drop(queue.join()));
+        let queued = queue.waiting().len();
+        assert!(queued <= 4 * patient.len(), "{queued}");
+        assert_eq!(queue.take().len(), patient.len());
     }
 }

@@ -10,9 +10,12 @@ use std::{
 
 use quorate_core::probe;
 use quorate_ids::Index;
-use quorate_replication::{raft::Consensus, replica::Replica};
+use quorate_replication::{
+    raft::{Consensus, LogBudget},
+    replica::Replica,
+};
 use quorate_runtime::{Signal, clock};
-use quorate_storage::{LargeValues, Need};
+use quorate_storage::{LargeValues, Log, Need};
 
 use crate::{NodeError, Setup};
 
@@ -29,6 +32,22 @@ pub(crate) const SENDING_LOG_FACTOR: u64 = 4;
 /// Size of the state from which the number of entries starts no checkpoint. Each one writes all
 /// keys, and deployments pass a `--snapshot-count` that suits etcd, which writes only what has changed.
 const COUNTED_STATE_BYTES_MAX: u64 = 64 << 20;
+
+/// Below that size, the number of entries starts a checkpoint only if they have written as much as the checkpoint
+/// will. Each counts with its own size and with the page that its sync writes. Kubespray sets
+/// `--snapshot-count=1` before upgrades.
+const ENTRY_WRITE_BYTES: u64 = 4096;
+
+/// On a small disk, a checkpoint is due when the log has grown by this part (1/8) of the space that it can have, but
+/// by at least [`LOG_BYTES_MIN`]. The log takes twice that growth, and five times while a snapshot is sent.
+const DISK_DIVISOR: u64 = 8;
+const LOG_BYTES_MIN: u64 = 8 << 20;
+
+/// The entries for a raised `--snapshot-catchup-entries` may take this part (1/2) of that space.
+const RAISED_DISK_DIVISOR: u64 = 2;
+
+/// How long the upkeep waits for the free space of a stalled disk.
+const DISK_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Checkpoints are written to free disk space if that is this many times their size. It takes two to
 /// replace both old ones.
@@ -47,8 +66,9 @@ pub(crate) struct Checkpoints {
     log_bytes: u64,
     /// See [`NodeOptions::checkpoint_entries`](crate::NodeOptions::checkpoint_entries).
     entries: Option<u64>,
-    /// The log is trimmed when a checkpoint covers this index; `u64::MAX` if that is not due.
-    trim_index: AtomicU64,
+    log: Log,
+    /// The size of the log and the free space of its disk together, when they were last measured.
+    room_bytes: AtomicU64,
     created: clock::Instant,
     /// Seconds from `created` until the last checkpoint was started.
     started_s: AtomicU64,
@@ -56,13 +76,14 @@ pub(crate) struct Checkpoints {
 }
 
 impl Checkpoints {
-    pub(crate) fn new(setup: &Setup) -> Self {
+    pub(crate) fn new(setup: &Setup, log: Log) -> Self {
         Self {
             replica: setup.replica.clone(),
             consensus: setup.consensus.clone(),
             log_bytes: setup.options.checkpoint_log_bytes,
             entries: setup.options.checkpoint_entries,
-            trim_index: AtomicU64::new(u64::MAX),
+            log,
+            room_bytes: AtomicU64::new(u64::MAX),
             created: clock::now(),
             started_s: AtomicU64::new(0),
             stopping: setup.stopping.clone(),
@@ -73,17 +94,24 @@ impl Checkpoints {
     /// values, if the last one cannot be sent, or to free space.
     pub(crate) async fn start_if_due(&self) {
         let growth = self.replica.log_growth();
-        let bytes_max = self.log_bytes.max(growth.checkpoint_bytes());
-        self.trim_if_due();
-        let is_full = self.replica.values.space().is_out();
-        self.consensus
-            .purge_log(if is_full { 0 } else { bytes_max })
-            .await;
+        let room_bytes = self.measure_room().await;
+        let log_bytes = (room_bytes / DISK_DIVISOR).max(LOG_BYTES_MIN);
+        let bytes_max = log_bytes.min(self.log_bytes).max(growth.checkpoint_bytes());
+        let budget = match self.replica.values.space().is_out() {
+            true => LogBudget::default(),
+            false => LogBudget {
+                usual_bytes: bytes_max,
+                raised_bytes: bytes_max.max(room_bytes / RAISED_DISK_DIVISOR),
+            },
+        };
+        self.consensus.purge_log(budget).await;
         let applied_index = self.replica.applied_index.get();
         let entries = applied_index.since(growth.checkpoint_index());
         let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
         let entries_max = self.entries.filter(|_| is_small);
-        let many = entries_max.is_some_and(|max| entries >= max);
+        let written_bytes = growth.bytes() + entries * ENTRY_WRITE_BYTES;
+        let many = entries_max.is_some_and(|max| entries >= max)
+            && written_bytes >= growth.checkpoint_bytes();
         let is_due = growth.bytes() >= bytes_max || many || self.has_read_values();
         let damaged = self.consensus.take_damaged_checkpoint();
         // A new checkpoint trims the log. But a peer that is receiving the last one then continues
@@ -98,9 +126,6 @@ impl Checkpoints {
             self.consensus.retire_older_checkpoint().await;
         } else if frees_space || damaged || is_due && !in_use {
             probe!(CheckpointForLogSize if growth.bytes() >= bytes_max);
-            if growth.bytes() >= bytes_max || frees_space {
-                self.trim_index.fetch_min(applied_index.get(), Relaxed);
-            }
             growth.restart(applied_index);
             (self.started_s).store(self.created.elapsed().as_secs(), Relaxed);
             self.consensus.checkpoint().await;
@@ -119,17 +144,15 @@ impl Checkpoints {
         growth.needs_values() && age_s >= age_s_min
     }
 
-    /// With large values, the entries that are kept for slow members could have gigabytes, which each
-    /// start reads. A snapshot is as cheap then, because it includes only the values that a member lacks.
-    fn trim_if_due(&self) {
-        let is_due =
-            self.replica.log_growth().written_index() >= Index(self.trim_index.load(Relaxed));
-        if is_due {
-            self.trim_index.store(u64::MAX, Relaxed);
-            if self.replica.values.usage().files > 0 {
-                self.consensus.trim_log();
-            }
+    /// Returns the space that the log can have on its disk. That does not matter while the log is small.
+    async fn measure_room(&self) -> u64 {
+        if self.log.size_bytes() >= LOG_BYTES_MIN
+            && let Ok(Ok(free_bytes)) = clock::timeout(DISK_TIMEOUT, self.log.free_bytes()).await
+        {
+            let room_bytes = free_bytes.saturating_add(self.log.size_bytes());
+            self.room_bytes.store(room_bytes, Relaxed);
         }
+        self.room_bytes.load(Relaxed)
     }
 
     /// Whether the oldest checkpoint keeps much space in use: by values that only it needs, or by values

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_replication::replica::Replica;
+use quorate_replication::replica::{CompactStep, Replica};
 use quorate_runtime::{Signal, clock, task};
 
 use crate::Setup;
@@ -48,9 +48,14 @@ impl Compaction {
             clock::sleep(COMPACT_TICK).await;
             self.hash().await;
             let (mut begun, mut steps) = (clock::now(), 1);
-            while (0..steps).all(|_| self.replica.compact_step(self.step_keys)) {
+            loop {
+                let mut turn = (0..steps).map(|_| self.replica.compact_step(self.step_keys));
+                let end = turn.find(|step| *step != CompactStep::More);
+                if end == Some(CompactStep::Done) {
+                    break;
+                }
                 let before = self.stored_changes();
-                if begun.elapsed() < COMPACT_BURST {
+                if end.is_none() && begun.elapsed() < COMPACT_BURST {
                     tokio::task::yield_now().await;
                 } else {
                     clock::sleep(COMPACT_REST).await;
@@ -72,7 +77,7 @@ impl Compaction {
         if !(self.replica).with_state(|state| state.has_unhashed_compactions()) {
             return;
         }
-        let view = self.replica.view();
+        let view = self.replica.view().await;
         let hash = || async move {
             task::lower_priority();
             view.hash_compactions();

@@ -111,7 +111,7 @@ impl CorruptionCheck {
     /// the newest one.
     pub(crate) async fn hash(&self, revision: i64) -> Result<HashKv, NodeError> {
         self.reads.barrier().await?;
-        let view = self.replica.view();
+        let view = self.replica.view().await;
         let hash = task::run_blocking(move || view.hash_kv(revision)).await;
         Ok(hash?)
     }

@@ -142,9 +142,12 @@ impl ValueFiles {
         };
         let state_bytes = self.replica.with_state(|state| state.stored_value_bytes());
         let began = clock::now();
-        if began >= self.next_sweep && values.needs_sweep(state_bytes, oldest_checkpoint) {
+        if began >= self.next_sweep
+            && values.needs_sweep(state_bytes, oldest_checkpoint)
+            && let Some(view) = self.replica.try_view()
+        {
             probe!(ValuesFreedEarly if oldest_checkpoint > self.consensus.oldest_checkpoint_in_use().get());
-            values.sweep(self.replica.view(), oldest_checkpoint).await?;
+            values.sweep(view, oldest_checkpoint).await?;
             self.next_sweep = clock::now() + began.elapsed() * SWEEP_REST_FACTOR;
         }
         Ok(())

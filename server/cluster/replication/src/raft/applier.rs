@@ -18,11 +18,15 @@ use super::{
     convert,
     decoded::{self, DecodedEntry},
     divergence::Verdict,
+    founding,
     log_store::LogStore,
     snapshot::{Snapshot, StoredSnapshot, receive::Receiver},
     types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
 };
-use crate::{peers::Peers, replica::Replica};
+use crate::{
+    peers::Peers,
+    replica::{CompactStep, Replica},
+};
 
 mod failure;
 mod stalled;
@@ -171,12 +175,12 @@ impl Applier {
             return Ok(());
         }
         // Until then, the hashes keep the old versions.
-        self.replica.view().hash_compactions();
-        while self.replica.compact_step(COMPACT_STEP_KEYS) {}
+        self.replica.view().await.hash_compactions();
+        while self.replica.compact_step(COMPACT_STEP_KEYS) == CompactStep::More {}
         let oldest = self.checkpoints.oldest();
         let oldest = oldest.map_or(u64::MAX, |it| it.position.entry_index().get());
         let values = &self.replica.values;
-        values.sweep(self.replica.view(), oldest).await?;
+        values.sweep(self.replica.view().await, oldest).await?;
         Ok(())
     }
 
@@ -234,13 +238,17 @@ impl Applier {
                 .map_or(Index(0), convert::entry_index)
     }
 
-    /// Replaces the state by that of a snapshot.
+    /// Replaces the state by that of a snapshot. An error stops the member, whose next start loads a state from
+    /// the disk. So keys that were released for the snapshot are never needed again.
     async fn replace_state(&self, snapshot: StoredSnapshot) -> io::Result<()> {
         self.replica.metrics.set_restoring(true);
         let (position, bytes) = (snapshot.read().position(), snapshot.content().bytes);
         let running_hash = snapshot.running_hash()?;
         let manual_alarms = snapshot.membership()?.manual_alarms;
-        let machine = snapshot.into_state(&self.replica.values).await?;
+        let values = &self.replica.values;
+        let needs = snapshot.needs(values).await?;
+        self.replica.make_room(needs.memory_bytes).await;
+        let machine = founding::restore(snapshot.read(), values.clone()).await?;
         check_version(machine.cluster_version(), self.version)?;
         let index = Index(machine.applied_index());
         debug_assert_eq!(
@@ -309,7 +317,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
             },
             running_hash: self.replica.running_hash.latest().map(|it| it.hash),
             manual_alarms: self.replica.manual_alarms.get(),
-            view: Some(self.replica.view()),
+            view: Some(self.replica.view().await),
         }
     }
 

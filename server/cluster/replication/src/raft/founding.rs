@@ -183,25 +183,16 @@ pub fn restore(
     values: Values,
 ) -> BoxFuture<'static, io::Result<StateMachine>> {
     Box::pin(async move {
-        let (state, missing) = decode(checkpoint, values.clone()).await?;
+        let header = convert::checkpoint_membership(checkpoint.meta())?;
+        let (mut state, missing) = replica::restore(checkpoint, values.clone()).await?;
+        state.complete_members(header.membership.iter().flat_map(founders));
         values.note_checkpoint(state.revision());
         report_missing(&values, &missing);
         Ok(state)
     })
 }
 
-/// Returns the state of a checkpoint, and the values that are missing.
-pub(super) async fn decode(
-    checkpoint: CheckpointReader,
-    values: Values,
-) -> io::Result<(StateMachine, Vec<Reference>)> {
-    let header = convert::checkpoint_membership(checkpoint.meta())?;
-    let (mut state, missing) = replica::restore(checkpoint, values).await?;
-    state.complete_members(header.membership.iter().flat_map(founders));
-    Ok((state, missing))
-}
-
-pub(super) fn report_missing(values: &Values, missing: &[Reference]) {
+fn report_missing(values: &Values, missing: &[Reference]) {
     if let (Some(first), Some(last)) = (missing.first(), missing.last()) {
         tracing::error!(
             code = "values-missing",

@@ -139,6 +139,11 @@ impl LogStore {
         durable.filter(|durable| convert::term_of(durable) == term)
     }
 
+    /// See [`Log::last_before`].
+    pub(super) fn last_before(&self, bytes: u64) -> Option<u64> {
+        self.log.last_before(bytes)
+    }
+
     pub(super) fn pace(&self) -> &Pace {
         self.log.pace()
     }

@@ -68,6 +68,7 @@ pub use divergence::Divergence;
 pub use founding::{FOUNDING_TERM, found_with, restore};
 pub use leadership::Leadership;
 pub use members::{LastChange, NotChanged};
+pub use purge::LogBudget;
 pub use ranking::{Links, Reason};
 pub use read_index::{ReadIndex, ReadIndexError};
 pub use snapshot::{Fetched, Fetcher};

@@ -9,7 +9,17 @@ use quorate_runtime::BoxFuture;
 use super::consensus::Consensus;
 
 /// The default of `--snapshot-catchup-entries`.
-const TRIMMED_CATCHUP_ENTRIES_MAX: u64 = 5_000;
+const CATCHUP_ENTRIES_DEFAULT: u64 = 5_000;
+
+/// How much of the log is kept, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LogBudget {
+    /// The entries that are kept for slow members reach back this far at most. A follower may hold back a
+    /// purge while this much is applied.
+    pub usual_bytes: u64,
+    /// They reach back this far if the operator has raised `--snapshot-catchup-entries`.
+    pub raised_bytes: u64,
+}
 
 /// The purges of this member. Clones share them.
 #[derive(Clone, Default)]
@@ -39,16 +49,16 @@ impl Purges {
 
 impl Consensus {
     /// Removes the entries that the newest checkpoint contains, except for those that are kept for slow
-    /// members. A follower may hold that back while `patience_bytes` are applied. Call this regularly.
-    pub fn purge_log(&self, patience_bytes: u64) -> BoxFuture<'_, ()> {
+    /// members within the `budget`. Call this regularly.
+    pub fn purge_log(&self, budget: LogBudget) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            if let Some(upto) = self.next_purge(patience_bytes) {
+            if let Some(upto) = self.next_purge(budget) {
                 let _ = self.raft.trigger().purge_log(upto).await;
             }
         })
     }
 
-    fn next_purge(&self, patience_bytes: u64) -> Option<u64> {
+    fn next_purge(&self, budget: LogBudget) -> Option<u64> {
         let [checkpoint, purged] = {
             let metrics = self.leaders.data_metrics.borrow_watched();
             [metrics.snapshot, metrics.purged].map(|log_id| log_id.map(|it| it.index))
@@ -57,15 +67,15 @@ impl Consensus {
             self.leading_term().is_some(),
             self.service.replica.log_growth().total_bytes(),
         );
+        let by_count = checkpoint.and_then(|it| it.checked_sub(self.catchup_entries));
+        let wanted = by_count.max(self.last_beyond(budget));
         let state = &mut *self.purges.state();
-        state.wanted = state
-            .wanted
-            .max(checkpoint.and_then(|it| it.checked_sub(self.catchup_entries)));
+        state.wanted = state.wanted.max(wanted);
         match state
             .pending
             .filter(|(upto, _)| leads && Some(*upto) > purged)
         {
-            Some((upto, since_bytes)) if bytes - since_bytes >= patience_bytes => {
+            Some((upto, since_bytes)) if bytes - since_bytes >= budget.usual_bytes => {
                 state.given_up = Some(upto)
             }
             Some(_) => {}
@@ -81,15 +91,16 @@ impl Consensus {
         state.pending.map(|(upto, _)| upto)
     }
 
-    /// Lets the next purge remove the entries before the older checkpoint, even those that are usually kept for slow
-    /// members. Does nothing if the operator has asked for more of these.
-    pub fn trim_log(&self) {
-        if self.catchup_entries <= TRIMMED_CATCHUP_ENTRIES_MAX
-            && let Some(older) = self.checkpoints.oldest()
-            && Some(older) != self.checkpoints.latest()
-        {
-            let mut state = self.purges.state();
-            state.wanted = state.wanted.max(Some(older.position.index));
-        }
+    /// Returns the last entry that exceeds the budget. The entries after the older checkpoint never do, because
+    /// a start needs them if the newer checkpoint is damaged.
+    fn last_beyond(&self, budget: LogBudget) -> Option<u64> {
+        let latest = self.checkpoints.latest();
+        let older = self.checkpoints.oldest().filter(|it| Some(*it) != latest)?;
+        let kept_bytes = match self.catchup_entries > CATCHUP_ENTRIES_DEFAULT {
+            true => budget.raised_bytes,
+            false => budget.usual_bytes,
+        };
+        let beyond = self.log_store.last_before(kept_bytes)?;
+        Some(beyond.min(older.position.index))
     }
 }

@@ -5,58 +5,89 @@
 //! Copying is cheap, because both share their data. Meanwhile, this member serves the old state,
 //! like a member that lags behind: writes and linearizable reads wait.
 
-use std::sync::{Arc, atomic::Ordering};
+use std::{
+    ops::RangeInclusive,
+    sync::{Arc, atomic::Ordering},
+};
 
+use bytes::Bytes;
 use quorate_core::{Applied, StateMachine, kv::Event, probe, values::Load, watch::Matching};
-use quorate_ids::{Index, Term};
 use quorate_runtime::task;
 use quorate_storage::Unreadable;
 
-use super::{DecodedProposal, Effects, Outcome, Replica, running_hash::outcome_digest};
+use super::{
+    DecodedProposal, Effects, Replica, compactions::Removal, running_hash::outcome_digest,
+};
+
+/// How many keys an entry compacts for each one that it changes. Removing an old version counts as up to two
+/// keys, so this must be more than two for compaction to catch up.
+const COMPACTED_PER_CHANGE: usize = 4;
+
+/// What the other thread has found out about the events of an entry.
+pub(super) struct Apart {
+    /// For the running hash.
+    pub(super) digest: u32,
+    /// See [`Effects::omitted`].
+    pub(super) omitted: usize,
+    /// The first and the last key that the entry has changed, if events were omitted.
+    pub(super) changed_keys: Option<RangeInclusive<Bytes>>,
+}
+
+impl Apart {
+    fn of(effects: &Effects, state: &StateMachine) -> Self {
+        let (applied, omitted) = (&effects.applied, effects.omitted);
+        let (digest, changed_keys) = match omitted {
+            0 => (outcome_digest(applied, applied.events.iter()), None),
+            _ => {
+                let keys = || state.last_events().map(|event| event.key().clone());
+                let range = keys().min().zip(keys().max());
+                let range = range.map(|(first, last)| first..=last);
+                (outcome_digest(applied, state.last_events()), range)
+            }
+        };
+        Self {
+            digest,
+            omitted,
+            changed_keys,
+        }
+    }
+}
 
 impl Replica {
     /// Applies an entry on another thread.
+    ///
+    /// The copy would bring back history that compaction removes in the meantime, so compaction is held. A
+    /// series of such entries would hold it for ever. Therefore each of them does a part of its work.
     pub(super) async fn apply_in_background(
         &self,
         proposal: &DecodedProposal,
-    ) -> Result<Applied, Unreadable> {
+    ) -> Result<(Applied, Apart), Unreadable> {
         probe!(AppliedApart);
-        // The copy would bring back history that compaction removes in the meantime.
         self.is_compaction_held.store(true, Ordering::Relaxed);
         let state = self.with_state(StateMachine::clone);
         let (observer, own) = (self.observer.clone(), proposal.clone());
+        let (events_max, keys_min) = (self.unpacked_events_max, self.inline_keys_max);
         let apply = move |load: Load<'_>| {
             observer.iter().for_each(|it| it.applying(&own.entry));
             let mut copy = state.clone();
-            let effects = Effects::of(&mut copy, &own, load)?;
-            Ok((copy, effects))
+            let effects = Effects::of(&mut copy, &own, events_max, load)?;
+            let apart = Apart::of(&effects, &copy);
+            let changes = effects.applied.events.len() + effects.omitted;
+            let removal = Removal::step(&mut copy, keys_min + COMPACTED_PER_CHANGE * changes);
+            Ok((copy, effects, apart, removal))
         };
-        let applied = self.values.compute(apply).await.map(|(changed, effects)| {
+        let computed = self.values.compute(apply).await;
+        let completed = computed.map(|(changed, effects, apart, removal)| {
             let mut state = self.state.write().expect("apply does not panic");
             let applied = self.complete(&proposal.entry, effects, &changed);
-            (std::mem::replace(&mut *state, changed), applied)
+            let replaced = std::mem::replace(&mut *state, changed);
+            (replaced, applied, apart, removal)
         });
         self.is_compaction_held.store(false, Ordering::Relaxed);
-        let (replaced, applied) = applied?;
+        let (replaced, applied, apart, removal) = completed?;
         task::drop_in_background(replaced);
-        Ok(applied)
-    }
-
-    /// Adds an entry with very many events to the running hash, on another thread.
-    pub(super) async fn hash_in_background(
-        &self,
-        proposal: &DecodedProposal,
-        applied: Applied,
-    ) -> Applied {
-        let (outcome, applied) =
-            task::run_blocking(move || (outcome_digest(&applied), applied)).await;
-        let entry = &proposal.entry;
-        self.add_to_hash(
-            Index(entry.index),
-            Term(entry.term),
-            [proposal.digest, outcome],
-        );
-        applied
+        self.note_removal(removal);
+        Ok((applied, apart))
     }
 
     /// Queues very many events of one revision for their watchers, on another thread.
@@ -70,9 +101,4 @@ impl Replica {
         };
         task::run_blocking(publish).await;
     }
-}
-
-/// Drops the remaining data of an entry on another thread, because it may be large.
-pub(super) fn drop_rest(unheard: Option<Outcome>, events: Arc<[Event]>) {
-    task::drop_in_background((unheard, events));
 }

@@ -159,14 +159,21 @@ impl LeaderLeases {
     }
 
     /// Takes over up to `most` more leases of the state for `term`. Returns whether all are taken over.
-    pub fn take_over(&self, term: Term, most: usize, newest: impl FnOnce() -> View) -> bool {
+    pub fn take_over(
+        &self,
+        term: Term,
+        most: usize,
+        newest: impl FnOnce() -> Option<View>,
+    ) -> bool {
         let mut inner = self.inner();
         let held = inner.held_in(term);
         let Some(from) = held.missing else {
             return true;
         };
         // Under the lock, so that the keeper learns of the end of each lease in this view.
-        let (now_ms, view) = (self.clock.now_ms(term), newest());
+        let (now_ms, Some(view)) = (self.clock.now_ms(term), newest()) else {
+            return false;
+        };
         let (mut leases, are_settled) = (view.leases_from(from), view.lease_renewals_flushed());
         held.keeper
             .take_over(leases.by_ref().take(most), are_settled, now_ms);

@@ -97,8 +97,14 @@ impl Default for ApplyMetrics {
 }
 
 impl ApplyMetrics {
-    /// Counts an entry, which has this [`operation`].
-    pub(super) fn applied(&self, operation: &'static str, applied: &Applied, took: Duration) {
+    /// Counts an entry, which has this [`operation`], and lacks the events of `omitted` deletions.
+    pub(super) fn applied(
+        &self,
+        operation: &'static str,
+        applied: &Applied,
+        omitted: usize,
+        took: Duration,
+    ) {
         let times = &mut *self.lock_times();
         let times = times.entry((operation, applied.result.is_ok()));
         times
@@ -125,7 +131,7 @@ impl ApplyMetrics {
             Response::DeleteRange(_) => operations.deletes = 1,
             Response::Txn(done) => operations.add(done),
             // Each key of a lease is deleted on its own.
-            _ => operations.deletes = applied.events.len() as u64,
+            _ => operations.deletes = (applied.events.len() + omitted) as u64,
         }
         self.keys.count(operations);
         let sizes = applied.events.iter().map(|event| match event {

@@ -6,6 +6,7 @@
 //! * `watches`: delivers changes to watchers. `event_size`: the size of these changes.
 //! * `leases`: the deadlines of leases, which the leader keeps. `cluster_clock`: the leader's time.
 //! * `apart`: commands that take long. `restore`: the state of a checkpoint.
+//! * `release`: makes room for that state. `compactions`: removes compacted history.
 //! * `log_growth`: the entries since the last checkpoint. `metrics`: counts what was applied.
 //! * `running_hash`: what members compare. `manual_alarms`: which alarms they leave alone.
 
@@ -21,6 +22,7 @@ mod log_growth;
 mod manual_alarms;
 mod metrics;
 mod proposals;
+mod release;
 mod restore;
 mod running_hash;
 mod watches;
@@ -39,21 +41,26 @@ use quorate_core::{
     probe::ProposalStep, values::NewValues,
 };
 use quorate_ids::{Index, Term};
-use quorate_runtime::{clock, task};
+use quorate_runtime::{Changes, clock, task};
 use quorate_storage::{Unreadable, Values};
 
 use self::{
     applied_index::AppliedIndex, effects::Effects, leases::LeaderLeases, log_growth::LogGrowth,
-    manual_alarms::ManualAlarms, proposals::Proposals, watches::Watches,
+    manual_alarms::ManualAlarms, proposals::Proposals, running_hash::outcome_digest,
+    watches::Watches,
 };
 pub use self::{
     cluster_clock::ClusterClock,
+    compactions::CompactStep,
     leases::LeaseAnswer,
     metrics::{ApplyMetrics, KeyMetrics},
     proposals::{Lost, Outcome, Requester, WaitResult},
     running_hash::{HashMark, RunningHash},
 };
-pub(crate) use self::{decoded::DecodedProposal, restore::restore};
+pub(crate) use self::{
+    decoded::DecodedProposal,
+    restore::{Needs, restore, summarize},
+};
 pub use self::{leases::LeaseTimes, watches::WatchStream};
 
 /// Observes every applied entry, in order. The simulator uses this to compare replicas with each
@@ -114,6 +121,12 @@ pub struct Replica {
     observer: Option<Arc<dyn Observer>>,
     /// See [`limits::INLINE_COMMAND_KEYS_MAX`](quorate_core::limits::INLINE_COMMAND_KEYS_MAX).
     inline_keys_max: usize,
+    /// See [`WatchLimits::unpacked_events_max`].
+    unpacked_events_max: usize,
+    /// See [`ReplicaOptions::memory_bytes_max`].
+    memory_bytes_max: u64,
+    /// Announces that a snapshot has replaced the state.
+    replaced: Changes,
     /// Whether compaction must wait, because a modified copy is about to replace the state.
     is_compaction_held: AtomicBool,
 }
@@ -124,6 +137,8 @@ pub struct ReplicaOptions {
     pub watch_limits: WatchLimits,
     /// See [`limits::INLINE_COMMAND_KEYS_MAX`](quorate_core::limits::INLINE_COMMAND_KEYS_MAX).
     pub inline_keys_max: usize,
+    /// The memory that the state and that of a snapshot may use together.
+    pub memory_bytes_max: u64,
     /// Size of the checkpoint that the state is from, or 0.
     pub checkpoint_bytes: u64,
     /// See [`Proposals::new`].
@@ -149,6 +164,7 @@ impl Replica {
         let ReplicaOptions {
             watch_limits,
             inline_keys_max,
+            memory_bytes_max,
             checkpoint_bytes,
             first_request,
             observer,
@@ -175,22 +191,19 @@ impl Replica {
             state: RwLock::new(state),
             observer,
             inline_keys_max,
+            unpacked_events_max: watch_limits.unpacked_events_max(),
+            memory_bytes_max,
+            replaced: Changes::default(),
             is_compaction_held: AtomicBool::new(false),
         };
         replica.with_state(|state| replica.note_state(state));
         replica
     }
 
-    /// Calls `f` with the current state under the read lock. Only for short reads; use
-    /// [`Self::view`] for scans.
+    /// Calls `f` with the current state under the read lock. `f` must not read keys or leases, which
+    /// [`Self::with_keys`] and [`Self::view`] provide.
     pub fn with_state<T>(&self, f: impl FnOnce(&StateMachine) -> T) -> T {
         f(&self.state.read().expect("apply does not panic"))
-    }
-
-    /// Returns an immutable view of the current state. This is cheap, regardless of the size of the
-    /// state.
-    pub fn view(&self) -> View {
-        self.with_state(StateMachine::view)
     }
 
     /// Estimated size of the state in bytes. It may lag slightly behind the state.
@@ -214,19 +227,18 @@ impl Replica {
         let token_effect = TokenEffect::of(&entry.command);
         let operation = metrics::operation(&entry.command);
         let begun = clock::now();
-        let (applied, was_heavy) = match self.apply_promptly(proposal) {
-            Some(applied) => (applied, false),
-            None => (Box::pin(self.apply_in_background(proposal)).await?, true),
-        };
-        let applied = match applied.events.len() > self.inline_keys_max {
-            true => Box::pin(self.hash_in_background(proposal, applied)).await,
-            false => {
-                let digests = [proposal.digest, running_hash::outcome_digest(&applied)];
-                self.add_to_hash(index, term, digests);
-                applied
+        let (applied, apart) = match self.apply_promptly(proposal) {
+            Some(applied) => (applied, None),
+            None => {
+                let (applied, apart) = Box::pin(self.apply_in_background(proposal)).await?;
+                (applied, Some(apart))
             }
         };
-        self.metrics.applied(operation, &applied, begun.elapsed());
+        let digest = apart.as_ref().map(|it| it.digest);
+        let digest = digest.unwrap_or_else(|| outcome_digest(&applied, applied.events.iter()));
+        self.add_to_hash(index, term, [proposal.digest, digest]);
+        let omitted = apart.as_ref().map_or(0, |it| it.omitted);
+        (self.metrics).applied(operation, &applied, omitted, begun.elapsed());
         probe::proposal(proposal.request_id, ProposalStep::Applied);
         self.log_growth.add(match entry.command.reads_values() {
             // A short entry can copy large values.
@@ -238,13 +250,15 @@ impl Replica {
         if let Some(effect) = token_effect.and_then(|effect| effect.after(&applied.result)) {
             self.auth.applied(index.get(), effect);
         }
-        if applied.events.len() > self.inline_keys_max {
+        if let Some(keys) = apart.as_ref().and_then(|it| it.changed_keys.as_ref()) {
+            self.watches.publish_range(applied.revision, keys);
+        } else if applied.events.len() > self.inline_keys_max {
             let events = applied.events.clone();
             Box::pin(self.publish_in_background(applied.revision, events)).await;
         } else if !applied.events.is_empty() {
             self.watches.publish(applied.revision, &applied.events);
         }
-        self.audit(proposal, &applied);
+        self.audit(proposal, &applied, omitted);
         let outcome = Outcome {
             revision: applied.revision,
             result: applied.result,
@@ -255,14 +269,14 @@ impl Replica {
         }
         let unheard = self.proposals.applied(proposal.request_id, term, outcome);
         self.applied_index.advance(index);
-        if was_heavy {
-            apart::drop_rest(unheard, applied.events);
+        if apart.is_some() {
+            task::drop_in_background((unheard, applied.events));
         }
         Ok(())
     }
 
     /// Records a change of keys if this member has proposed it, even if its client is gone.
-    fn audit(&self, proposal: &DecodedProposal, applied: &Applied) {
+    fn audit(&self, proposal: &DecodedProposal, applied: &Applied, omitted: usize) {
         if let Some(log) = &self.audit_log
             && !applied.events.is_empty()
             && self.proposals.is_own(proposal.request_id)
@@ -273,6 +287,7 @@ impl Replica {
                 wall_ms,
                 &proposal.entry,
                 applied,
+                omitted,
                 client.as_deref(),
             ));
         }
@@ -291,8 +306,8 @@ impl Replica {
             return None;
         }
         self.observer.iter().for_each(|it| it.applying(entry));
-        let effects = Effects::of(&mut state, proposal, &mut self.values.prompt()).ok()?;
-        Some(self.complete(entry, effects, &state))
+        let effects = Effects::of(&mut state, proposal, usize::MAX, &mut self.values.prompt());
+        Some(self.complete(entry, effects.ok()?, &state))
     }
 
     /// Does what must happen before readers see the state after an entry.
@@ -300,7 +315,7 @@ impl Replica {
         let applied = &effects.applied;
         if let Some(observer) = &self.observer {
             observer.stored(&effects.values);
-            observer.applied(entry, applied, state);
+            observer.applied(entry, &effects.with_all_events(state), state);
         }
         if applied.result.is_ok() {
             self.manual_alarms.applied(entry);
@@ -346,6 +361,7 @@ impl Replica {
             std::mem::replace(&mut *state, machine)
         };
         task::drop_in_background(replaced);
+        self.replaced.announce();
         self.clock.applied(time_ms);
         self.leases.forget();
         self.auth.restored();
@@ -359,29 +375,13 @@ impl Replica {
         self.applied_index.advance(index);
     }
 
-    /// Removes compacted history of up to `keys_max` keys. Returns whether to continue at once.
-    pub fn compact_step(&self, keys_max: usize) -> bool {
-        let mut state = self.state.write().expect("apply does not panic");
-        if self.is_compaction_held.load(Ordering::Relaxed) || !state.is_compacting() {
-            return false;
-        }
-        let began = clock::now();
-        let removed = state.remove_compacted(keys_max);
-        let has_more = state.is_compacting();
-        self.metrics.compactions.stepped(began, removed, has_more);
-        self.note_state(&state);
-        let compact_revision = state.compact_revision();
-        drop(state);
-        if !has_more {
-            self.watches.compacted(compact_revision);
-        }
-        has_more
-    }
-
     /// See [`StateMachine::count_step`].
     pub fn count_step(&self, versions_max: usize) -> bool {
-        let is_done = self.with_state(|state| state.quotas().all(|(_, it)| it.is_complete));
-        !is_done && (self.state.write().expect("apply does not panic")).count_step(versions_max)
+        if self.with_state(|state| state.quotas().all(|(_, it)| it.is_complete)) {
+            return false;
+        }
+        let mut state = self.state.write().expect("apply does not panic");
+        state.has_keys() && state.count_step(versions_max)
     }
 
     /// The caller must hold the write lock of the state, so that updates are stored in order.
@@ -404,7 +404,7 @@ impl Replica {
     /// # Panics
     /// An invariant is violated.
     pub fn validate(&self) {
-        self.with_state(|state| state.validate());
+        self.try_view().inspect(View::validate);
         self.watches.validate();
         self.leases.validate();
     }

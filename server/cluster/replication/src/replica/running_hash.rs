@@ -5,6 +5,7 @@
 //! differ at all later indexes. What goes into it is part of the format: see `server/data/storage/FORMAT.md`.
 
 use std::{
+    borrow::Borrow,
     collections::VecDeque,
     sync::{Mutex, MutexGuard},
 };
@@ -131,10 +132,10 @@ impl RunningHash {
 
 /// Returns the digest of what an entry has changed. It does not depend on where a value is stored, or on how
 /// far a compaction has come.
-pub(super) fn outcome_digest(applied: &Applied) -> u32 {
+pub(super) fn outcome_digest(applied: &Applied, events: impl Iterator<Item: Borrow<Event>>) -> u32 {
     let (revision, is_ok) = (applied.revision.cast_unsigned(), applied.result.is_ok());
     let digest = fold(0, [revision, applied.time_ms, is_ok.into()]);
-    let digest = applied.events.iter().fold(digest, fold_event);
+    let digest = events.fold(digest, |digest, event| fold_event(digest, event.borrow()));
     applied.lease_changes.iter().fold(digest, fold_lease_change)
 }
 
@@ -224,7 +225,11 @@ mod tests {
                 author: Author::Member,
                 command,
             });
-            hash.add(Index(index), Term(2), [7, outcome_digest(&applied)]);
+            hash.add(
+                Index(index),
+                Term(2),
+                [7, outcome_digest(&applied, applied.events.iter())],
+            );
         }
         assert_eq!(hash.latest().unwrap().hash, 0x0054_019c);
     }

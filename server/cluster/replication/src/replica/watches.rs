@@ -3,16 +3,20 @@
 use std::{
     collections::BTreeMap,
     future::{Future as _, poll_fn},
+    ops::RangeInclusive,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard},
     task::Poll,
 };
 
+use bytes::Bytes;
 use quorate_core::{
-    View,
     kv::Event,
     limits::WatchLimits,
-    watch::{self, CaughtUp, CreateRequest, Hub, Matching, StreamId, WatchCounts, WatchResponse},
+    watch::{
+        self, CaughtUp, CreateRequest, Hub, Matching, PackedEvents, StreamId, WatchCounts,
+        WatchResponse,
+    },
 };
 use quorate_runtime::{
     metrics::{Counter, Histogram},
@@ -99,10 +103,15 @@ impl Watches {
     }
 
     /// Counts events of a response that is about to be sent while the store is at `revision`.
-    fn count_sent(&self, events: &[Event], revision: i64) {
-        if let Some(newest) = events.last() {
-            self.events_sent.add(events.len() as u64);
-            let lag = revision.saturating_sub(newest.mod_revision());
+    fn count_sent(&self, response: &WatchResponse, packed: &PackedEvents, revision: i64) {
+        let newest = match packed.is_empty() {
+            true => response.events.last().map(Event::mod_revision),
+            false => Some(response.revision),
+        };
+        if let Some(newest) = newest {
+            self.events_sent
+                .add((response.events.len() + packed.len()) as u64);
+            let lag = revision.saturating_sub(newest);
             self.lag_revisions.observe(lag.max(0).unsigned_abs());
         }
     }
@@ -111,6 +120,13 @@ impl Watches {
     pub fn publish(&self, revision: i64, events: &Arc<[Event]>) {
         let mut inner = self.inner();
         let streams = inner.hub.publish(revision, events);
+        inner.wake(streams);
+    }
+
+    /// See [`Hub::publish_range`].
+    pub(super) fn publish_range(&self, revision: i64, keys: &RangeInclusive<Bytes>) {
+        let mut inner = self.inner();
+        let streams = inner.hub.publish_range(revision, keys);
         inner.wake(streams);
     }
 
@@ -155,7 +171,7 @@ pub struct WatchStream {
     replica: Arc<Replica>,
     id: StreamId,
     waker: Arc<Notify>,
-    /// A long catch-up that runs on another thread. It is stored here because [`Self::next`] may be
+    /// A catch-up that takes long, or waits for a snapshot to be installed. It is stored here because [`Self::next`] may be
     /// canceled and called again before it completes.
     catching_up: Mutex<Option<JoinHandle<CaughtUp>>>,
 }
@@ -227,30 +243,41 @@ impl WatchStream {
 
     /// Waits for the next response. Returns `None` when the server stops.
     pub async fn next(&self) -> Option<WatchResponse> {
+        let (mut response, packed) = self.next_packed().await?;
+        response.events.extend(packed.iter());
+        Some(response)
+    }
+
+    /// Like [`Self::next`], but returns the events of a very large revision beside their response.
+    pub async fn next_packed(&self) -> Option<(WatchResponse, PackedEvents)> {
         loop {
             if let Some(result) = self.finished_catch_up().await {
                 self.replica.watches.inner().hub.caught_up(result);
             }
-            let (poll, revision) = {
+            let ((poll, packed), revision) = {
                 let mut inner = self.replica.watches.inner();
                 if inner.closed {
                     return None;
                 }
-                (inner.hub.poll(self.id), inner.hub.published())
+                (inner.hub.poll_packed(self.id), inner.hub.published())
             };
             match poll {
                 watch::Poll::Response(response) => {
-                    self.replica.watches.count_sent(&response.events, revision);
-                    return Some(response);
+                    (self.replica.watches).count_sent(&response, &packed, revision);
+                    return Some((response, packed));
                 }
                 watch::Poll::CatchUp(job) => {
-                    let view: View = self.replica.view();
-                    if job.is_long(&view) {
-                        let running = task::spawn(task::run_blocking(move || job.run(&view)));
-                        *self.catching_up() = Some(running);
+                    let Some(view) = self.replica.try_view().filter(|view| !job.is_long(view))
+                    else {
+                        let replica = self.replica.clone();
+                        *self.catching_up() = Some(task::spawn(async move {
+                            let view = replica.view().await;
+                            task::run_blocking(move || job.run_packing(&view)).await
+                        }));
                         continue;
-                    }
-                    let result = job.run(&view);
+                    };
+                    let result = job.run_packing(&view);
+                    drop(view);
                     self.replica.watches.inner().hub.caught_up(result);
                     // Scans take long, so let other tasks run between two parts.
                     tokio::task::yield_now().await;

@@ -156,6 +156,16 @@ impl LogIndex {
         self.segments.iter().map(|segment| segment.used_bytes).sum()
     }
 
+    /// Returns the highest index in the old segments after which the log has at least `bytes`.
+    pub(super) fn last_before(&self, bytes: u64) -> Option<u64> {
+        let (mut older, mut later_bytes) = (self.segments.iter().rev(), 0);
+        older.find(|segment| {
+            later_bytes += segment.used_bytes;
+            later_bytes >= bytes
+        })?;
+        older.filter_map(|segment| segment.index_max).max()
+    }
+
     fn segment(&self, sequence: u64) -> SegmentId {
         let place = self
             .segments
@@ -236,6 +246,15 @@ mod tests {
             [range(FIRST, 512, 4, 5), range(SECOND, 512, 5, 7)]
         );
         assert_eq!(index.used_bytes(), 800 + 612);
+    }
+
+    #[test]
+    fn finds_the_segments_before_the_last_bytes() {
+        let mut index = LogIndex::default();
+        index.note(place(FIRST, 512), &entries(0..3));
+        index.note(place(SECOND, 900), &entries(3..5));
+        let found = [0, 1000, 1001, 5000].map(|bytes| index.last_before(bytes));
+        assert_eq!(found, [Some(2), Some(2), None, None]);
     }
 
     #[test]

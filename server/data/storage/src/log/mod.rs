@@ -357,7 +357,12 @@ impl Log {
         self.disk.free_bytes().await
     }
 
-    /// Size of the segments in use, in bytes. Determines when a checkpoint is due.
+    /// Returns the index up to which a purge frees whole segments, and leaves at least `bytes` of the log.
+    pub fn last_before(&self, bytes: u64) -> Option<u64> {
+        self.queue.last_before(bytes)
+    }
+
+    /// Size of the segments in use, in bytes.
     pub fn size_bytes(&self) -> u64 {
         self.queue.size_bytes()
     }

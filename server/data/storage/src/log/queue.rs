@@ -225,6 +225,10 @@ impl Queue {
         !self.lock().index.holds(range.segment)
     }
 
+    pub(super) fn last_before(&self, bytes: u64) -> Option<u64> {
+        self.lock().index.last_before(bytes)
+    }
+
     pub(super) fn size_bytes(&self) -> u64 {
         self.lock().index.used_bytes()
     }

@@ -3,7 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{Bound, RangeInclusive},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use bytes::Bytes;
@@ -48,6 +48,8 @@ struct Places {
     kept_bytes: u64,
     /// Length of the others, by the log index of their release.
     released_bytes: BTreeMap<u64, u64>,
+    /// The values of snapshots whose states are not restored yet, each in ascending order.
+    expected: Vec<Weak<Vec<Reference>>>,
 }
 
 /// A file, and how much of it is needed.
@@ -220,7 +222,7 @@ impl Catalog {
         let reference = version.reference();
         let (bucket, position, places) = self.insert(reference);
         let entry = &mut bucket.entries[position];
-        let is_in_file = entry.file != Entry::NO_FILE;
+        let is_readable = places.can_read(entry);
         match &entry.need {
             Need::Version(known) if known.is_same(&version) => {}
             _ => {
@@ -229,8 +231,19 @@ impl Catalog {
                 }
             }
         }
-        let is_intact = is_in_file && !places.damaged.contains_key(&reference);
-        is_intact || places.unwritten.contains_key(&reference)
+        is_readable
+    }
+
+    /// Keeps these values, which must be in ascending order, as long as the list exists.
+    pub(super) fn expect(&mut self, references: &Arc<Vec<Reference>>) {
+        self.places.expected.retain(|it| it.strong_count() > 0);
+        self.places.expected.push(Arc::downgrade(references));
+    }
+
+    /// Prepares to [`Self::supply`] an expected value. Returns whether the value can be read already.
+    pub(super) fn reserve(&mut self, reference: Reference) -> bool {
+        let (bucket, position, places) = self.insert(reference);
+        places.can_read(&bucket.entries[position])
     }
 
     /// Takes the bytes of a value that is missing or damaged. Returns whether it was waiting for a
@@ -315,6 +328,17 @@ impl Catalog {
 }
 
 impl Places {
+    fn can_read(&self, entry: &Entry) -> bool {
+        let reference = entry.reference();
+        let is_intact = entry.file != Entry::NO_FILE && !self.damaged.contains_key(&reference);
+        is_intact || self.unwritten.contains_key(&reference)
+    }
+
+    fn is_expected(&self, reference: Reference) -> bool {
+        let mut lists = self.expected.iter().filter_map(Weak::upgrade);
+        lists.any(|list| list.binary_search(&reference).is_ok())
+    }
+
     fn note_damage(&mut self, reference: Reference) {
         self.damaged.entry(reference).or_insert_with(clock::now);
     }

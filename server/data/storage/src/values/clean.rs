@@ -87,7 +87,7 @@ impl Values {
         }))
     }
 
-    /// Frees what earlier transfers of snapshots have left, after the state of a new one was claimed.
+    /// Frees what earlier transfers of snapshots have left, once the values of a new one are [expected](Self::expect).
     ///
     /// # Errors
     /// The thread of the files has stopped.

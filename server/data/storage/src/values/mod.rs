@@ -256,6 +256,18 @@ impl Values {
         missing
     }
 
+    /// Like [`Self::claim`], for a state that is not restored yet. Keeps its values, whose references must be
+    /// in ascending order, as long as this list exists.
+    pub fn expect(&self, references: &Arc<Vec<Reference>>) -> Vec<Reference> {
+        self.change().expect(references);
+        let mut missing = Vec::new();
+        for some in references.chunks(LOOKUPS_AT_A_TIME) {
+            let mut catalog = self.change();
+            missing.extend(some.iter().filter(|it| !catalog.reserve(**it)));
+        }
+        missing
+    }
+
     fn catalog(&self) -> RwLockReadGuard<'_, Catalog> {
         self.0
             .catalog

@@ -98,7 +98,7 @@ impl Mirror {
 
     /// Returns when events were compacted before they were read, as after a snapshot from the leader.
     async fn follow_until_compacted(&self, replayed_max: i64) -> Result<(), Unreadable> {
-        let (view, watch) = (self.node.view(), self.node.watch());
+        let (view, watch) = (self.node.view().await, self.node.watch());
         let first = (view.revision() - replayed_max).max(view.compact_revision().max(1));
         let prefixes = [Some(&self.config.services), self.config.keys.as_ref()];
         for (watch_id, prefix) in [SERVICES, KEYS].into_iter().zip(prefixes) {

@@ -108,7 +108,7 @@ impl ConsulServer {
             }
             Query::Keys(query) => {
                 let prefix = self.config.keys.as_ref().ok_or(Refusal::NoKeys)?;
-                let view = self.node.view();
+                let view = self.node.view().await;
                 let listing = self.mirror.at(view.revision(), |copy| {
                     let rights = self.rights(prefix)?;
                     query.list(&view, prefix, &copy.deletions, &|key| rights.allow(key))

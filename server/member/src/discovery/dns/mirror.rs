@@ -29,7 +29,7 @@ impl NameServer {
 
     /// Returns when events were compacted before they were read, as after a snapshot from the leader.
     async fn follow(&self) -> Result<(), Unreadable> {
-        let (view, watch) = (self.node.view(), self.node.watch());
+        let (view, watch) = (self.node.view().await, self.node.watch());
         for prefix in self.config.settings.prefixes() {
             watch.create(keys::changes(prefix, view.revision()));
         }

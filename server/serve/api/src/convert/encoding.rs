@@ -9,20 +9,24 @@ use prost::{
     encoding::{WireType, encode_key, encode_varint},
 };
 use quorate_core::{
-    kv::{Event, KeyValue},
+    kv::KeyValue,
     response::{DeleteRangeResponse, OpResponse},
     selection::{AppliedTxn, DeferredRange, Selection},
     values::Reference,
-    watch::WatchResponse,
+    watch::{PackedEvents, WatchResponse},
 };
 use quorate_proto::{
     etcdserverpb::{self as pb, ResponseHeader},
     pair,
 };
 
-use self::step::{Buffer, EventFields, Item, Size, Step};
+use self::{
+    events::Events,
+    step::{Buffer, EventFields, Item, Size, Step},
+};
 use super::to_wire;
 
+mod events;
 mod step;
 
 /// Approximate maximum size of a step. A client that does not read keeps one in memory.
@@ -60,7 +64,7 @@ enum Part {
     Shared(Bytes),
     Pairs(Pairs),
     /// With the position of the first event that is not encoded yet.
-    Events(Vec<Event>, usize),
+    Events(Events, usize),
     /// Read again when it is needed, because a transaction can have many ranges.
     Deferred {
         range: DeferredRange,
@@ -142,12 +146,16 @@ impl Encoding {
         })
     }
 
-    pub(in super::super) fn watch(mut response: WatchResponse, header: ResponseHeader) -> Self {
-        let events = mem::take(&mut response.events);
+    pub(in super::super) fn watch(
+        mut response: WatchResponse,
+        packed: PackedEvents,
+        header: ResponseHeader,
+    ) -> Self {
+        let events = Events::new(mem::take(&mut response.events), packed);
         let response = to_wire::watch_response(response, header);
         let sizes = events
             .iter()
-            .map(|it| EventFields::from(it).size(field::WATCH_EVENTS));
+            .map(|it| EventFields::from(&*it).size(field::WATCH_EVENTS));
         let size = sizes.fold(Size::default(), Size::and);
         Self::whole(&response).then(Self::of(size, Part::Events(events, 0)))
     }
@@ -249,7 +257,7 @@ impl Encoding {
                     all.extend((0..selection.len()).filter_map(|at| selection.reference(at)));
                 }
                 Part::Events(events, _) => {
-                    all.extend((events.iter()).flat_map(|it| EventFields::from(it).references()));
+                    all.extend((events.iter()).flat_map(|it| EventFields::from(&*it).references()));
                 }
                 Part::Encoded(_) | Part::Shared(_) => {}
             }
@@ -262,7 +270,7 @@ impl Encoding {
         let held = self.parts.iter().map(|part| match part {
             Part::Pairs(pairs) => pairs.memory_bytes(),
             Part::Encoded(encoded) => encoded.len(),
-            Part::Events(events, _) => events.len() * size_of::<Event>(),
+            Part::Events(events, _) => events.memory_bytes(),
             Part::Deferred { range, keys } if range.is_sorted() => keys * SELECTED_BYTES,
             Part::Shared(_) | Part::Deferred { .. } => 0,
         });
@@ -305,7 +313,7 @@ impl Iterator for Encoding {
                 }
                 Some(Part::Events(events, next)) => match events.get(next) {
                     Some(event) => {
-                        EventFields::from(event).encode(field::WATCH_EVENTS, &mut step);
+                        EventFields::from(&*event).encode(field::WATCH_EVENTS, &mut step);
                         self.parts.push_front(Part::Events(events, next + 1));
                     }
                     None => self.ended.push(Part::Events(events, next)),

@@ -26,7 +26,7 @@ use quorate_core::{
 pub(super) use self::{error::QueueError, events::Events};
 use quorate_runtime::task;
 
-use super::{caller::Caller, context::Context, errors::ApiError, lease};
+use super::{caller::Caller, context::Context, errors::ApiError, lease, reads};
 
 /// Time to live of the lease that is created for a caller without one. Only the caller can renew
 /// it.
@@ -92,15 +92,18 @@ fn by_creation(range: KeyRange, order: SortOrder) -> RangeRequest {
     }
 }
 
-/// Reads linearizably.
+/// Reads linearizably. The request must have a small limit.
 pub(super) async fn read(
     context: &Context,
     caller: &Caller,
     request: RangeRequest,
 ) -> Result<RangeResponse, ApiError> {
-    context
-        .range(caller, &Valid::<RangeRequest>::check(request)?)
-        .await
+    let request = Valid::<RangeRequest>::check(request)?;
+    context.node.read_barrier().await?;
+    let convert = |selection, _: &Context| RangeResponse::from(selection);
+    let (_, mut read) = reads::range(context, caller, request, convert).await?;
+    context.node.values().load(&mut read).await?;
+    Ok(read)
 }
 
 pub(super) async fn transact(
@@ -109,10 +112,13 @@ pub(super) async fn transact(
     request: TxnRequest,
 ) -> Result<TxnResponse, ApiError> {
     let request = Valid::<TxnRequest>::check(request, context.node.limits().max_txn_ops)?;
+    let (effort, request) = reads::prepare_txn(context, request).await?;
     let (_, Outcome::Txn(done)) = context.propose(caller, Command::Txn(request)).await? else {
         unreachable!("unexpected response to a transaction");
     };
-    let mut done = done.map_ranges(&mut DeferredRange::read);
+    let mut done = effort
+        .run(|| done.map_ranges(&mut DeferredRange::read))
+        .await;
     context.node.values().load(&mut done).await?;
     Ok(done)
 }

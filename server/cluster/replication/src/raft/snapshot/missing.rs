@@ -21,17 +21,17 @@ use crate::values::{accept, next_batch, request};
 /// Number of requests that may wait for their answers.
 pub(super) const REQUESTS_AHEAD: usize = 4;
 
-/// Returns the values that the sender cannot read, either.
+/// Values that the sender cannot read stay missing. They are reported when the state is restored.
 pub(super) async fn fetch(
     values: &Values,
     missing: Vec<Reference>,
     parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
     answers: &mpsc::Sender<Answer>,
     superseded: &Signal,
-) -> Result<Vec<Reference>, Status> {
+) -> Result<(), Status> {
     probe!(ValuesWanted if !missing.is_empty());
     let mut missing = missing.into_iter().peekable();
-    let (mut asked, mut lost) = (VecDeque::new(), Vec::new());
+    let mut asked = VecDeque::new();
     loop {
         while asked.len() < REQUESTS_AHEAD
             && let Some(batch) = next_batch(&mut missing)
@@ -44,12 +44,12 @@ pub(super) async fn fetch(
             asked.push_back(batch);
         }
         let Some(batch) = asked.pop_front() else {
-            return Ok(lost);
+            return Ok(());
         };
         let Part::Values(answer) = next_part_unless(superseded, parts).await? else {
             return Err(Status::invalid_argument("values were expected"));
         };
-        lost.extend(accept(values, &batch, answer));
+        accept(values, &batch, answer);
         values.make_room().await.map_err(|error| report(&error))?;
         if values.lacks_space() {
             return Err(report(&"there is no space for its values"));

@@ -7,7 +7,7 @@ use std::io;
 
 use openraft::alias::SnapshotOf;
 use prost::Message as _;
-use quorate_core::{StateMachine, probe};
+use quorate_core::probe;
 use quorate_ids::Index;
 use quorate_proto::peer;
 use quorate_runtime::BoxFuture;
@@ -21,10 +21,12 @@ use super::{
     committed::has_other_entries,
     convert,
     divergence::Divergence,
-    founding,
     types::{LogId, SnapshotMeta, TypeConfig},
 };
-use crate::peers::PeerClient;
+use crate::{
+    peers::PeerClient,
+    replica::{Needs, summarize},
+};
 
 mod missing;
 pub(super) mod receive;
@@ -43,8 +45,8 @@ pub(super) struct StoredSnapshot {
     content: Extent,
     /// Positioned at the beginning.
     reader: CheckpointReader,
-    /// Its state, if that was restored when the checkpoint was received.
-    state: Option<StateMachine>,
+    /// What its state needs, if that was found out when the checkpoint was received.
+    needs: Option<Needs>,
 }
 
 impl StoredSnapshot {
@@ -53,7 +55,7 @@ impl StoredSnapshot {
         Self {
             content: checkpoint.content,
             reader,
-            state: None,
+            needs: None,
         }
     }
 
@@ -70,11 +72,11 @@ impl StoredSnapshot {
         self.reader.clone()
     }
 
-    /// Returns the state of the checkpoint.
-    pub(super) async fn into_state(self, values: &Values) -> io::Result<StateMachine> {
-        match self.state {
-            Some(state) => Ok(state),
-            None => founding::restore(self.reader, values.clone()).await,
+    /// Returns what the state of the checkpoint needs. The whole file has then been verified.
+    pub(super) async fn needs(&self, values: &Values) -> io::Result<Needs> {
+        match &self.needs {
+            Some(needs) => Ok(needs.clone()),
+            None => Ok(summarize(self.read(), values.clone()).await?.0),
         }
     }
 

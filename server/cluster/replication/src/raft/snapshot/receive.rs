@@ -13,7 +13,7 @@ use std::{
 };
 
 use futures_util::{Stream, StreamExt as _, stream};
-use quorate_core::{StateMachine, probe};
+use quorate_core::probe;
 use quorate_ids::{Index, MemberId};
 use quorate_net::Meter;
 use quorate_proto::peer::{
@@ -31,10 +31,11 @@ use crate::{
     peers::{PeerClient, PeersMetrics},
     raft::{
         applier::Raft,
-        convert, founding,
+        convert,
         log_store::LogStore,
         types::{SnapshotMeta, Vote},
     },
+    replica::{Needs, summarize},
 };
 
 /// How often the sender gets a message while a snapshot is being received and installed.
@@ -218,8 +219,8 @@ impl Receiver {
             let complete = self.complete(&mut partial, parts, answers, &superseded);
             complete.await.map(Some)
         };
-        let state = match with_signs_of_life(answers, offer.content, received).await {
-            Ok(state) => state,
+        let needs = match with_signs_of_life(answers, offer.content, received).await {
+            Ok(needs) => needs,
             Err(Ended::Disk(error)) => return Err(cannot_keep(partial, &error).await),
             Err(Ended::Stream(status)) => {
                 *kept = Some(partial);
@@ -229,33 +230,33 @@ impl Receiver {
         let commit = partial.writer.commit();
         match with_signs_of_life(answers, offer.content, commit).await {
             Ok((whole, reader)) => Ok(StoredSnapshot {
-                state,
+                needs,
                 ..StoredSnapshot::new(whole, reader)
             }),
             Err(error) => Err(report(&error)),
         }
     }
 
-    /// Fetches and syncs the missing values of a checkpoint, and returns its state. The checkpoint may
-    /// be committed only afterwards.
+    /// Verifies a checkpoint, and fetches and syncs its missing values. The checkpoint may be committed only
+    /// afterwards. Its state is restored when it is installed, because the old one may have to be freed first.
     async fn complete(
         &self,
         partial: &mut Partial,
         parts: &mut (impl Stream<Item = Result<SnapshotRequest, Status>> + Unpin),
         answers: &mpsc::Sender<Answer>,
         superseded: &Signal,
-    ) -> Result<StateMachine, Ended> {
+    ) -> Result<Needs, Ended> {
         let values = &self.files.values;
-        let decode =
-            async { founding::decode(partial.writer.preview().await?, values.clone()).await };
-        let (state, missing) = decode.await.map_err(Ended::Disk)?;
+        let verify = async { summarize(partial.writer.preview().await?, values.clone()).await };
+        let (needs, missing) = verify.await.map_err(Ended::Disk)?;
+        values.use_files();
         let freed = values.free_abandoned().await;
         freed.map_err(|error| Ended::Stream(report(&error)))?;
-        let lost = missing::fetch(values, missing, parts, answers, superseded).await;
-        founding::report_missing(values, &lost.map_err(Ended::Stream)?);
-        let written = values.write_up_to(state.revision()).await;
+        let fetched = missing::fetch(values, missing, parts, answers, superseded).await;
+        fetched.map_err(Ended::Stream)?;
+        let written = values.write_up_to(needs.revision).await;
         written.map_err(|error| Ended::Stream(report(&error)))?;
-        Ok(state)
+        Ok(needs)
     }
 
     /// Removes the partial file of a snapshot that ends at `index` or before, because it is no

@@ -33,6 +33,9 @@ impl Places {
             return Verdict::Keep;
         }
         let reference = entry.reference();
+        if self.is_expected(reference) {
+            return Verdict::Keep;
+        }
         let is_later = reference.id.main > sweep.revision;
         let is_in_file = entry.file != Entry::NO_FILE && !self.damaged.contains_key(&reference);
         match entry.need {

@@ -100,7 +100,10 @@ fn a_watch_response_in_steps_equals_the_whole_response() {
     let header = ResponseHeader::default();
     let expected = to_wire::watch_response(response.clone(), header).encode_to_vec();
     assert!(expected.len() > 4 * STEP_BYTES);
-    assert_eq!(encoded(Encoding::watch(response, header)), expected);
+    assert_eq!(
+        encoded(Encoding::watch(response, Default::default(), header)),
+        expected
+    );
 }
 
 #[test]
