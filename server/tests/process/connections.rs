@@ -3,8 +3,10 @@
 
 use std::path::{Path, PathBuf};
 
+use tokio::{io::AsyncWriteExt as _, net::TcpStream};
+
 use crate::harness::{
-    Cluster, FAST_ALONE, QUORATE,
+    Client, Cluster, FAST_ALONE, Port, QUORATE,
     http2::{Connection, DATA, END_STREAM, Frame, RST_STREAM},
     programs, run,
 };
@@ -170,7 +172,7 @@ fn low_soft_limit_of_open_files_is_raised() {
 }
 
 #[test]
-fn clients_beyond_the_limit_of_open_files_wait() {
+fn clients_beyond_the_limit_of_open_files_do_not_stop_the_others() {
     /// The server reserves 150 of them.
     const LIMIT: usize = 250;
     run(async |directory| {
@@ -193,6 +195,48 @@ fn clients_beyond_the_limit_of_open_files_wait() {
         drop(idle);
         let answer = late.get().await;
         answer.expect("it is served after the others have left");
+    });
+}
+
+/// Opens connections that send nothing, half a request, or a whole one.
+async fn occupy(port: u16, count: usize) -> Vec<TcpStream> {
+    let mut open = Vec::new();
+    let texts = [
+        "",
+        "GET /li",
+        "GET /livez HTTP/1.1\r\nHost: quorate\r\n\r\n",
+    ];
+    for text in texts.iter().cycle().take(count) {
+        let mut stream = TcpStream::connect(("127.0.0.1", port))
+            .await
+            .expect("connect");
+        stream.write_all(text.as_bytes()).await.expect("send");
+        open.push(stream);
+    }
+    open
+}
+
+#[test]
+fn a_port_at_its_limit_answers_a_probe() {
+    const LIMIT: usize = 250;
+    run(async |directory| {
+        let script = with_few_files(&directory, &format!("-n {LIMIT}"));
+        let metrics = Port::reserve().expect("a free port");
+        let flag = format!("--listen-metrics-urls=http://{}", metrics.addr());
+        let (cluster, port) = start(&script, &directory, &flag).await;
+        let client = cluster.members[0].client();
+        client.put("k", "").await.expect("put");
+        let mut watch = client.watch("k", 0).await.expect("watch");
+        for port in [metrics.addr().port(), port] {
+            let _open = occupy(port, 2 * LIMIT).await;
+            let (status, _) = Client::new(port).http_get("/livez").await;
+            assert_eq!(status, "HTTP/1.1 200 OK");
+        }
+        client.put("k", "").await.expect("put");
+        watch
+            .events(1)
+            .await
+            .expect("a client keeps its connection");
     });
 }
 

@@ -242,3 +242,30 @@ fn checkpoint_is_retried_when_space_is_freed() {
         drop(cluster);
     });
 }
+
+#[test]
+fn the_log_leaves_room_on_a_small_disk() {
+    const DISK_MIB: u32 = 200;
+    /// Each has 70 kB, so that the 5,000 entries for slow members would have more than the disk.
+    const TRANSACTIONS: usize = 3_500;
+    const COMPACT_EVERY: usize = 100;
+    run(async |directory| {
+        let data_dir = directory.join("m1");
+        let Some(_mounted) = Mounted::new(&data_dir, DISK_MIB) else {
+            return;
+        };
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let (client, value) = (
+            cluster.members[0].client().with_timeout(LIMIT),
+            "v".repeat(500),
+        );
+        for number in 1..=TRANSACTIONS {
+            let keys = (0..16).map(|key| format!("k/{key}/{}", "k".repeat(3_800)));
+            let revision = client.put_all(keys, &value, 0).await;
+            let revision = revision.unwrap_or_else(|error| panic!("transaction {number}: {error}"));
+            if number % COMPACT_EVERY == 0 {
+                client.compact_physically(revision).await.expect("compact");
+            }
+        }
+    });
+}

@@ -1,4 +1,4 @@
-//! `--snapshot-count` starts checkpoints only while the state is small.
+//! `--snapshot-count` starts checkpoints only while the state is small, and only as often as the writes pay for.
 
 use std::time::Duration;
 
@@ -56,5 +56,36 @@ fn a_large_state_is_not_written_after_few_entries() {
         client.call(compaction).await.expect("compaction");
         let is_written = async || has_new().then_some(());
         eventually("a checkpoint of the small state", LIMIT, is_written).await;
+    });
+}
+
+/// Kubespray sets this before upgrades.
+#[test]
+fn with_a_count_of_one_checkpoints_cost_no_more_than_the_writes() {
+    /// With their values, a checkpoint has 4 MB.
+    const KEYS: usize = 10_000;
+    const PUTS: usize = 200;
+    run(async |directory| {
+        let flags = [FAST_ALONE, &["--snapshot-count=1"]].concat();
+        let cluster = Cluster::start(&directory, 1, &flags).await;
+        let member = &cluster.members[0];
+        let client = member.client().with_timeout(LIMIT);
+        let keys = (0..KEYS).map(|number| format!("k/{number}"));
+        client
+            .put_all(keys, &"v".repeat(400), 0)
+            .await
+            .expect("puts");
+        let written = client.call(DefragmentRequest {}).await;
+        written.expect("a checkpoint of all entries");
+        let before = checkpoints(member);
+        for _ in 0..PUTS {
+            client.put("small", "").await.expect("put");
+        }
+        tokio::time::sleep(QUIET).await;
+        let after = checkpoints(member);
+        assert!(
+            after.iter().all(|it| before.contains(it)),
+            "{before:?}, then {after:?}"
+        );
     });
 }

@@ -167,6 +167,11 @@ impl Watcher {
     }
 
     async fn after_response(&mut self, response: WatchResponse, calls: &Calls) -> Option<WatchEnd> {
+        if response.compact_revision > 0 {
+            // The member keeps the watcher until the client has cancelled it.
+            let watch_id = response.watch_id;
+            calls.send(WatchCancelRequest { watch_id });
+        }
         if let Some(end) = self.take(core_responses::watch_response(response)) {
             return Some(end);
         }
@@ -257,7 +262,7 @@ impl Watcher {
         match position {
             Some(position) if response.canceled => return self.end_watch(position, &response),
             Some(position) => self.subscriptions[position].take(response),
-            // A compaction has ended this watch before the member got the cancel request.
+            // A compaction has ended this watch already.
             None if response.canceled => {}
             None => {
                 return Some(WatchEnd::Cancelled(format!(

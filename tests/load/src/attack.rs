@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::ValueEnum;
-use futures_util::future::join_all;
+use futures_util::future::{join_all, try_join_all};
 use h2::{
     SendStream,
     client::{ResponseFuture, SendRequest},
@@ -12,12 +12,13 @@ use h2::{
 use http::Request;
 use prost::Message;
 use quorate_proto::etcdserverpb::{
-    AuthenticateRequest, Compare, LeaseGrantRequest, PutRequest, RequestOp, TxnRequest,
-    WatchCreateRequest, WatchProgressRequest, WatchRequest,
+    AuthenticateRequest, Compare, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RequestOp,
+    TxnRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest,
     compare::{CompareResult, CompareTarget, TargetUnion},
     request_op::Request as Operation,
     watch_request::RequestUnion,
 };
+use quorate_proto::v3electionpb::LeaderRequest;
 use tokio::{io::AsyncWriteExt as _, net::TcpStream, time::sleep};
 
 use crate::{LoadError, background::Background, channel::BoxError, data};
@@ -45,6 +46,14 @@ pub enum Attack {
     LeasedKeys,
     /// Idle connections, as many as the server accepts.
     Connections,
+    /// Idle connections to the port for metrics and probes.
+    MetricsConnections,
+    /// Transactions whose untaken branch deletes 3,000 keys.
+    UntakenDeletes,
+    /// Questions for the leader of an election whose name is the prefix of all keys.
+    WideElections,
+    /// A delete of all keys at the memory alarm, and the parts that its refusal advises.
+    DeleteAtAlarm,
     /// Many logins at a time with a wrong password. Needs the user `root`.
     WrongPasswords,
     /// Requests with tokens that seem to be issued in the future. Needs authentication.
@@ -70,8 +79,15 @@ const LEASED_KEY_BYTES: usize = 1 << 20;
 /// Time to live of the leases, seconds. They expire soon after the attack.
 pub(crate) const LEASE_TTL_S: i64 = 6;
 
+const METRICS_CONNECTIONS: usize = 200;
+const BUSY_CLIENTS: usize = 8;
+const UNTAKEN_KEYS: u64 = 3_000;
+
 const LOGINS: usize = 400;
 const CONNECTIONS_MAX: usize = 2_000;
+
+/// Methods without a package are in `etcdserverpb`.
+const ELECTION_LEADER: &str = "v3electionpb.Election/Leader";
 
 /// Pause between two rounds.
 const PAUSE: Duration = Duration::from_millis(20);
@@ -88,6 +104,16 @@ impl Attack {
     /// Whether the clients store data until all writes are refused.
     pub fn reaches_quota(self) -> bool {
         matches!(self, Self::Leases | Self::LeasedKeys)
+    }
+
+    /// The most connections that the clients have.
+    pub(crate) fn connections(self) -> usize {
+        match self {
+            Self::Connections => CONNECTIONS_MAX,
+            Self::MetricsConnections => METRICS_CONNECTIONS,
+            Self::SilentWatchers => SILENT_WATCHERS,
+            _ => BUSY_CLIENTS,
+        }
     }
 
     /// Starts the clients. They continue until the result is dropped, and connect again if the server
@@ -142,13 +168,20 @@ impl Attack {
             Self::SilentWatchers => watch_silently(endpoint).await,
             Self::Leases => connection.grant_leases().await,
             Self::LeasedKeys => connection.put_leased_keys().await,
-            Self::Connections => {
+            Self::Connections | Self::MetricsConnections => {
                 let mut open = Vec::new();
-                while open.len() < CONNECTIONS_MAX {
+                while open.len() < self.connections() {
                     open.push(TcpStream::connect(endpoint).await?);
                 }
                 std::future::pending().await
             }
+            Self::UntakenDeletes => keep_busy(endpoint, "KV/Txn", &untaken_delete()).await,
+            Self::WideElections => {
+                let name = data::all_keys().0.slice(..1);
+                keep_busy(endpoint, ELECTION_LEADER, &LeaderRequest { name }).await
+            }
+            // `bench` deletes, because it has to wait for the end.
+            Self::DeleteAtAlarm => std::future::pending().await,
             Self::WrongPasswords => loop {
                 let login = AuthenticateRequest {
                     name: "root".to_owned(),
@@ -169,6 +202,29 @@ impl Attack {
                 sleep(PATIENCE).await;
             },
         }
+    }
+}
+
+/// Lets several clients repeat a call without a pause.
+async fn keep_busy(endpoint: &str, method: &str, message: &impl Message) -> Result<(), BoxError> {
+    let repeat = async |_| -> Result<(), BoxError> {
+        let mut connection = Connection::open(endpoint).await?;
+        loop {
+            finish(connection.call(method, message, None).await?.response).await?;
+        }
+    };
+    try_join_all((0..BUSY_CLIENTS).map(repeat)).await.map(drop)
+}
+
+fn untaken_delete() -> TxnRequest {
+    let delete = Operation::RequestDeleteRange(DeleteRangeRequest {
+        key: data::all_keys().0,
+        range_end: data::key(UNTAKEN_KEYS, data::KEY_BYTES),
+        prev_kv: false,
+    });
+    TxnRequest {
+        failure: vec![operation(delete)],
+        ..Default::default()
     }
 }
 
@@ -288,7 +344,12 @@ impl Connection {
     }
 
     async fn begin(&mut self, method: &str, token: Option<&str>) -> Result<Call, BoxError> {
-        let mut request = Request::post(format!("http://server/etcdserverpb.{method}"))
+        let package = if method.contains('.') {
+            ""
+        } else {
+            "etcdserverpb."
+        };
+        let mut request = Request::post(format!("http://server/{package}{method}"))
             .header("content-type", "application/grpc")
             .header("te", "trailers");
         if let Some(token) = token {

@@ -306,7 +306,7 @@ pub(crate) async fn read_first_on(channel: Channel) -> Result<(), Status> {
 }
 
 /// Connects and makes a call.
-fn call<T>(
+pub(crate) fn call<T>(
     endpoint: &str,
     name: &str,
     call: impl AsyncFnOnce(Channel) -> Result<T, Status>,

@@ -104,6 +104,12 @@ pub(crate) fn peak_bytes(pid: u32) -> u64 {
     field(&read(&format!("/proc/{pid}/status")), "VmHWM:") * 1024
 }
 
+/// Returns the number of threads of a process, and that of its open files.
+pub(crate) fn threads_and_files(pid: u32) -> [usize; 2] {
+    ["task", "fd"]
+        .map(|list| fs::read_dir(format!("/proc/{pid}/{list}")).map_or(0, Iterator::count))
+}
+
 /// Resets the peak memory of a process.
 pub(crate) fn forget_peak(pid: u32) -> io::Result<()> {
     // See proc_pid_clear_refs(5).

@@ -41,10 +41,14 @@ fn other_clients_are_served_during_attacks() {
     let endpoint = &target.endpoints[0];
     let mut has_auth = false;
     // Connections are limited by the number of open files, which the clients here also need. The
-    // quota has tests of its own.
+    // quota, the memory alarm and the port for metrics have tests of their own.
+    let others = [
+        Attack::Connections,
+        Attack::MetricsConnections,
+        Attack::DeleteAtAlarm,
+    ];
     let attacks = Attack::value_variants().iter().copied();
-    for attack in attacks.filter(|attack| *attack != Attack::Connections && !attack.reaches_quota())
-    {
+    for attack in attacks.filter(|attack| !others.contains(attack) && !attack.reaches_quota()) {
         if attack.needs_auth() && !has_auth {
             call::enable_auth(endpoint).expect("it is enabled");
             has_auth = true;

@@ -82,3 +82,60 @@ impl Future for HeadWait {
 }
 
 impl rt::Sleep for HeadWait {}
+
+#[cfg(all(test, not(madsim)))]
+mod tests {
+    use std::net::SocketAddr;
+
+    use quorate_runtime::task::{self, Workers};
+    use tokio::{
+        io::{AsyncReadExt as _, AsyncWriteExt as _},
+        net::TcpStream,
+    };
+
+    use super::*;
+    use crate::{Listener, PortSignals, ServeOptions, Services, serve};
+
+    const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nHost: quorate\r\n\r\n";
+
+    async fn ask(stream: &mut TcpStream) {
+        stream.write_all(REQUEST).await.expect("it is open");
+        let mut response = Vec::new();
+        while !response.ends_with(b"\r\n\r\n") {
+            response.push(stream.read_u8().await.expect("a response"));
+        }
+    }
+
+    #[tokio::test]
+    async fn half_a_request_is_closed_and_an_idle_connection_is_not() {
+        let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await;
+        let listener = listener.expect("a free port");
+        let addr = listener.local_addr().tcp().expect("not a Unix socket");
+        let services = Arc::new(Services::new(Arc::default(), axum::Router::new()));
+        let options = ServeOptions {
+            head_timeout: PERIOD_MIN,
+            ..ServeOptions::default()
+        };
+        let signals = PortSignals::default();
+        task::spawn(serve(
+            listener,
+            services,
+            Workers::current(),
+            signals,
+            options,
+        ));
+
+        let mut idle = TcpStream::connect(addr).await.expect("connect");
+        ask(&mut idle).await;
+        for whole_requests in [0, 1] {
+            let mut half = TcpStream::connect(addr).await.expect("connect");
+            for _ in 0..whole_requests {
+                ask(&mut half).await;
+            }
+            half.write_all(&REQUEST[..20]).await.expect("it is open");
+            let closed = clock::timeout(Duration::from_secs(60), half.read_u8()).await;
+            closed.expect("in time").expect_err("it is closed");
+        }
+        ask(&mut idle).await;
+    }
+}

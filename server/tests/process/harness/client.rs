@@ -109,6 +109,54 @@ impl Client {
         Ok(self.call(request).await?.kvs)
     }
 
+    /// Puts these keys with a lease, or none for 0, in transactions of 128 keys or 1 MB. Returns the last revision.
+    pub(crate) async fn put_all(
+        &self,
+        keys: impl IntoIterator<Item = String>,
+        value: &str,
+        lease: i64,
+    ) -> Result<i64, Status> {
+        let (mut keys, mut revision) = (keys.into_iter().peekable(), 0);
+        while let Some(first) = keys.peek() {
+            let count = (1_000_000 / (first.len() + value.len())).clamp(1, 128);
+            let puts = keys.by_ref().take(count).map(|key| RequestOp {
+                request: Some(request_op::Request::RequestPut(PutRequest {
+                    lease,
+                    ..put(&key, value)
+                })),
+            });
+            let txn = TxnRequest {
+                success: puts.collect(),
+                ..Default::default()
+            };
+            revision = self.call(txn).await?.header.map_or(0, |it| it.revision);
+        }
+        Ok(revision)
+    }
+
+    /// Deletes the keys from `first` up to `end`. Returns their number and the revision.
+    pub(crate) async fn delete_between(
+        &self,
+        first: &str,
+        end: &str,
+    ) -> Result<(i64, i64), Status> {
+        let request = DeleteRangeRequest {
+            key: first.to_owned().into(),
+            range_end: end.to_owned().into(),
+            prev_kv: false,
+        };
+        let done = self.call(request).await?;
+        Ok((done.deleted, done.header.map_or(0, |it| it.revision)))
+    }
+
+    /// Compacts, and waits until the old versions are removed.
+    pub(crate) async fn compact_physically(&self, revision: i64) -> Result<(), Status> {
+        let physical = true;
+        self.call(CompactionRequest { revision, physical })
+            .await
+            .map(drop)
+    }
+
     /// The status of the member.
     pub(crate) async fn status(&self) -> Result<StatusResponse, Status> {
         self.call(StatusRequest {}).await

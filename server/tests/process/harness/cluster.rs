@@ -129,6 +129,11 @@ impl Member {
         process.resident_bytes()
     }
 
+    /// The name and the niceness of each thread of the process.
+    pub(crate) fn threads(&self) -> Vec<(String, i32)> {
+        self.process.as_ref().expect("the member runs").threads()
+    }
+
     pub(crate) fn data_dir(&self) -> PathBuf {
         self.place.data_dir()
     }

@@ -59,6 +59,19 @@ impl Process {
         kib.expect("the status contains VmRSS") * 1024
     }
 
+    /// The name and the niceness of each thread. Works on Linux only.
+    pub(crate) fn threads(&self) -> Vec<(String, i32)> {
+        /// Position of the niceness after the name; see proc_pid_stat(5).
+        const NICE: usize = 16;
+        let tasks = fs::read_dir(format!("/proc/{}/task", self.0.id())).expect("it runs");
+        let threads = tasks.flatten().filter_map(|task| {
+            let stat = fs::read_to_string(task.path().join("stat")).ok()?;
+            let (name, rest) = stat.split_once(" (")?.1.rsplit_once(") ")?;
+            Some((name.to_owned(), rest.split(' ').nth(NICE)?.parse().ok()?))
+        });
+        threads.collect()
+    }
+
     /// The exit status if the process has ended.
     pub(crate) fn ended(&self) -> Option<ExitStatus> {
         self.0.ended()

@@ -1,12 +1,23 @@
 //! Measures the latency of another client's requests and the memory of the server while clients try to
 //! stop it.
 
-use std::{thread, time::Duration};
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
 
 use clap::ValueEnum as _;
 
+use quorate_launch::Port;
+
 use super::{
-    results::{BEFORE, DISTURBED_OVER_QUIET, DISTURBED_P99, PEAK, QUIET_P99, SETTLED, Section},
+    alarm,
+    cluster::Cluster,
+    gauges::Gauges,
+    results::{
+        BEFORE, DISTURBED_OVER_QUIET, DISTURBED_P99, EXCESS, FAILED_PROBES, FILES, PEAK, QUIET_P99,
+        SETTLED, Section, THREADS,
+    },
     suite::Cell,
     trial::{SETTLE, Trial, load_keys, megabytes},
     turns,
@@ -36,7 +47,7 @@ const ATTACK: Duration = Duration::from_secs(5);
 const ANSWERED_MIN: f64 = 0.95;
 
 /// Open files of a server whose connections are used up.
-const FILES: u64 = 1_000;
+const FILES_MAX: u64 = 1_000;
 
 /// For attacks that store data.
 const QUOTA: &str = "--quota-backend-bytes=64000000";
@@ -76,30 +87,80 @@ fn title(attack: Attack) -> &'static str {
         Attack::Leases => "leases up to a quota of 64 MB (reads)",
         Attack::LeasedKeys => "leased keys of 1 MiB up to a quota of 64 MB (reads)",
         Attack::Connections => "as many connections as possible",
+        Attack::MetricsConnections => "200 idle connections to the metrics port",
+        Attack::UntakenDeletes => "deletes of 3,000 keys in the untaken branch",
+        Attack::WideElections => "the leader of an election with all keys",
+        Attack::DeleteAtAlarm => "a delete of all keys at the memory alarm (reads)",
         Attack::WrongPasswords => "400 wrong passwords at a time (logins)",
         Attack::FutureTokens => "tokens from the future (logins)",
     }
 }
 
-fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
+/// Starts the server for an attack, with its data. `metrics` is a free port.
+fn prepare(trial: &Trial<'_>, attack: Attack, metrics: &Port) -> Result<Cluster, LoadError> {
     raise_file_limit()?;
     let mut cluster = match attack {
-        Attack::Connections => trial.start_with_files(FILES)?,
+        Attack::Connections => trial.start_with_files(FILES_MAX)?,
         _ => trial.start(1)?,
     };
-    if attack.reaches_quota() {
-        cluster.restart(&[QUOTA])?;
-    }
-    let target = cluster.target();
-    load_keys(&target, KEYS)?;
-    let (workload, rate) = match attack.needs_auth() {
-        true => (Workload::Login, LOGINS_PER_S),
-        false if attack.reaches_quota() => (Workload::Range, PUTS_PER_S),
-        false => (Workload::Put, PUTS_PER_S),
+    let metrics = format!("--listen-metrics-urls=http://{}", metrics.addr());
+    let flag = match attack {
+        Attack::MetricsConnections => Some(metrics.as_str()),
+        Attack::DeleteAtAlarm => Some(alarm::MEMORY_LIMIT).filter(|_| !trial.program.is_etcd()),
+        _ => attack.reaches_quota().then_some(QUOTA),
     };
+    if let Some(flag) = flag {
+        cluster.restart(&[flag])?;
+    }
+    load_keys(&cluster.target(), KEYS)?;
+    if attack == Attack::DeleteAtAlarm {
+        alarm::fill(&cluster.endpoint(), KEYS)?;
+    }
     if attack.needs_auth() {
         call::enable_auth(&cluster.endpoint())?;
     }
+    Ok(cluster)
+}
+
+/// Lets the clients of an attack run for a while, or until they have deleted the keys.
+fn strike(attack: Attack, endpoint: &str) -> Result<(), LoadError> {
+    let (_clients, began) = (attack.start(endpoint)?, Instant::now());
+    if attack == Attack::DeleteAtAlarm {
+        alarm::empty(endpoint, KEYS)?;
+    }
+    thread::sleep(ATTACK.saturating_sub(began.elapsed()));
+    Ok(())
+}
+
+/// Returns the memory of the server after it had time to release what the attack has taken.
+fn settle(cluster: &Cluster, attack: Attack, before: u64) -> Result<u64, LoadError> {
+    if attack.reaches_quota() {
+        // The keys of expired leases remain in the history until it is compacted.
+        thread::sleep(Duration::from_secs(LEASE_TTL_S.unsigned_abs()) + SETTLE);
+        Call::Compact.ask(&cluster.endpoint())?;
+    }
+    let released = poll("free memory", RELEASE_LIMIT, || {
+        let now = cluster.resident_bytes();
+        Ok((now as f64 <= before as f64 * KEPT_MAX).then_some(now))
+    });
+    Ok(released.unwrap_or_else(|_| cluster.resident_bytes()))
+}
+
+fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
+    let metrics = Port::reserve().map_err(LoadError::system("find a free port"))?;
+    let cluster = prepare(trial, attack, &metrics)?;
+    let target = cluster.target();
+    let (workload, rate) = match attack {
+        _ if attack.needs_auth() => (Workload::Login, LOGINS_PER_S),
+        _ if attack.reaches_quota() => (Workload::Range, PUTS_PER_S),
+        Attack::DeleteAtAlarm => (Workload::Range, PUTS_PER_S),
+        _ => (Workload::Put, PUTS_PER_S),
+    };
+    let (endpoint, probed) = match attack {
+        Attack::MetricsConnections => (metrics.addr().to_string(), Some(metrics.addr())),
+        Attack::Connections => (cluster.endpoint(), cluster.endpoint().parse().ok()),
+        _ => (cluster.endpoint(), None),
+    };
     thread::sleep(SETTLE);
     let before = cluster.resident_bytes();
     for pid in &target.pids {
@@ -110,27 +171,20 @@ fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
         keys: KEYS,
         ..trial.timed(Load::new(workload, CLIENTS))
     };
-    let outcome = run_while(&target, &load, |timeline| {
-        thread::sleep(ATTACK);
-        let (attacked, _) = timeline.disturb(|| {
-            let _clients = attack.start(&cluster.endpoint())?;
+    let (outcome, gauges) = Gauges::during(target.pids[0], probed, || {
+        run_while(&target, &load, |timeline| {
             thread::sleep(ATTACK);
-            Ok(())
-        });
-        attacked
-    })?;
-    trial.check(trial.title, &outcome);
-    let peak = target.pids.iter().map(|pid| usage::peak_bytes(*pid)).sum();
-    if attack.reaches_quota() {
-        // The keys of expired leases remain in the history until it is compacted.
-        thread::sleep(Duration::from_secs(LEASE_TTL_S.unsigned_abs()) + SETTLE);
-        Call::Compact.ask(&cluster.endpoint())?;
-    }
-    let released = poll("free memory", RELEASE_LIMIT, || {
-        let now = cluster.resident_bytes();
-        Ok((now as f64 <= before as f64 * KEPT_MAX).then_some(now))
+            timeline.disturb(|| strike(attack, &endpoint)).0
+        })
     });
-    let settled = released.unwrap_or_else(|_| cluster.resident_bytes());
+    let outcome = outcome?;
+    trial.check(trial.title, &outcome);
+    let peak = usage::peak_bytes(target.pids[0]);
+    let settled = settle(&cluster, attack, before)?;
+    let mut excess = gauges.share_of_bounds(attack.connections());
+    if attack == Attack::DeleteAtAlarm {
+        excess = excess.max(peak as f64 / alarm::CONTAINER_BYTES as f64);
+    }
     let quiet = outcome.quiet.quantile_us(0.99);
     let attacked = &outcome.disturbed;
     let expected = rate * ATTACK.as_secs_f64();
@@ -145,6 +199,10 @@ fn measure(trial: &mut Trial<'_>, attack: Attack) -> Result<(), LoadError> {
         (BEFORE, megabytes(before)),
         (PEAK, megabytes(peak)),
         (SETTLED, settled as f64 / before.max(1) as f64),
+        (THREADS, gauges.peaks[0] as f64),
+        (FILES, gauges.peaks[1] as f64),
+        (EXCESS, excess),
+        (FAILED_PROBES, gauges.failed_probes as f64),
     ];
     trial.add(Section::Attack, trial.title, &sample);
     Ok(())

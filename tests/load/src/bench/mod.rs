@@ -3,6 +3,7 @@
 //! Each round of a workload measures a fresh Quorate server and then a fresh peer. Other load on
 //! the machine affects both alike, and each round yields one ratio.
 
+mod alarm;
 mod attacks;
 mod certs;
 mod chart;
@@ -11,6 +12,7 @@ mod crowd;
 mod delay;
 mod dns;
 mod failover;
+mod gauges;
 mod go_client;
 mod history;
 mod large;

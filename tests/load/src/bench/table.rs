@@ -50,6 +50,8 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
         "memory before, MB",
         "peak, MB",
         "after, MB",
+        "threads",
+        "open files",
         "verdict",
     ];
     out += &markdown(

@@ -4,9 +4,9 @@ use super::{
     crowd, dns, failover, go_client, history, large, leases, meanwhile, members, million,
     results::{
         ANONYMOUS_AFTER_RESTART, BEFORE, BYTES_EACH, CPU, DISK, DISTURBED_MAX,
-        DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, EVENT_AFTER_PUT, LATE, LIST_AGAIN, Metric,
-        NEXT_WRITE, OPERATIONS, P50, P99, PEAK, PEAK_GROWTH, QUIET_P99, RESIDENT, RESTART, Results,
-        SETTLED, Section, Side, WRITTEN_TOTAL,
+        DISTURBED_OVER_QUIET, DISTURBED_P99, DURATION, EVENT_AFTER_PUT, EXCESS, FAILED_PROBES,
+        FILES, LATE, LIST_AGAIN, Metric, NEXT_WRITE, OPERATIONS, P50, P99, PEAK, PEAK_GROWTH,
+        QUIET_P99, RESIDENT, RESTART, Results, SETTLED, Section, Side, THREADS, WRITTEN_TOTAL,
     },
     snapshot,
 };
@@ -97,7 +97,7 @@ const ATTACKED_OVER_PEER_MAX: f64 = 0.5;
 /// Memory after an attack, compared with that before.
 const SETTLED_MAX: f64 = 1.2;
 
-/// Returns a line for each attack: title, latency of other clients, memory and verdict.
+/// Returns a line for each attack: title, latency of other clients, memory, threads, open files and verdict.
 pub(super) fn attacks(results: &Results) -> Vec<Vec<String>> {
     let rows = results.rows.iter();
     let rows = rows.filter(|row| row.section == Section::Attack);
@@ -109,6 +109,8 @@ pub(super) fn attacks(results: &Results) -> Vec<Vec<String>> {
         let is_served = median(DISTURBED_OVER_QUIET)? <= ATTACKED_OVER_QUIET_MAX
             || over_peer.is_some_and(|ratio| ratio <= ATTACKED_OVER_PEER_MAX);
         let verdict = match (is_served, settled <= SETTLED_MAX) {
+            _ if median(EXCESS)? > 1.0 => "**exceeds a bound**",
+            _ if median(FAILED_PROBES)? > 0.0 => "**fails probes**",
             (true, true) => "ok",
             (false, _) => "**slow**",
             (true, false) => "**keeps memory**",
@@ -122,6 +124,8 @@ pub(super) fn attacks(results: &Results) -> Vec<Vec<String>> {
             format!("{before:.0}"),
             format!("{peak:.0}"),
             format!("{:.0}", before * settled),
+            format!("{:.0}", median(THREADS)?),
+            format!("{:.0}", median(FILES)?),
             verdict.to_owned(),
         ])
     });

@@ -1,0 +1,109 @@
+//! A member whose state has reached its share of the memory can still be emptied, and can still catch up.
+
+use std::time::Duration;
+
+use quorate_proto::etcdserverpb::{DefragmentRequest, RangeRequest};
+use tonic::Code;
+
+use crate::harness::{Client, Cluster, FAST_ALONE, eventually, run};
+
+/// The state may use three quarters of this, which is the smallest share.
+const MEMORY_LIMIT: &str = "--memory-limit=89478486";
+
+/// Keys are long, so that few fill the memory. `ci/attack` measures the memory with small ones.
+const KEY_BYTES: usize = 8_000;
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+fn key(number: usize) -> String {
+    format!("k/{number:06}/{}", "k".repeat(KEY_BYTES))
+}
+
+async fn count_keys(client: &Client) -> i64 {
+    let request = RangeRequest {
+        key: "k/".into(),
+        range_end: "k0".into(),
+        count_only: true,
+        serializable: true,
+        ..Default::default()
+    };
+    client.call(request).await.expect("count").count
+}
+
+#[test]
+fn a_delete_that_does_not_fit_is_refused_and_its_advice_clears_the_alarm() {
+    run(async |directory| {
+        let flags = [FAST_ALONE, &[MEMORY_LIMIT]].concat();
+        let mut cluster = Cluster::start(&directory, 1, &flags).await;
+        let client = cluster.members[0].client().with_timeout(LIMIT);
+        let full = client.put_all((0..).map(key), "", 0).await;
+        assert_eq!(full.expect_err("the alarm").code(), Code::ResourceExhausted);
+        let keys = count_keys(&client).await;
+
+        let refused = client.delete_between("k/", "k0").await;
+        let refused = refused.expect_err("the deletions do not fit");
+        assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
+        assert_eq!(count_keys(&client).await, keys);
+        let advice = refused.message().split_once("delete at most ");
+        let part = advice.and_then(|it| it.1.split(' ').next()?.parse::<usize>().ok());
+        let part = part.unwrap_or_else(|| panic!("no number in {refused}"));
+        assert!(part as i64 > keys / 10, "{part} of {keys}");
+
+        let (mut left, mut end) = (keys, 0);
+        while left > 0 {
+            end += part;
+            let deleted = client.delete_between("k/", &key(end)).await;
+            let (deleted, revision) = deleted.expect("the advised part fits");
+            client.compact_physically(revision).await.expect("compact");
+            left -= deleted;
+        }
+        let put = async || client.put("again", "").await.ok();
+        eventually("a put succeeds", LIMIT, put).await;
+        cluster.members[0].crash().await;
+        assert_eq!(count_keys(&client).await, 0);
+    });
+}
+
+#[test]
+fn a_member_frees_its_keys_for_a_snapshot_that_does_not_fit_beside_them() {
+    /// About 50 MB.
+    const KEYS: usize = 6_200;
+    const RELEASED: &str = "the snapshot does not fit beside";
+    run(async |directory| {
+        let flags = [MEMORY_LIMIT, "--snapshot-catchup-entries=1"];
+        let mut cluster = Cluster::start(&directory, 3, &flags).await;
+        let leader = cluster.leader().await;
+        let client = cluster.members[leader].client().with_timeout(LIMIT);
+        client
+            .put_all((0..KEYS).map(key), "", 0)
+            .await
+            .expect("puts");
+        cluster.wait_until_caught_up().await;
+        let away = (leader + 1) % 3;
+        let own = cluster.members[away].client().with_timeout(LIMIT);
+        own.call(DefragmentRequest {}).await.expect("a checkpoint");
+        cluster.members[away].kill();
+
+        let large = "v".repeat(100_000);
+        for _ in 0..3 {
+            client.put("k/later", &large).await.expect("put");
+            for member in cluster.running() {
+                let patient = member.client().with_timeout(LIMIT);
+                patient
+                    .call(DefragmentRequest {})
+                    .await
+                    .expect("a checkpoint");
+            }
+        }
+        cluster.members[away].start();
+        cluster.members[away].serves().await;
+        let has_all = async || {
+            let count = count_keys(&own).await;
+            assert!(count >= KEYS as i64, "released keys were read: {count}");
+            (count > KEYS as i64).then_some(())
+        };
+        eventually("the snapshot is installed", LIMIT, has_all).await;
+        assert!(cluster.members[away].log().contains(RELEASED));
+        assert_eq!(own.local("k/later").await.expect("get")[0].value, large);
+    });
+}
