@@ -19,6 +19,12 @@ struct Counted {
 }
 
 impl View {
+    /// Estimates how much further memory the end of all leases needs: that for the deletions of their keys, less
+    /// that of the leases themselves. It is 0 if each lease has only a few short keys.
+    pub fn expiry_memory_bytes(&self) -> u64 {
+        self.leases.expiry_bytes()
+    }
+
     /// Checks whether the ranges that a command may delete need at most `bytes_max` of further memory. For a
     /// transaction, the branch that needs more counts. Visits all keys of these ranges, unless it fails.
     ///

@@ -5,7 +5,10 @@ use std::ops::Bound;
 use bytes::Bytes;
 use imbl::{OrdMap, OrdSet};
 
-use crate::{error::Error, kv::LeaseId, limits::LEASE_TTL_MAX_S, response::LeaseInfo};
+use crate::{
+    error::Error, kv::LeaseId, limits::LEASE_TTL_MAX_S, response::LeaseInfo,
+    store::size::deletion_bytes,
+};
 
 /// Estimated memory for a lease without its keys, bytes. Includes what the leader needs to renew and
 /// expire it. Measured with a million leases.
@@ -20,6 +23,8 @@ pub(crate) struct LeaseTable {
     by_id: OrdMap<LeaseId, Lease>,
     /// Estimated memory for the keys of all leases, bytes.
     keys_bytes: u64,
+    /// The memory that the deletions of these keys will take, bytes.
+    deletions_bytes: u64,
 }
 
 /// One lease.
@@ -37,6 +42,11 @@ impl LeaseTable {
     /// Estimated size of all leases and their copies of keys, bytes.
     pub(crate) fn size_bytes(&self) -> u64 {
         self.by_id.len() as u64 * LEASE_BYTES + self.keys_bytes
+    }
+
+    /// See [`crate::View::expiry_memory_bytes`].
+    pub(crate) fn expiry_bytes(&self) -> u64 {
+        (self.deletions_bytes).saturating_sub(self.by_id.len() as u64 * LEASE_BYTES)
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -87,15 +97,17 @@ impl LeaseTable {
         });
         Self {
             by_id: leases.collect(),
-            keys_bytes: self.keys_bytes,
+            ..*self
         }
     }
 
     /// Removes a lease. The caller must delete its keys.
     pub(crate) fn remove(&mut self, id: LeaseId) -> Option<Lease> {
         let removed = self.by_id.remove(&id)?;
-        let keys = removed.keys.iter();
-        self.keys_bytes -= keys.map(|key| key_bytes(key)).sum::<u64>();
+        for key in &removed.keys {
+            self.keys_bytes -= key_bytes(key);
+            self.deletions_bytes -= deletion_bytes(key);
+        }
         Some(removed)
     }
 
@@ -109,12 +121,14 @@ impl LeaseTable {
             && lease.keys.remove(key).is_some()
         {
             self.keys_bytes -= key_bytes(key);
+            self.deletions_bytes -= deletion_bytes(key);
         }
         if let Some(lease) = to.and_then(|id| self.by_id.get_mut(&id)) {
             // Copies the key, since a shared reference would keep the memory of this version
             // allocated after later puts.
             if lease.keys.insert(Bytes::copy_from_slice(key)).is_none() {
                 self.keys_bytes += key_bytes(key);
+                self.deletions_bytes += deletion_bytes(key);
             }
         }
     }
@@ -168,8 +182,10 @@ impl LeaseTable {
             known, attachments,
             "a lease has a key that is not attached to it"
         );
-        let keys = self.by_id.values().flat_map(|lease| lease.keys.iter());
-        assert_eq!(self.keys_bytes, keys.map(|key| key_bytes(key)).sum::<u64>());
+        let keys = || self.by_id.values().flat_map(|lease| lease.keys.iter());
+        let sum = |bytes: fn(&[u8]) -> u64| keys().map(|key| bytes(key)).sum::<u64>();
+        assert_eq!(self.keys_bytes, sum(key_bytes));
+        assert_eq!(self.deletions_bytes, sum(deletion_bytes));
         assert!(
             self.by_id
                 .values()

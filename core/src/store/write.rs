@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use imbl::OrdSet;
 
 use super::{
     Change, Store,
@@ -136,7 +137,8 @@ impl<'a> Write<'a> {
                 sets.push(lease.keys);
             }
         }
-        let mut keys: Vec<&Bytes> = sets.iter().flatten().collect();
+        let mut keys = Vec::with_capacity(sets.iter().map(OrdSet::len).sum());
+        keys.extend(sets.iter().flatten());
         keys.sort_unstable();
         probe!(LeaseDeletesKeys if keys.len() > 1);
         for key in keys {

@@ -39,6 +39,7 @@ impl PackedEvents {
             }));
         }
         events.sort_unstable_by_key(|event| event.version.at());
+        events.shrink_to_fit();
         Self(events)
     }
 
@@ -77,6 +78,9 @@ impl PackedEvents {
 
     /// Divides the events into parts of these lengths.
     pub(super) fn split(self, lengths: Vec<usize>) -> Vec<Self> {
+        if lengths.len() == 1 {
+            return vec![self];
+        }
         let mut rest = self.0.into_iter();
         let part = |length| Self(rest.by_ref().take(length).collect());
         lengths.into_iter().map(part).collect()

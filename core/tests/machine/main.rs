@@ -2,6 +2,7 @@
 
 mod entries;
 mod members;
+mod memory;
 mod pages;
 mod quotas;
 mod stamps;

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use quorate_proto::etcdserverpb::{DefragmentRequest, RangeRequest};
+use quorate_proto::etcdserverpb::{DefragmentRequest, LeaseRevokeRequest, RangeRequest};
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, FAST_ALONE, eventually, run};
+use crate::harness::{Client, Cluster, FAST_ALONE, eventually, lease_id, run};
 
 /// The state may use three quarters of this, which is the smallest share.
 const MEMORY_LIMIT: &str = "--memory-limit=89478486";
+const MEMORY_BYTES: usize = 89_478_486;
 
 /// Keys are long, so that few fill the memory. `ci/attack` measures the memory with small ones.
 const KEY_BYTES: usize = 8_000;
@@ -60,6 +61,26 @@ fn a_delete_that_does_not_fit_is_refused_and_its_advice_clears_the_alarm() {
         let put = async || client.put("again", "").await.ok();
         eventually("a put succeeds", LIMIT, put).await;
         cluster.members[0].crash().await;
+        assert_eq!(count_keys(&client).await, 0);
+    });
+}
+
+#[test]
+fn the_alarm_leaves_room_for_the_expiry_of_a_lease_with_many_keys() {
+    run(async |directory| {
+        let flags = [FAST_ALONE, &[MEMORY_LIMIT]].concat();
+        let cluster = Cluster::start(&directory, 1, &flags).await;
+        let client = cluster.members[0].client().with_timeout(LIMIT);
+        let id = lease_id(client.grant(0, 3_600).await);
+        let full = client.put_all((0..).map(key), "", id).await;
+        assert_eq!(full.expect_err("the alarm").code(), Code::ResourceExhausted);
+        // A key is in its version, in its lease, and then in its deletion. The last transaction may exceed the limit.
+        let needed_bytes = (count_keys(&client).await as usize - 128) * 3 * KEY_BYTES;
+        assert!(needed_bytes < MEMORY_BYTES, "{needed_bytes}");
+        client
+            .call(LeaseRevokeRequest { id })
+            .await
+            .expect("never refused");
         assert_eq!(count_keys(&client).await, 0);
     });
 }

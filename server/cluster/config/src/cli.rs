@@ -110,13 +110,13 @@ pub struct Options {
     #[arg(long, value_name = "TIME", help_heading = MEMBER, default_value = "0s",
           hide_default_value = true, alias = "experimental-watch-progress-notify-interval")]
     pub watch_progress_notify_interval: GoDuration,
-    /// Number of log entries that are kept for slow members after a checkpoint
+    /// Number of log entries that are kept for slow members after a checkpoint, if the disk has room
     #[arg(long, value_name = "ENTRIES", help_heading = MEMBER, default_value_t = 5000,
           alias = "experimental-snapshot-catchup-entries",
           value_parser = go::integer::<u64>)]
     pub snapshot_catchup_entries: u64,
-    /// Write a checkpoint after this many applied entries, too, while the state is below 64 MiB
-    /// [default: by the size of the log]
+    /// Write a checkpoint after this many applied entries, too, if they have written as much as it
+    /// will, and the state is below 64 MiB [default: by the size of the log]
     #[arg(long, value_name = "ENTRIES", help_heading = MEMBER,
           value_parser = go::integer::<u64>)]
     pub snapshot_count: Option<u64>,

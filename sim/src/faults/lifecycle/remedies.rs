@@ -1,7 +1,7 @@
 //! The operator of a plan without a budget. A supervisor starts each member that exits. After the last
 //! fault, the operator does what the errors of these members say, and nothing else.
 
-use std::{io, path::PathBuf, sync::Arc, time::Duration};
+use std::{io, mem, path::PathBuf, sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{StateMachine, alarm::AlarmKind, members::Members};
@@ -30,7 +30,7 @@ const SUPERVISOR_PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a cluster must work before the operator leaves. A member may learn only from its leader that
 /// it has to stop. A disarmed alarm may come back with the next comparison, which is due every 3 s by the
-/// leader's clock.
+/// leader's clock. So the time begins again with each new leader.
 const WATCH_TIME: Duration = Duration::from_secs(6);
 
 /// How long the operator waits for a majority that is in doubt, in election timeouts, and at least. Members
@@ -100,7 +100,7 @@ impl Remedies {
         let (deadline, mut worked_at, mut sound_since) =
             (now() + STEPS_MAX * patience, now(), now());
         let mut values_due = self.plan.may_lose_values().then(|| now() + 2 * patience);
-        let mut disarmed = 0;
+        let (mut disarmed, mut term) = (0, None);
         let has_alarm = || !self.corrupt_members().is_empty();
         while now() < deadline && (now() < sound_since + WATCH_TIME || has_alarm()) {
             let members = self.roster.written_members().await;
@@ -129,7 +129,9 @@ impl Remedies {
                 }
                 None => {}
             }
-            if !was_sound {
+            let last_term =
+                mem::replace(&mut term, self.roster.newest_server().map(|it| it.term()));
+            if !was_sound || term != last_term {
                 sound_since = now();
             }
             sleep(5 * POLL).await;

@@ -108,10 +108,12 @@ impl CorruptionCheck {
     }
 
     /// Computes the hash of this member's keys at a revision that any member has acknowledged. 0 means
-    /// the newest one.
+    /// the newest one. A member that still lacks the revision after a barrier has other data than the
+    /// caller. It answers with the hash of what it has, because the caller would ignore an error.
     pub(crate) async fn hash(&self, revision: i64) -> Result<HashKv, NodeError> {
         self.reads.barrier().await?;
         let view = self.replica.view().await;
+        let revision = revision.min(view.revision());
         let hash = task::run_blocking(move || view.hash_kv(revision)).await;
         Ok(hash?)
     }

@@ -211,7 +211,8 @@ impl Replica {
         self.size_bytes.load(Ordering::Relaxed)
     }
 
-    /// Estimated memory for the state and for the values that are not in files yet, in bytes.
+    /// Estimated memory for the state and for the values that are not in files yet, in bytes. If leases have
+    /// very many keys, it includes a reserve for their expiry.
     pub fn memory_bytes(&self) -> u64 {
         self.memory_bytes.load(Ordering::Relaxed) + self.values.unwritten_bytes()
     }
@@ -387,8 +388,10 @@ impl Replica {
     /// The caller must hold the write lock of the state, so that updates are stored in order.
     fn note_state(&self, state: &StateMachine) {
         self.size_bytes.store(state.size_bytes(), Ordering::Relaxed);
-        self.memory_bytes
-            .store(state.memory_bytes(), Ordering::Relaxed);
+        // An expiry cannot be refused, so its deletions must fit into the last quarter of the memory.
+        let with_expiries = state.memory_bytes() + state.expiry_memory_bytes();
+        let memory_bytes = state.memory_bytes().max(with_expiries / 4 * 3);
+        self.memory_bytes.store(memory_bytes, Ordering::Relaxed);
         if state.cluster_version() >= Some(Version::VALUE_FILES) {
             self.values.use_files();
         }

@@ -1,0 +1,89 @@
+//! What lets a member stay within its memory: summaries, estimates of deletions, and omitted events.
+
+use quorate_core::{
+    Applied, Command, Entry, StateMachine, Summarize, Valid,
+    auth::Author,
+    kv::{KeyRange, LeaseId},
+    request::{DeleteRangeRequest, PutRequest},
+};
+
+const KEYS: usize = 300;
+
+fn apply(state: &mut StateMachine, command: Command, events_max: usize) -> Applied {
+    let entry = Entry {
+        index: state.applied_index() + 1,
+        term: 1,
+        time_ms: 0,
+        author: Author::Anonymous,
+        command,
+    };
+    let applied = state.apply_omitting(&entry, Some(7), events_max, &mut |_| unreachable!());
+    let (applied, _) = applied.expect("no value is stored in a file");
+    assert!(applied.result.is_ok());
+    applied
+}
+
+/// Returns a state in which each key has two versions, and every third key has a lease.
+fn filled() -> StateMachine {
+    let (mut state, id) = (StateMachine::new(), LeaseId::new(5).unwrap());
+    apply(&mut state, Command::LeaseGrant { id, ttl_s: 60 }, 1);
+    for number in 0..2 * KEYS {
+        let request = PutRequest {
+            lease: (number % 3 == 0).then_some(id),
+            ..PutRequest::new(format!("p/{:03}", number % KEYS), vec![b'v'; number % 90])
+        };
+        let put = Command::Put(Valid::<PutRequest>::check(request).unwrap());
+        apply(&mut state, put, 1);
+    }
+    state
+}
+
+fn delete_all(prev_kv: bool) -> Command {
+    let range = KeyRange::with_prefix(b"p/");
+    let request = DeleteRangeRequest { range, prev_kv };
+    Command::DeleteRange(Valid::<DeleteRangeRequest>::check(request).unwrap())
+}
+
+#[test]
+fn a_summary_tells_the_memory_of_the_restored_state() {
+    let mut state = filled();
+    for is_deleted in [false, true] {
+        if is_deleted {
+            apply(&mut state, delete_all(false), 1);
+        }
+        let chunks: Vec<_> = state.checkpoint().collect();
+        let mut summarize = Summarize::with_threshold(usize::MAX);
+        chunks.iter().for_each(|it| summarize.feed(it).unwrap());
+        let summary = summarize.finish().unwrap();
+        let restored = StateMachine::from_checkpoint(&chunks).unwrap();
+        assert_eq!(summary.revision, restored.revision());
+        assert_eq!(summary.memory_bytes, restored.memory_bytes());
+    }
+}
+
+#[test]
+fn the_estimate_of_a_delete_is_what_the_state_grows_by() {
+    let (mut state, delete) = (filled(), delete_all(false));
+    let id = LeaseId::new(5).unwrap();
+    apply(&mut state, Command::LeaseRevoke { id }, 1);
+    let before = state.view();
+    apply(&mut state, delete.clone(), 1);
+    let growth = state.memory_bytes() - before.memory_bytes();
+    let left = KEYS - KEYS / 3;
+    assert_eq!(before.check_deletions(&delete, growth), Ok(()));
+    assert_eq!(before.check_deletions(&delete, growth - 1), Err(left - 1));
+    assert_eq!(before.check_deletions(&delete, growth / 2), Err(left / 2));
+    assert!(before.check_deletions(&delete_all(true), growth).is_err());
+}
+
+#[test]
+fn omitted_events_change_neither_the_state_nor_the_result() {
+    let (mut whole, mut omitting) = (filled(), filled());
+    let all = apply(&mut whole, delete_all(true), usize::MAX);
+    let few = apply(&mut omitting, delete_all(true), 10);
+    assert_eq!(all.events.len(), KEYS);
+    assert_eq!(few.events[..], all.events[..10]);
+    assert_eq!(few.result, all.result);
+    assert_eq!(omitting.last_changes(), KEYS);
+    assert!(whole.checkpoint().eq(omitting.checkpoint()));
+}
