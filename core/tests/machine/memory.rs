@@ -25,14 +25,14 @@ fn apply(state: &mut StateMachine, command: Command, events_max: usize) -> Appli
 
 /// Returns a state in which each key has two versions, and every third key has a lease.
 fn filled() -> StateMachine {
-    let (mut state, id) = (StateMachine::new(), LeaseId::new(5).unwrap());
+    let (mut state, id) = (StateMachine::new(), LeaseId::new(5).expect("not 0"));
     apply(&mut state, Command::LeaseGrant { id, ttl_s: 60 }, 1);
     for number in 0..2 * KEYS {
         let request = PutRequest {
             lease: (number % 3 == 0).then_some(id),
             ..PutRequest::new(format!("p/{:03}", number % KEYS), vec![b'v'; number % 90])
         };
-        let put = Command::Put(Valid::<PutRequest>::check(request).unwrap());
+        let put = Command::Put(Valid::<PutRequest>::check(request).expect("valid"));
         apply(&mut state, put, 1);
     }
     state
@@ -41,7 +41,7 @@ fn filled() -> StateMachine {
 fn delete_all(prev_kv: bool) -> Command {
     let range = KeyRange::with_prefix(b"p/");
     let request = DeleteRangeRequest { range, prev_kv };
-    Command::DeleteRange(Valid::<DeleteRangeRequest>::check(request).unwrap())
+    Command::DeleteRange(Valid::<DeleteRangeRequest>::check(request).expect("valid"))
 }
 
 #[test]
