@@ -240,8 +240,9 @@ impl Restore {
             tag::STAMP => {
                 self.advance(Progress::Stamps)?;
                 let (revision, stamp) = self.stamp_decoder.decode(reader)?;
-                if self.counts.is_none() {
-                    self.stamps.push(revision, stamp, 1);
+                match &mut self.counts {
+                    Some(counts) => counts.add_stamp(),
+                    None => self.stamps.push(revision, stamp, 1),
                 }
                 Ok(())
             }

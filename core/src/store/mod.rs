@@ -104,6 +104,7 @@ impl Store {
     /// Returns a store that has the revisions, sizes and quotas of this one, but must not be read.
     pub(crate) fn without_keys(&self) -> Self {
         Self {
+            keys: self.keys.only_count(),
             size: self.size,
             threshold: self.threshold,
             quotas: self.quotas.clone(),

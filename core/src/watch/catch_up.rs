@@ -3,8 +3,14 @@
 use std::{collections::VecDeque, sync::Arc};
 
 use super::{
-    StreamId, batch::Replay, create::Spec, outgoing::Outgoing, packed::PackedEvents,
-    response::WatchResponse, scan::Scan, watcher::WatcherId,
+    StreamId,
+    batch::Replay,
+    create::Spec,
+    outgoing::Outgoing,
+    packed::{PackedEvents, Packer},
+    response::WatchResponse,
+    scan::Scan,
+    watcher::WatcherId,
 };
 use crate::{
     Error, View,
@@ -44,6 +50,7 @@ pub struct CatchUp {
     pub(super) work: Work,
     pub(super) limits: WatchLimits,
     pub(super) encoded_bytes: fn(&Event) -> usize,
+    pub(super) packer: Arc<Packer>,
 }
 
 #[derive(Debug)]
@@ -111,7 +118,8 @@ impl CatchUp {
         self.run_with(view, Some(&view.store))
     }
 
-    fn run_with(self, view: &impl History, packing: Option<&Store>) -> CaughtUp {
+    fn run_with(self, view: &impl History, store: Option<&Store>) -> CaughtUp {
+        let packing = store.map(|store| (store, &*self.packer));
         let (limits, encoded_bytes) = (&self.limits, self.encoded_bytes);
         CaughtUp(match self.work {
             Work::Scan(watchers) => {

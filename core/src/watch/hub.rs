@@ -9,6 +9,7 @@ use super::{
     batch::Published,
     create::{CreateRequest, Refusal, Spec},
     index::Index,
+    packed::Packer,
     recent::Recent,
     response::WatchResponse,
     stream::{Queued, Stream},
@@ -31,6 +32,7 @@ pub struct Hub {
     /// The revision whose watchers are being found, which is published next; or an older one.
     pub(super) announced: i64,
     pub(super) recent: Recent,
+    pub(super) packer: Arc<Packer>,
     /// The live watchers.
     pub(super) index: Index,
     pub(super) streams: BTreeMap<StreamId, Stream>,
@@ -75,6 +77,7 @@ impl Hub {
             published: revision,
             announced: revision,
             recent: Recent::default(),
+            packer: Arc::default(),
             index: Index::new(hashed::MANY),
             streams: BTreeMap::new(),
             watchers: BTreeMap::new(),

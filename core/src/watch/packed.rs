@@ -1,5 +1,10 @@
 //! Events in a compact form, for revisions that delete very many keys.
 
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, Weak},
+};
+
 use super::create::Spec;
 use crate::{
     kv::Event,
@@ -7,55 +12,124 @@ use crate::{
 };
 
 /// The events of one response. They share their data with the state, and take 16 bytes each, whereas
-/// an [`Event`] takes more than 200.
+/// an [`Event`] takes more than 200. All watchers of a revision share these 16 bytes, too.
 #[derive(Clone, Debug, Default)]
-pub struct PackedEvents(Vec<Packed>);
+pub struct PackedEvents {
+    /// Changes of one revision, in the order of their execution.
+    changes: Option<Arc<Vec<Packed>>>,
+    /// Which of the changes the response has.
+    runs: Vec<Run>,
+}
 
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Packed {
     version: Record,
     /// The previous version, if the watcher has asked for it and it is not compacted.
     prev: Option<Record>,
 }
 
-impl PackedEvents {
-    /// Returns the events of one revision that a watcher receives. The time depends on the number of
-    /// keys in the watcher's range, not on the size of the revision.
-    pub(super) fn select(store: &Store, revision: i64, spec: &Spec) -> Self {
+/// Changes that follow each other. Both numbers count up to the end of the run.
+#[derive(Clone, Copy, Debug)]
+struct Run {
+    changes: usize,
+    events: usize,
+}
+
+/// Finds the changes that unsent responses still have, by their revision and by whether they have previous
+/// versions. Without this, each of 50 watchers of a delete of 700,000 keys would need 11 MB.
+#[derive(Debug, Default)]
+pub(super) struct Packer(Mutex<PackedRevisions>);
+
+type PackedRevisions = BTreeMap<(i64, bool), Weak<Vec<Packed>>>;
+
+impl Packer {
+    /// Returns the events of one revision that a watcher receives. If they are at most `few_max`, the time
+    /// depends on the number of keys in the watcher's range, and not on the size of the revision.
+    pub(super) fn select(
+        &self,
+        store: &Store,
+        revision: i64,
+        spec: &Spec,
+        few_max: usize,
+    ) -> PackedEvents {
         let shows_prev = spec.prev_kv && revision > store.compact_revision();
-        let is_wanted = |version: &&Record| match version.is_tombstone() {
+        let is_wanted = |version: &Record| match version.is_tombstone() {
             true => !spec.no_delete,
             false => !spec.no_put,
         };
-        let mut events = Vec::new();
-        for history in store.histories(&spec.range) {
-            let versions = history.written_in(revision).filter(is_wanted);
-            events.extend(versions.map(|version| {
-                let prev = shows_prev.then(|| history.live_at(revision - 1));
-                Packed {
-                    version: version.clone(),
-                    prev: prev.flatten().cloned(),
-                }
-            }));
+        let pack = |version: &Record| {
+            let history = shows_prev.then(|| store.history(version.key())).flatten();
+            Packed {
+                version: version.clone(),
+                prev: history.and_then(|it| it.live_at(revision - 1)).cloned(),
+            }
+        };
+        let versions = (store.histories(&spec.range)).flat_map(|it| it.written_in(revision));
+        let wanted = versions.filter(|version| is_wanted(version));
+        let mut few: Vec<&Record> = wanted.take(few_max.saturating_add(1)).collect();
+        let changes = if few.len() <= few_max {
+            few.sort_unstable_by_key(|version| version.at());
+            Arc::new(few.into_iter().map(pack).collect())
+        } else {
+            self.share((revision, shows_prev), || {
+                let mut changes = Vec::with_capacity(store.count_events(revision, 1));
+                changes.extend(store.changes_in(revision..revision + 1).map(pack));
+                changes
+            })
+        };
+        let places = (0..changes.len()).filter(|place| {
+            let version = &changes[*place].version;
+            is_wanted(version) && spec.range.contains(version.key())
+        });
+        PackedEvents::new(Some(changes.clone()), places)
+    }
+
+    /// Holds the lock during `pack`, so that watchers that wake together do not pack the same revision.
+    fn share(&self, key: (i64, bool), pack: impl FnOnce() -> Vec<Packed>) -> Arc<Vec<Packed>> {
+        let mut known = self.0.lock().expect("no holder of this lock panics");
+        known.retain(|_, changes| changes.strong_count() > 0);
+        let changes = known.get(&key).and_then(Weak::upgrade);
+        let changes = changes.unwrap_or_else(|| Arc::new(pack()));
+        known.insert(key, Arc::downgrade(&changes));
+        changes
+    }
+}
+
+impl PackedEvents {
+    /// Selects the changes at these places, which must ascend.
+    fn new(changes: Option<Arc<Vec<Packed>>>, places: impl Iterator<Item = usize>) -> Self {
+        let mut runs: Vec<Run> = Vec::new();
+        for (events, place) in (1..).zip(places) {
+            runs.pop_if(|last| last.changes == place);
+            let changes = place + 1;
+            runs.push(Run { changes, events });
         }
-        events.sort_unstable_by_key(|event| event.version.at());
-        events.shrink_to_fit();
-        Self(events)
+        Self { changes, runs }
     }
 
     /// Number of events.
     pub fn len(&self) -> usize {
-        self.0.len()
+        self.runs.last().map_or(0, |run| run.events)
     }
 
     /// Whether there are no events.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.runs.is_empty()
+    }
+
+    /// Returns the place among the changes of the event at a position.
+    fn place(&self, position: usize) -> Option<usize> {
+        let run = (self.runs).get(self.runs.partition_point(|run| run.events <= position))?;
+        Some(run.changes - (run.events - position))
+    }
+
+    fn packed(&self, position: usize) -> Option<&Packed> {
+        self.changes.as_ref()?.get(self.place(position)?)
     }
 
     /// Returns the event at a position.
     pub fn get(&self, position: usize) -> Option<Event> {
-        let Packed { version, prev } = self.0.get(position)?;
+        let Packed { version, prev } = self.packed(position)?;
         Some(Event::of(version, || prev.as_ref()?.key_value()))
     }
 
@@ -64,25 +138,23 @@ impl PackedEvents {
         (0..).map_while(|position| self.get(position))
     }
 
-    /// Memory for the events in bytes, without the data that they share with the state.
+    /// Memory in bytes that the events share with neither the state nor other responses.
     pub fn memory_bytes(&self) -> usize {
-        self.len() * size_of::<Packed>()
+        self.runs.len() * size_of::<Run>()
     }
 
-    /// The same with the keys and values, which the events keep alive.
+    /// Memory in bytes that the events keep alive, with their keys and values.
     pub(super) fn bytes(&self) -> usize {
-        let versions = (self.0.iter()).flat_map(|event| event.prev.iter().chain([&event.version]));
+        let events = (0..).map_while(|position| self.packed(position));
+        let versions = events.flat_map(|event| event.prev.iter().chain([&event.version]));
         let data = versions.map(|version| version.key().len() + version.value_bytes());
-        self.memory_bytes() + data.sum::<usize>()
+        self.len() * size_of::<Packed>() + data.sum::<usize>()
     }
 
     /// Divides the events into parts of these lengths.
-    pub(super) fn split(self, lengths: Vec<usize>) -> Vec<Self> {
-        if lengths.len() == 1 {
-            return vec![self];
-        }
-        let mut rest = self.0.into_iter();
-        let part = |length| Self(rest.by_ref().take(length).collect());
+    pub(super) fn split(&self, lengths: Vec<usize>) -> Vec<Self> {
+        let mut places = (0..).map_while(|position| self.place(position));
+        let part = |length| Self::new(self.changes.clone(), places.by_ref().take(length));
         lengths.into_iter().map(part).collect()
     }
 }

@@ -84,6 +84,7 @@ impl Hub {
             work,
             limits: self.limits,
             encoded_bytes: self.encoded_bytes,
+            packer: self.packer.clone(),
         }
     }
 

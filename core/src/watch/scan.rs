@@ -6,7 +6,7 @@ use super::{
     batch::Replay,
     catch_up::{Found, History, Lagging},
     index::Index,
-    packed::PackedEvents,
+    packed::Packer,
     response::fragment_lengths,
     watcher::WatcherId,
 };
@@ -24,6 +24,9 @@ pub(super) struct Scan<'a> {
     events_read: usize,
     bytes_taken: usize,
 }
+
+/// What it takes to pack the events of a very large revision.
+pub(super) type Packing<'a> = (&'a Store, &'a Packer);
 
 struct Reader {
     lagging: Lagging,
@@ -69,11 +72,11 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Reads `view`. With `packing`, which is the store of this view, very large revisions are packed.
+    /// Reads `view`. With `packing`, which has the store of this view, very large revisions are packed.
     pub(super) fn run(
         mut self,
         view: &impl History,
-        packing: Option<&Store>,
+        packing: Option<Packing<'_>>,
     ) -> Vec<(WatcherId, Found)> {
         let from = self.readers.iter().map(|reader| reader.lagging.next).min();
         let next = from.map_or(0, |from| self.read(view, packing, from));
@@ -88,21 +91,24 @@ impl<'a> Scan<'a> {
 
     /// Reads history from `from` on until its end or a limit. Returns the first revision that was
     /// not read.
-    fn read(&mut self, view: &impl History, packing: Option<&Store>, from: i64) -> i64 {
+    fn read(&mut self, view: &impl History, packing: Option<Packing<'_>>, from: i64) -> i64 {
         if from > view.revision() {
             return from;
         }
         let events_max = self.limits.unpacked_events_max();
         let history = match packing {
-            Some(store) => (store.events_while_few(from, events_max)).map(|it| Box::new(it) as _),
+            Some((store, _)) => {
+                (store.events_while_few(from, events_max)).map(|it| Box::new(it) as _)
+            }
             None => view.history(from),
         };
         for (revision, events) in history.expect("revisions that are not compacted can be read") {
             if self.is_done() {
                 return revision;
             }
-            if let Some(store) = packing.filter(|_| events.is_empty()) {
-                (0..self.readers.len()).for_each(|place| self.take_packed(place, store, revision));
+            if let Some(packing) = packing.filter(|_| events.is_empty()) {
+                (0..self.readers.len())
+                    .for_each(|place| self.take_packed(place, packing, revision));
                 return revision + 1;
             }
             self.take(revision, &events);
@@ -148,7 +154,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Gives a reader its events of a very large revision. If they are many, they get a response of their own.
-    fn take_packed(&mut self, place: usize, store: &Store, revision: i64) {
+    fn take_packed(&mut self, place: usize, (store, packer): Packing<'_>, revision: i64) {
         let has_taken_enough = self.has_taken_enough();
         let reader = &mut self.readers[place];
         if !reader.takes(revision) {
@@ -158,11 +164,12 @@ impl<'a> Scan<'a> {
             reader.full_at = Some(revision);
             return;
         }
-        let events = PackedEvents::select(store, revision, &reader.lagging.spec);
+        let few_max = self.limits.inline_events_max;
+        let events = packer.select(store, revision, &reader.lagging.spec, few_max);
         if events.is_empty() {
             return;
         }
-        if events.len() <= self.limits.inline_events_max {
+        if events.len() <= few_max {
             return self.add(place, revision, events.iter().collect());
         }
         if !reader.replay.events.is_empty() {

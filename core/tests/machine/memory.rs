@@ -3,11 +3,16 @@
 use quorate_core::{
     Applied, Command, Entry, StateMachine, Summarize, Valid,
     auth::Author,
-    kv::{KeyRange, LeaseId},
+    kv::{Event, KeyRange, LeaseId},
+    limits::WatchLimits,
     request::{DeleteRangeRequest, PutRequest},
+    watch::{CreateRequest, Hub, Poll},
 };
 
 const KEYS: usize = 300;
+
+/// The memory for the time and author of a revision, which the estimate of a delete leaves out.
+const STAMP_BYTES: u64 = 24;
 
 fn apply(state: &mut StateMachine, command: Command, events_max: usize) -> Applied {
     let entry = Entry {
@@ -68,7 +73,7 @@ fn the_estimate_of_a_delete_is_what_the_state_grows_by() {
     apply(&mut state, Command::LeaseRevoke { id }, 1);
     let before = state.view();
     apply(&mut state, delete.clone(), 1);
-    let growth = state.memory_bytes() - before.memory_bytes();
+    let growth = state.memory_bytes() - before.memory_bytes() - STAMP_BYTES;
     let left = KEYS - KEYS / 3;
     assert_eq!(before.check_deletions(&delete, growth), Ok(()));
     assert_eq!(before.check_deletions(&delete, growth - 1), Err(left - 1));
@@ -86,4 +91,47 @@ fn omitted_events_change_neither_the_state_nor_the_result() {
     assert_eq!(few.result, all.result);
     assert_eq!(omitting.last_changes(), KEYS);
     assert!(whole.checkpoint().eq(omitting.checkpoint()));
+}
+
+#[test]
+fn watchers_of_a_packed_revision_get_the_events_of_their_ranges() {
+    let mut state = filled();
+    let all = apply(&mut state, delete_all(false), usize::MAX).events;
+    let limits = WatchLimits {
+        inline_events_max: 10,
+        fragment_bytes: 70,
+        ..WatchLimits::default()
+    };
+    let mut hub = Hub::new(limits, |_| 1, state.revision());
+    // The responses stay, so that later watchers share the changes with earlier ones.
+    let mut kept = Vec::new();
+    for (prefix, fragment) in [("p/", false), ("p/1", true), ("p/25", false), ("p/", true)] {
+        let (stream, range) = (hub.open(), KeyRange::with_prefix(prefix.as_bytes()));
+        let request = CreateRequest {
+            range: range.clone(),
+            start_revision: state.revision(),
+            progress_notify: false,
+            no_put: false,
+            no_delete: false,
+            prev_kv: true,
+            watch_id: 0,
+            fragment,
+        };
+        hub.create(stream, request, state.revision(), -1);
+        let mut events: Vec<Event> = Vec::new();
+        for _ in 0..KEYS {
+            match hub.poll_packed(stream) {
+                (Poll::CatchUp(job), _) => hub.caught_up(job.run_packing(&state)),
+                (Poll::Response(response), packed) => {
+                    events.extend(response.events.into_iter().chain(packed.iter()));
+                    assert!(packed.memory_bytes() <= 16, "the events follow each other");
+                    kept.push(packed);
+                }
+                (Poll::Empty, _) => break,
+            }
+        }
+        let wanted = all.iter().filter(|event| range.contains(event.key()));
+        assert_eq!(events, wanted.cloned().collect::<Vec<_>>(), "{prefix}");
+    }
+    assert!(kept.iter().any(|packed| packed.len() == KEYS));
 }

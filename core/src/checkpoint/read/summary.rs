@@ -4,7 +4,7 @@ use super::Restore;
 use crate::{
     codec::DecodeError,
     lease::table,
-    store::{record::Record, size::Size},
+    store::{record::Record, size::Size, stamps::STAMP_BYTES},
     values::Reference,
 };
 
@@ -30,14 +30,18 @@ pub struct Summary {
 pub(super) struct Counts {
     pub(super) size: Size,
     pub(super) references: Vec<Reference>,
-    /// The memory for the copies of keys that their leases have.
-    attached_bytes: u64,
+    /// The memory for stamps, and for the copies of keys that their leases have.
+    other_bytes: u64,
 }
 
 impl Counts {
+    pub(super) fn add_stamp(&mut self) {
+        self.other_bytes += STAMP_BYTES;
+    }
+
     pub(super) fn add_key(&mut self, newest: &Record) {
         if newest.lease().is_some() {
-            self.attached_bytes += table::key_bytes(newest.key());
+            self.other_bytes += table::key_bytes(newest.key());
         }
     }
 }
@@ -73,7 +77,7 @@ impl Summarize {
         counts.references.shrink_to_fit();
         Ok(Summary {
             revision: state.revision(),
-            memory_bytes: state.memory_bytes() + counts.size.memory_bytes() + counts.attached_bytes,
+            memory_bytes: state.memory_bytes() + counts.size.memory_bytes() + counts.other_bytes,
             references: counts.references,
         })
     }

@@ -16,7 +16,7 @@ use super::Store;
 use crate::stamp::{Actor, Stamp};
 
 /// The memory that is counted for a stamp, in bytes.
-const STAMP_BYTES: u64 = 24;
+pub(crate) const STAMP_BYTES: u64 = 24;
 
 /// Maximum number of slots in a chunk.
 const CHUNK_SLOTS: usize = 128;

@@ -85,6 +85,14 @@ impl Tree {
         Self::of(Node::Leaf(Sorted::new(Vec::new())))
     }
 
+    /// Returns a tree without keys that reports the number of keys of this one.
+    pub(super) fn only_count(&self) -> Self {
+        Self {
+            live: self.live,
+            ..Self::new()
+        }
+    }
+
     fn of(node: Node) -> Self {
         let (live, changed) = node.totals();
         Self {

@@ -154,7 +154,7 @@ fn replay_batches_revisions_up_to_the_limit() {
         .iter()
         .map(|response| (response.revision, response.events.len()))
         .collect();
-    assert_eq!(shape, [(1501, 0), (1501, 1000), (1501, 500)]);
+    assert_eq!(shape, [(1501, 0), (1001, 1000), (1501, 500)]);
 }
 
 #[test]
@@ -176,8 +176,8 @@ fn replay_never_splits_a_revision() {
     );
     let expected = [
         "0@4: created",
-        "0@4: +a@2 +b@2",
-        "0@4: +a@3 +b@3",
+        "0@2: +a@2 +b@2",
+        "0@3: +a@3 +b@3",
         "0@4: +a@4 +b@4",
     ];
     assert_eq!(member.drain_text(stream), expected);

@@ -86,7 +86,7 @@ fn progress_waits_for_a_watcher_that_is_behind() {
     member.hub.request_progress(stream);
     assert_eq!(
         member.drain_text(stream),
-        ["0@5: created", "0@5: +a@2 +a@3 +a@4", "0@5: +a@5"]
+        ["0@5: created", "0@4: +a@2 +a@3 +a@4", "0@5: +a@5"]
     );
     member.hub.request_progress(stream);
     assert_eq!(member.drain_text(stream), ["-1@5:"]);

@@ -20,7 +20,7 @@ fn a_slow_watcher_gets_queued_events_and_then_the_rest_from_history() {
         "0@1: created",
         "0@2: +a@2",
         "0@3: +a@3",
-        "0@7: +a@4 +a@5 +a@6",
+        "0@6: +a@4 +a@5 +a@6",
         "0@7: +a@7",
     ];
     assert_eq!(member.drain_text(stream), expected);
@@ -61,7 +61,7 @@ fn limits_the_bytes_queued_on_a_stream() {
     assert_eq!(responses[..2], ["0@1: created", "1@1: created"]);
     let mut events = responses[2..].to_vec();
     events.sort();
-    assert_eq!(events, ["0@2: +a@2", "0@4: +a@4", "1@4: +b@3"]);
+    assert_eq!(events, ["0@2: +a@2", "0@4: +a@4", "1@3: +b@3"]);
 }
 
 #[test]
@@ -102,8 +102,8 @@ fn publishing_during_a_catch_up_neither_loses_nor_repeats_events() {
     member.put("live");
     let expected = [
         "0@4: created",
-        "0@5: +a@2 +a@3 +a@4",
-        "0@8: +before the view@5 +after the view@6 +after the run@7",
+        "0@4: +a@2 +a@3 +a@4",
+        "0@7: +before the view@5 +after the view@6 +after the run@7",
         "0@8: +live@8",
     ];
     assert_eq!(member.drain_text(stream), expected);
@@ -295,7 +295,7 @@ fn watchers_catch_up_after_a_checkpoint_has_replaced_the_state() {
     assert_eq!(member.hub.restored(5), [stream]);
     let mut responses = member.drain_text(stream);
     responses.sort();
-    assert_eq!(responses, ["0@5: +a@2 +a@3 +a@4", "0@5: +a@5", "1@5: +a@5"]);
+    assert_eq!(responses, ["0@4: +a@2 +a@3 +a@4", "0@5: +a@5", "1@5: +a@5"]);
 }
 
 #[test]

@@ -5,7 +5,7 @@
 //! the connection that has been quiet for longest among the others is closed.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     pin::pin,
     sync::{
@@ -51,12 +51,19 @@ struct Places {
 
 #[derive(Debug, Default)]
 struct State {
-    kept: usize,
-    /// The connections that may be closed for others: since when each is quiet, and what closes it.
-    quiet: BTreeMap<(Instant, u64), Signal>,
+    /// The numbers of the connections that keep their places.
+    kept: BTreeSet<u64>,
+    /// The connections that may be closed for others, by the time since which each is quiet.
+    quiet: BTreeMap<(Instant, u64), Quiet>,
     /// That time by the number of the connection.
     quiet_since: BTreeMap<u64, Instant>,
     warned_at: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Quiet {
+    close: Signal,
+    has_requested: bool,
 }
 
 /// The right of a connection to be open.
@@ -64,7 +71,8 @@ struct State {
 pub(super) struct Place {
     places: Arc<Places>,
     number: u64,
-    is_kept: AtomicBool,
+    /// The connection keeps its place or is being closed, so its requests need no lock.
+    is_settled: AtomicBool,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -100,7 +108,7 @@ impl ConnectionLimit {
         Some(Place {
             places: places.clone(),
             number: places.next_number.fetch_add(1, Relaxed),
-            is_kept: AtomicBool::new(false),
+            is_settled: AtomicBool::new(false),
             _permit: permit,
         })
     }
@@ -115,7 +123,7 @@ impl Places {
         self.warn();
         let mut freed = pin!(self.free.clone().acquire_owned());
         loop {
-            let again_at = self.state().close_quietest(clock::now());
+            let again_at = self.state().close_quietest(clock::now(), self.kept_max);
             if let Ok(permit) = clock::timeout_at(again_at, &mut freed).await {
                 return permit.expect("the semaphore is never closed");
             }
@@ -142,25 +150,36 @@ impl Places {
 
 impl State {
     /// Closes the connection that has been quiet for longest, if that is long enough. Returns when to try again.
-    fn close_quietest(&mut self, now: Instant) -> Instant {
-        match self.quiet.first_key_value() {
-            Some((&(since, _), _)) if now < since + QUIET_MIN => return since + QUIET_MIN,
-            Some((&(_, number), close)) => {
-                close.raise();
-                self.forget(number);
+    fn close_quietest(&mut self, now: Instant, kept_max: usize) -> Instant {
+        while let Some(&(since, number)) = self.quiet.keys().next() {
+            if now < since + QUIET_MIN {
+                return since + QUIET_MIN;
             }
-            None => {}
+            let quiet = self.forget(number).expect("both maps have the number");
+            // A watch sends no further request, with which it could take a place that has become free.
+            if !(quiet.has_requested && self.try_keep(number, kept_max)) {
+                quiet.close.raise();
+                break;
+            }
         }
         now + QUIET_MIN
     }
 
-    fn note_quiet(&mut self, number: u64, close: Signal) {
-        let now = clock::now();
-        self.quiet_since.insert(number, now);
-        self.quiet.insert((now, number), close);
+    fn try_keep(&mut self, number: u64, kept_max: usize) -> bool {
+        self.kept.len() < kept_max && self.kept.insert(number)
     }
 
-    fn forget(&mut self, number: u64) -> Option<Signal> {
+    fn note_quiet(&mut self, number: u64, close: Signal, has_requested: bool) {
+        let now = clock::now();
+        self.quiet_since.insert(number, now);
+        let quiet = Quiet {
+            close,
+            has_requested,
+        };
+        self.quiet.insert((now, number), quiet);
+    }
+
+    fn forget(&mut self, number: u64) -> Option<Quiet> {
         let since = self.quiet_since.remove(&number)?;
         self.quiet.remove(&(since, number))
     }
@@ -168,18 +187,15 @@ impl State {
 
 impl Place {
     fn note_request(&self) {
-        if self.is_kept.load(Relaxed) {
+        if self.is_settled.load(Relaxed) {
             return;
         }
         let mut state = self.places.state();
         match state.forget(self.number) {
-            Some(_) if state.kept < self.places.kept_max => {
-                state.kept += 1;
-                self.is_kept.store(true, Relaxed);
+            Some(quiet) if !state.try_keep(self.number, self.places.kept_max) => {
+                state.note_quiet(self.number, quiet.close, true);
             }
-            Some(close) => state.note_quiet(self.number, close),
-            // The connection is being closed.
-            None => {}
+            _ => self.is_settled.store(true, Relaxed),
         }
     }
 }
@@ -188,7 +204,7 @@ impl Drop for Place {
     fn drop(&mut self) {
         let mut state = self.places.state();
         state.forget(self.number);
-        state.kept -= usize::from(*self.is_kept.get_mut());
+        state.kept.remove(&self.number);
     }
 }
 
@@ -206,7 +222,10 @@ impl Open {
     pub(super) fn new(port: &mpsc::Sender<Infallible>, place: Option<Place>) -> Self {
         let close = Signal::new();
         if let Some(place) = &place {
-            place.places.state().note_quiet(place.number, close.clone());
+            place
+                .places
+                .state()
+                .note_quiet(place.number, close.clone(), false);
         }
         Self {
             _port: port.clone(),
@@ -218,5 +237,23 @@ impl Open {
     /// Lets the connection keep its place if it may, and otherwise makes it the last one to be closed.
     pub(super) fn note_request(&self) {
         self.place.iter().for_each(|place| place.note_request());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_watch_takes_a_free_place_instead_of_being_closed() {
+        let (mut state, watch, idle) = (State::default(), Signal::new(), Signal::new());
+        state.note_quiet(1, watch.clone(), true);
+        state.note_quiet(2, idle.clone(), false);
+        state.close_quietest(clock::now() + QUIET_MIN, 1);
+        assert_eq!((watch.is_raised(), idle.is_raised()), (false, true));
+
+        state.note_quiet(3, watch.clone(), true);
+        state.close_quietest(clock::now() + QUIET_MIN, 1);
+        assert!(watch.is_raised(), "no place is free");
     }
 }

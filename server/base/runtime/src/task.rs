@@ -198,8 +198,8 @@ mod real {
     /// Number of threads for [`super::run_reading`]. Devices are faster with several reads at a time.
     const READING_THREADS_MAX: usize = 16;
 
-    /// Niceness of background threads, added to that of the process. If all cores are busy, they get about a tenth of the CPU
-    /// time of normal threads.
+    /// Niceness of background threads, added to that of the process. If all cores are busy, they get about a
+    /// tenth of the CPU time of normal threads.
     const BACKGROUND_NICE: i32 = 10;
 
     /// The same for threads for long computations that a request waits for: about a third of the CPU

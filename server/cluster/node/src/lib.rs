@@ -382,6 +382,10 @@ impl Node {
         if asked.kept_bytes > kept_values::LIGHT_BYTES_MAX {
             kept_values::check(&self.view().await, command)?;
         }
+        if deletions::has_range(command) {
+            // Otherwise a member that lags would count too few keys, or miss the last delete.
+            self.read_barrier().await?;
+        }
         self.check_deletions(command).await?;
         let proposer = self.proposer.clone();
         let (author, command) = (author.clone(), command.clone());

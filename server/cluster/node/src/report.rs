@@ -6,7 +6,7 @@ use std::{
 };
 
 use quorate_config::version::{COMMIT, QUORATE_VERSION};
-use quorate_core::{View, alarm::AlarmKind};
+use quorate_core::{StateMachine, View, alarm::AlarmKind};
 use quorate_doctor::{Answer, NoReport};
 use quorate_ids::MemberId;
 use quorate_proto::{
@@ -35,7 +35,12 @@ const DAMAGED_NAMED_MAX: usize = 5;
 impl Node {
     /// Returns the state of this member. It has a hash if the revision is positive and can be read.
     pub async fn report(&self, hash_revision: i64) -> ReportResponse {
-        let (view, status) = (self.view().await, self.status());
+        // Only the hash needs the keys, which are absent while a snapshot is installed.
+        let view = match hash_revision > 0 {
+            true => self.view().await,
+            false => self.with_state(StateMachine::view),
+        };
+        let status = self.status();
         let alarms = view.alarms().map(|alarm| match alarm.kind {
             AlarmKind::Corrupt => "CORRUPT".to_owned(),
             AlarmKind::NoSpace => "NOSPACE".to_owned(),

@@ -271,7 +271,7 @@ impl Copy {
         if !events.is_empty() {
             let what = What::WatchEvents {
                 watch,
-                revision,
+                revision: until,
                 fragment: false,
                 events,
             };

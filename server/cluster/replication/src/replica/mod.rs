@@ -313,11 +313,12 @@ impl Replica {
 
     /// Does what must happen before readers see the state after an entry.
     fn complete(&self, entry: &Entry, effects: Effects, state: &StateMachine) -> Applied {
-        let applied = &effects.applied;
         if let Some(observer) = &self.observer {
+            let applied: &Applied = &effects.with_all_events(state);
             observer.stored(&effects.values);
-            observer.applied(entry, &effects.with_all_events(state), state);
+            observer.applied(entry, applied, state);
         }
+        let applied = &effects.applied;
         if applied.result.is_ok() {
             self.manual_alarms.applied(entry);
         }

@@ -45,7 +45,7 @@ pub(crate) fn restore(
     }))
 }
 
-/// Verifies a checkpoint without the memory for its state. Also returns the values that `values` lacks.
+/// Verifies the checksums and records of a checkpoint without the memory for its state. Also returns the values that `values` lacks.
 ///
 /// # Errors
 /// The file cannot be read, or is damaged.

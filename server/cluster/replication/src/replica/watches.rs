@@ -171,8 +171,8 @@ pub struct WatchStream {
     replica: Arc<Replica>,
     id: StreamId,
     waker: Arc<Notify>,
-    /// A catch-up that takes long, or waits for a snapshot to be installed. It is stored here because [`Self::next`] may be
-    /// canceled and called again before it completes.
+    /// A catch-up that takes long, or waits for a snapshot to be installed. It is stored here because
+    /// [`Self::next`] may be canceled and called again before it completes.
     catching_up: Mutex<Option<JoinHandle<CaughtUp>>>,
 }
 

@@ -72,7 +72,7 @@ impl StoredSnapshot {
         self.reader.clone()
     }
 
-    /// Returns what the state of the checkpoint needs. The whole file has then been verified.
+    /// Returns what the state of the checkpoint needs. All its checksums have then been verified.
     pub(super) async fn needs(&self, values: &Values) -> io::Result<Needs> {
         match &self.needs {
             Some(needs) => Ok(needs.clone()),
