@@ -269,3 +269,27 @@ fn the_log_leaves_room_on_a_small_disk() {
         }
     });
 }
+
+#[test]
+fn a_compaction_alone_ends_each_alarm_that_the_log_has_caused() {
+    const DISK_MIB: u32 = 200;
+    const ROUNDS: usize = 4;
+    run(async |directory| {
+        let data_dir = directory.join("m1");
+        let Some(_mounted) = Mounted::new(&data_dir, DISK_MIB) else {
+            return;
+        };
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let client = cluster.members[0].client().with_timeout(LIMIT);
+        let keys = || (0..16).map(|key| format!("k/{key}/{}", "k".repeat(3_800)));
+        for round in 1..=ROUNDS {
+            let mut revision = 0;
+            while let Ok(written) = client.put_all(keys(), "", 0).await {
+                revision = written;
+            }
+            client.compact_physically(revision).await.expect("compact");
+            let put = async || client.put_all(keys(), "", 0).await.ok();
+            eventually(&format!("puts succeed after round {round}"), LIMIT, put).await;
+        }
+    });
+}

@@ -96,7 +96,7 @@ impl Checkpoints {
         let growth = self.replica.log_growth();
         let room_bytes = self.measure_room().await;
         let log_bytes = (room_bytes / DISK_DIVISOR).max(LOG_BYTES_MIN);
-        let bytes_max = log_bytes.min(self.log_bytes).max(growth.checkpoint_bytes());
+        let bytes_max = log_bytes.min(self.log_bytes).max(self.next_bytes());
         let budget = match self.replica.values.space().is_out() {
             true => LogBudget::default(),
             false => LogBudget {
@@ -110,9 +110,10 @@ impl Checkpoints {
         let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
         let entries_max = self.entries.filter(|_| is_small);
         let written_bytes = growth.bytes() + entries * ENTRY_WRITE_BYTES;
-        let many = entries_max.is_some_and(|max| entries >= max)
-            && written_bytes >= growth.checkpoint_bytes();
-        let is_due = growth.bytes() >= bytes_max || many || self.has_read_values();
+        let many =
+            entries_max.is_some_and(|max| entries >= max) && written_bytes >= self.next_bytes();
+        let is_due =
+            growth.bytes() >= bytes_max || many || self.has_read_values() || self.frees_log();
         let damaged = self.consensus.take_damaged_checkpoint();
         // A new checkpoint trims the log. But a peer that is receiving the last one then continues
         // with the entries after it, so it is better to keep the log for a while. If its link outruns
@@ -130,6 +131,23 @@ impl Checkpoints {
             (self.started_s).store(self.created.elapsed().as_secs(), Relaxed);
             self.consensus.checkpoint().await;
         }
+    }
+
+    /// Estimates the size of the next checkpoint. After a compaction, it can be much smaller than the last one.
+    fn next_bytes(&self) -> u64 {
+        let last_bytes = self.replica.log_growth().checkpoint_bytes();
+        last_bytes.min(self.replica.with_state(|it| it.memory_bytes()))
+    }
+
+    /// Whether the disk is full, and the oldest checkpoint keeps more of the log than further ones would take. The
+    /// log does not grow then, so nothing else would start a checkpoint.
+    fn frees_log(&self) -> bool {
+        let written_index = self.replica.log_growth().written_index();
+        let oldest = self.consensus.oldest_checkpoint();
+        self.replica.values.space().is_out()
+            && written_index < self.replica.applied_index.get()
+            && self.log.last_before(FREED_FACTOR_MIN * self.next_bytes())
+                > oldest.map(|it| it.position.index)
     }
 
     /// Whether a restart would need a value that an entry has read, and that has been so for long enough. It
@@ -166,24 +184,17 @@ impl Checkpoints {
         else {
             return false;
         };
-        let (stored_bytes, index_bytes) = self
-            .replica
-            .with_state(|it| (it.stored_value_bytes(), it.memory_bytes()));
+        let stored_bytes = self.replica.with_state(|it| it.stored_value_bytes());
         let held_bytes = values.held_by_checkpoints(oldest.position.entry_index().get())
             + match oldest.values {
                 LargeValues::Included => oldest.content.bytes.min(stored_bytes),
                 LargeValues::InFiles => 0,
             };
-        let next_bytes = self
-            .replica
-            .log_growth()
-            .checkpoint_bytes()
-            .min(index_bytes);
         let worthwhile_bytes = match values.space().is_out() {
             true => 0,
             false => values.options().file_bytes,
         };
-        held_bytes > (FREED_FACTOR_MIN * next_bytes).max(worthwhile_bytes)
+        held_bytes > (FREED_FACTOR_MIN * self.next_bytes()).max(worthwhile_bytes)
     }
 
     /// Starts a checkpoint if this member has applied `index`, and no checkpoint contains it yet.
