@@ -274,6 +274,8 @@ fn the_log_leaves_room_on_a_small_disk() {
 fn a_compaction_alone_ends_each_alarm_that_the_log_has_caused() {
     const DISK_MIB: u32 = 200;
     const ROUNDS: usize = 4;
+    /// Each has 64 kB, so these have more than the disk.
+    const WRITES_MAX: usize = 4_000;
     run(async |directory| {
         let data_dir = directory.join("m1");
         let Some(_mounted) = Mounted::new(&data_dir, DISK_MIB) else {
@@ -281,15 +283,21 @@ fn a_compaction_alone_ends_each_alarm_that_the_log_has_caused() {
         };
         let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
         let client = cluster.members[0].client().with_timeout(LIMIT);
-        let keys = || (0..16).map(|key| format!("k/{key}/{}", "k".repeat(3_800)));
+        let value = "v".repeat(500);
+        let write = async || {
+            let keys = (0..128).map(|key| format!("k/{key}"));
+            client.put_all(keys, &value, 0).await
+        };
+        let mut revision = 0;
         for round in 1..=ROUNDS {
-            let mut revision = 0;
-            while let Ok(written) = client.put_all(keys(), "", 0).await {
+            for _ in 0..WRITES_MAX {
+                let Ok(written) = write().await else { break };
                 revision = written;
             }
+            assert_eq!(write().await.expect_err("full").message(), REFUSED);
             client.compact_physically(revision).await.expect("compact");
-            let put = async || client.put_all(keys(), "", 0).await.ok();
-            eventually(&format!("puts succeed after round {round}"), LIMIT, put).await;
+            let put = async || write().await.ok();
+            revision = eventually(&format!("puts succeed after round {round}"), LIMIT, put).await;
         }
     });
 }

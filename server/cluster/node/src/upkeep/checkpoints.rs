@@ -112,8 +112,10 @@ impl Checkpoints {
         let written_bytes = growth.bytes() + entries * ENTRY_WRITE_BYTES;
         let many =
             entries_max.is_some_and(|max| entries >= max) && written_bytes >= self.next_bytes();
-        let is_due =
-            growth.bytes() >= bytes_max || many || self.has_read_values() || self.frees_log();
+        let is_due = growth.bytes() >= bytes_max
+            || many
+            || self.has_read_values()
+            || self.frees_log(room_bytes);
         let damaged = self.consensus.take_damaged_checkpoint();
         // A new checkpoint trims the log. But a peer that is receiving the last one then continues
         // with the entries after it, so it is better to keep the log for a while. If its link outruns
@@ -139,15 +141,15 @@ impl Checkpoints {
         last_bytes.min(self.replica.with_state(|it| it.memory_bytes()))
     }
 
-    /// Whether the disk is full, and the oldest checkpoint keeps more of the log than further ones would take. The
-    /// log does not grow then, so nothing else would start a checkpoint.
-    fn frees_log(&self) -> bool {
+    /// Whether the disk is full, but has room for a checkpoint, and the oldest one keeps more of the log than
+    /// further ones would take. The log does not grow then, so nothing else would start a checkpoint.
+    fn frees_log(&self, room_bytes: u64) -> bool {
         let written_index = self.replica.log_growth().written_index();
-        let oldest = self.consensus.oldest_checkpoint();
+        let oldest_index = || Some(self.consensus.oldest_checkpoint()?.position.index);
         self.replica.values.space().is_out()
             && written_index < self.replica.applied_index.get()
-            && self.log.last_before(FREED_FACTOR_MIN * self.next_bytes())
-                > oldest.map(|it| it.position.index)
+            && self.log.size_bytes() + self.next_bytes() < room_bytes
+            && self.log.last_before(FREED_FACTOR_MIN * self.next_bytes()) > oldest_index()
     }
 
     /// Whether a restart would need a value that an entry has read, and that has been so for long enough. It

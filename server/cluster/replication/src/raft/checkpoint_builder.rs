@@ -58,10 +58,12 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
             clock::sleep(SPACE_RETRY_INTERVAL).await;
             // The view keeps what was compacted since from being freed. Raft ignores the old checkpoint, and
             // the next attempt has a new view.
-            let compacted = self.replica.with_state(|state| state.compact_revision());
-            if let Some(old) =
-                (self.checkpoints.latest()).filter(|_| compacted > view.compact_revision())
-            {
+            let has_shrunk = self.replica.with_state(|state| {
+                // A compaction removes its versions in steps, so the view may have been taken in between.
+                state.compact_revision() > view.compact_revision()
+                    || state.size_bytes() < view.size_bytes()
+            });
+            if let Some(old) = self.checkpoints.latest().filter(|_| has_shrunk) {
                 space.has(Need::Checkpoint);
                 task::drop_in_background(view);
                 let snapshot = StoredSnapshot::open(&self.checkpoints, old).await?;
