@@ -180,8 +180,11 @@ fn full_disk_refuses_writes_and_recovers_without_a_restart() {
         };
         client.call(compact).await.expect("compacted");
         let log = cluster.members[0].log();
-        let said: Vec<_> = log.lines().filter(|line| line.contains(ERROR)).collect();
-        assert_eq!(said.len(), 1, "{log}");
+        // On so small a disk, a checkpoint may have been due, too.
+        let errors = log.lines().filter(|line| line.contains(ERROR));
+        let (of_checkpoint, said): (Vec<_>, Vec<_>) =
+            errors.partition(|line| line.contains("m1/member/checkpoint-"));
+        assert!(said.len() == 1 && of_checkpoint.len() <= 1, "{log}");
         for part in [
             "m1/member/log-",
             "No space left",

@@ -210,7 +210,7 @@ pub struct Options {
     /// container's memory
     #[arg(long, value_name = "BYTES", help_heading = LIMITS, default_value_t = 0)]
     pub memory_limit: u64,
-    /// Number of threads that serve clients; 0 means one for each core, but at most 16, and one for each
+    /// Number of threads that serve clients, up to 1024; 0 means one for each core, but at most 16, and one for each
     /// 64 MiB of --memory-limit
     #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = 0,
           value_parser = clap::value_parser!(u16).range(..=WORKER_THREADS_MAX))]
