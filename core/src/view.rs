@@ -315,8 +315,8 @@ impl View {
         self.store.last_changes()
     }
 
-    /// Iterates over the events of these changes, without previous key-value pairs. Unlike
-    /// [`Self::history`], it creates one event at a time.
+    /// Iterates over the events of these changes, without previous key-value pairs. [`Self::history`] builds all
+    /// events of a revision at once, whereas this iterator needs memory for only one.
     pub fn last_events(&self) -> impl Iterator<Item = Event> {
         let changes = self.store.changes_after(self.revision() - 1);
         changes.map(|version| Event::of(version, || None))

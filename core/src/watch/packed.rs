@@ -43,8 +43,8 @@ pub(super) struct Packer(Mutex<PackedRevisions>);
 type PackedRevisions = BTreeMap<(i64, bool), Weak<Vec<Packed>>>;
 
 impl Packer {
-    /// Returns the events of one revision that a watcher receives. If they are at most `few_max`, the time
-    /// depends on the number of keys in the watcher's range, and not on the size of the revision.
+    /// Returns the events of one revision that a watcher receives. If the watcher has at most `few_max` events,
+    /// only the keys in its range are visited. Otherwise all changes of the revision are packed, and shared.
     pub(super) fn select(
         &self,
         store: &Store,
@@ -117,7 +117,7 @@ impl PackedEvents {
         self.runs.is_empty()
     }
 
-    /// Returns the place among the changes of the event at a position.
+    /// Converts the position of an event in this response to its index in `changes`.
     fn place(&self, position: usize) -> Option<usize> {
         let run = (self.runs).get(self.runs.partition_point(|run| run.events <= position))?;
         Some(run.changes - (run.events - position))
@@ -138,7 +138,8 @@ impl PackedEvents {
         (0..).map_while(|position| self.get(position))
     }
 
-    /// Memory in bytes that the events share with neither the state nor other responses.
+    /// Memory in bytes that this response alone needs. The keys and values belong to the state, and the list of
+    /// changes is shared with other responses, so neither counts.
     pub fn memory_bytes(&self) -> usize {
         self.runs.len() * size_of::<Run>()
     }

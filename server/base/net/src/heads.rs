@@ -54,7 +54,8 @@ impl rt::Timer for HeadTimer {
     }
 }
 
-/// Keeps an idle connection from checking all the time if its deadline has passed already.
+/// Shortest interval between two checks of a connection. Without it, an idle connection whose deadline has passed
+/// would be checked in a busy loop.
 const PERIOD_MIN: Duration = Duration::from_millis(100);
 
 /// Ends when a request has been incomplete for a whole period.

@@ -13,8 +13,8 @@ use quorate_runtime::{stages, task};
 
 use super::{INLINE_KEYS_MAX, answer::Effort, caller::Caller, context::Context, errors::ApiError};
 
-/// How many more keys a transaction may read than compare. All members evaluate its compares before they
-/// continue, but only one reads, on another thread.
+/// A transaction may read this many times `--max-txn-keys`. The limit for compares is lower, because every member
+/// evaluates the compares while it applies the entry. Only one member reads the ranges, and on another thread.
 const READS_PER_COMPARE: usize = 10;
 
 /// Reads a range from this member's state as the caller, and passes the keys to `finish` on the same thread. For

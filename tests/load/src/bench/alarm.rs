@@ -12,7 +12,7 @@ use crate::{LoadError, call::call, data};
 pub(super) const CONTAINER_BYTES: u64 = 256 << 20;
 pub(super) const MEMORY_LIMIT: &str = "--memory-limit=201326592";
 
-/// More keys than fit into that limit. etcd has no such limit, and gets all of them.
+/// Quorate raises its alarm before it has this many keys. etcd has no limit for memory, and stores all of them.
 const KEYS_MAX: u64 = 1_000_000;
 const VALUE_BYTES: usize = 16;
 const TXN_PUTS: u64 = 125;
