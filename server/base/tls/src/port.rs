@@ -102,11 +102,16 @@ impl Tls {
     /// # Errors
     /// See [`TlsError`]. The previous configuration remains in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
-        if self.read(|current| current.files == self.options.versions()) {
+        let files = self.options.versions();
+        if self.read(|current| current.files == files) {
             return Ok(false);
         }
-        let read = self.options.read()?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = read;
+        let mut read = self.options.read();
+        // Files that were replaced meanwhile may have been read partly in their old version.
+        if self.options.versions() != files {
+            read = self.options.read();
+        }
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = read?;
         Ok(true)
     }
 }
