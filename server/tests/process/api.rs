@@ -9,7 +9,7 @@ use tonic_reflection::pb::v1::{
     server_reflection_request::MessageRequest, server_reflection_response::MessageResponse,
 };
 
-use crate::harness::{Client, Cluster, FAST_ALONE, eventually, run};
+use crate::harness::{Client, Cluster, FAST_ALONE, Observed as _, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -115,7 +115,10 @@ fn member_reports_status_health_and_version() {
         );
         eventually("a cluster version", LIMIT, async || {
             let version = r#"{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}"#;
-            (client.http_get("/version").await == (ok.to_owned(), version.to_owned())).then_some(())
+            client
+                .http_get("/version")
+                .await
+                .equal_to((ok.to_owned(), version.to_owned()))
         })
         .await;
     });

@@ -7,7 +7,7 @@ use quorate_proto::etcdserverpb::{SnapshotRequest, WatchCreateRequest, WatchRequ
 use serde_json::Value;
 
 use crate::{
-    harness::{Cluster, FAST_ALONE, Writers, eventually, lease_id, run},
+    harness::{Cluster, FAST_ALONE, Observed as _, Writers, eventually, lease_id, run},
     tokens::{self, PASSWORD},
 };
 
@@ -34,7 +34,7 @@ fn it_has_changes_administration_logins_and_refusals_but_no_secrets() {
             .await
             .expect("written");
         eventually("the expiry", LIMIT, async || {
-            client.get("gone").await.ok()?.is_none().then_some(())
+            client.get("gone").await?.equal_to(None)
         })
         .await;
         crate::grpc::send(&client, "user add al hunter2")
@@ -149,8 +149,12 @@ fn a_file_that_hangs_or_is_full_stops_no_write() {
         let cluster = start(&directory, Path::new("/dev/full"), &[]).await;
         let client = cluster.members[0].client();
         client.put("k", "").await.expect("written");
-        let is_counted =
-            async || (client.metric("quorate_audit_dropped_total").await == 1.0).then_some(());
+        let is_counted = async || {
+            client
+                .metric("quorate_audit_dropped_total")
+                .await
+                .equal_to(1.0)
+        };
         eventually("the line is counted", LIMIT, is_counted).await;
         cluster.members[0]
             .wait_for_log("cannot write the audit log")
@@ -193,7 +197,7 @@ fn its_directory_is_created_and_so_is_that_of_a_rotated_log() {
         )
         .await;
         eventually("a line", LIMIT, async || {
-            fs::read_to_string(&log).ok().filter(|it| !it.is_empty())
+            fs::read_to_string(&log)?.such_that(|it| !it.is_empty())
         })
         .await;
     });

@@ -4,7 +4,9 @@ use std::{fs, time::Duration};
 
 use tokio::net::TcpStream;
 
-use crate::harness::{Cluster, FAST, Member, Process, QUORATE, eventually, peers, run};
+use crate::harness::{
+    Cluster, FAST, Member, Observed as _, Process, QUORATE, eventually, peers, run,
+};
 
 /// Connections have to be stable for 5 s before members can be changed.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -17,15 +19,11 @@ fn flags() -> Vec<&'static str> {
 async fn waits(member: &Member, reason: &str) {
     member.wait_for_log(reason).await;
     // An earlier process may have logged it.
-    let listens = async || {
-        TcpStream::connect(("127.0.0.1", member.client_port()))
-            .await
-            .ok()
-    };
+    let listens = async || TcpStream::connect(("127.0.0.1", member.client_port())).await;
     eventually("the member listens", LIMIT, listens).await;
     let says = async || {
-        let (status, page) = member.client().http_get("/readyz").await;
-        (status.contains("503") && page.contains(reason)).then_some(())
+        let answer = member.client().http_get("/readyz").await;
+        answer.such_that(|(status, page)| status.contains("503") && page.contains(reason))
     };
     eventually(reason, LIMIT, says).await;
     let (status, _) = member.client().http_get("/livez").await;
@@ -33,7 +31,13 @@ async fn waits(member: &Member, reason: &str) {
 }
 
 async fn has_key(member: &Member) {
-    let found = async || member.client().local("a").await.ok()?.pop();
+    let found = async || {
+        member
+            .client()
+            .local("a")
+            .await?
+            .such_that(|kvs| !kvs.is_empty())
+    };
     eventually("the member has the key", LIMIT, found).await;
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::harness::{Acknowledged, Cluster, Writers, assert_kept, eventually, run};
+use crate::harness::{Acknowledged, Cluster, Observed as _, Writers, assert_kept, eventually, run};
 
 /// Number of entries between checkpoints, far less than the default.
 const SNAPSHOT_COUNT: u64 = 500;
@@ -77,7 +77,7 @@ async fn write_past_the_logs(cluster: &Cluster, prefix: &str) -> Acknowledged {
             let written = cluster
                 .running()
                 .map(|member| last_checkpoint(&member.log()));
-            (written.min() >= Some(enough)).then_some(())
+            written.min().such_that(|it| *it >= Some(enough))
         },
     )
     .await;

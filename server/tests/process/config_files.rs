@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Command, time::Duration};
 
 use futures_util::future::join_all;
 
-use crate::harness::{Client, Port, Process, QUORATE, eventually, programs, run};
+use crate::harness::{Client, Observed as _, Port, Process, QUORATE, eventually, programs, run};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -140,8 +140,8 @@ impl Configured {
     async fn serves(&self, directory: &Path) {
         let is_ready = async || {
             assert_eq!(self.process.ended(), None, "{directory:?}");
-            let log = fs::read_to_string(directory.join("out.log")).ok()?;
-            log.contains("ready to serve client requests").then_some(())
+            let log = fs::read_to_string(directory.join("out.log"))?;
+            log.containing("ready to serve client requests")
         };
         eventually(&format!("{directory:?} is ready"), LIMIT, is_ready).await;
     }
@@ -151,7 +151,7 @@ async fn check(program: &Path, directory: &Path, variant: Variant) {
     let member = Configured::start(program, directory, variant, &[]);
     member.serves(directory).await;
     let client = Client::new(member.client.number());
-    let members = eventually("an answer", LIMIT, async || client.member_list().await.ok()).await;
+    let members = eventually("an answer", LIMIT, async || client.member_list().await).await;
     let quota = client.metric("etcd_server_quota_backend_bytes").await;
     let (gateway, _) = client.http_get("/v3/kv/range").await;
     let found = (members[0].name.as_str(), quota, gateway.as_str());

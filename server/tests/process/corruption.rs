@@ -1,6 +1,7 @@
 //! Comparison of the members' keys, and of the outcomes of their entries.
 
 use std::{
+    fs,
     path::Path,
     sync::{Arc, Mutex, OnceLock},
     time::Duration,
@@ -15,7 +16,7 @@ use tonic::Code;
 use crate::{
     divergence::DIVERGED,
     doctor,
-    harness::{Cluster, FAST, InProcess, Member, eventually, run},
+    harness::{Cluster, FAST, InProcess, Member, Seen, eventually, refusal, run},
     storage_faults::files,
 };
 
@@ -67,7 +68,7 @@ async fn start(directory: &Path, flags: &[&str]) -> (Cluster, InProcess) {
     for member in &cluster.members {
         member.serves().await;
         // This file follows the cluster version, with which the running hash begins.
-        let has_version = async || member.files().join("vote").exists().then_some(());
+        let has_version = async || fs::metadata(member.files().join("vote"));
         eventually("the cluster version", LIMIT, has_version).await;
     }
     for key in ["a", "b"] {
@@ -85,8 +86,10 @@ async fn start_processes(directory: &Path) -> Cluster {
     put.expect("the cluster works");
     let member = &cluster.members[0];
     eventually("a checkpoint", LIMIT, async || {
-        member.client().call(DefragmentRequest {}).await.ok()?;
-        files(&member.files(), "checkpoint-").pop()
+        member.client().call(DefragmentRequest {}).await?;
+        files(&member.files(), "checkpoint-")
+            .pop()
+            .ok_or(Seen::from("no such file"))
     })
     .await;
     wrong.stop().await;
@@ -111,7 +114,7 @@ fn a_member_whose_entry_has_another_outcome_stops() {
         assert!(error.contains("running hash"), "{error}");
 
         let client = cluster.members[1].client();
-        eventually("a put", LIMIT, async || client.put("c", "1").await.ok()).await;
+        eventually("a put", LIMIT, async || client.put("c", "1").await).await;
         assert_eq!(client.alarms().await.expect("alarms can be read"), []);
         assert!(client.metric("quorate_hash_mismatches_total").await > 0.0);
         doctor::finds(&cluster.members[1], "warning members-differed").await;
@@ -131,10 +134,10 @@ fn two_members_that_differ_raise_the_alarm_until_the_third_one_decides() {
         let mut cluster = start_processes(&directory).await;
         cluster.members[2].kill();
         let client = cluster.members[1].client().clone();
-        eventually("a put", LIMIT, async || client.put("c", "1").await.ok()).await;
+        eventually("a put", LIMIT, async || client.put("c", "1").await).await;
         put_with_two_outcomes(&cluster.members[1]).await;
         let alarm = eventually("the alarm", LIMIT, async || {
-            client.alarms().await.ok()?.pop()
+            client.alarms().await?.pop().ok_or(Seen::from("no alarm"))
         })
         .await;
         assert_eq!((alarm.alarm(), alarm.member_id), (AlarmType::Corrupt, 0));
@@ -151,7 +154,7 @@ fn a_member_with_other_keys_is_found() {
         let client = cluster.members[1].client().clone();
         // No entry touches the keys that differ, so the running hashes stay equal.
         let refused = eventually("writes are refused", LIMIT, async || {
-            client.put("c", "2").await.err()
+            refusal(client.put("c", "2").await)
         })
         .await;
         assert_eq!(refused.code(), Code::DataLoss, "{refused}");
@@ -197,7 +200,7 @@ fn a_member_with_other_keys_is_found() {
 async fn replace_first(cluster: &mut Cluster) {
     let url = cluster.members[1].peer_url();
     let member = &mut cluster.members[0];
-    std::fs::rename(member.data_dir(), member.data_dir().with_extension("kept")).expect("writable");
+    fs::rename(member.data_dir(), member.data_dir().with_extension("kept")).expect("writable");
     member.add_flags(&[&format!("--replace={}", member.name())]);
     member.join(&url).await;
 }

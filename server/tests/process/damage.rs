@@ -23,9 +23,9 @@ use quorate_core::{
 };
 use quorate_member::stopped::{self, Losses, SalvageError};
 use quorate_node::Node;
-use quorate_runtime::{clock, disk::RealDisk, task};
+use quorate_runtime::{disk::RealDisk, task};
 
-use crate::small_member::{copy_directory, with_member};
+use crate::harness::{Observed as _, copy_directory, eventually, with_member};
 
 const CASES: u32 = 48;
 const WRITES: usize = 120;
@@ -113,9 +113,13 @@ async fn fill(node: &Node, directory: &Path, writes: usize) -> States {
     // A new member copies its vote a moment later. Until then, only a later segment makes up for a damaged one.
     let vote_copy = directory.join("member/vote");
     let is_latest = || node.with_state(|state| state.cluster_version()) == Some(Version::LATEST);
-    while !(is_latest() && vote_copy.exists()) {
-        clock::sleep(Duration::from_millis(5)).await;
-    }
+    let has_both = async || [is_latest(), vote_copy.exists()].equal_to([true, true]);
+    eventually(
+        "the latest version, and a copy of the vote",
+        Duration::from_secs(60),
+        has_both,
+    )
+    .await;
     let mut keys = BTreeMap::new();
     let mut states = States::from([(1, keys.clone())]);
     for number in 0..writes {

@@ -10,7 +10,7 @@ use tokio::{
 
 use crate::{
     doctor,
-    harness::{Process, QUORATE, Signal, eventually, run},
+    harness::{Process, QUORATE, Seen, Signal, eventually, run},
 };
 
 const LIMIT: Duration = Duration::from_secs(90);
@@ -18,15 +18,12 @@ const LIMIT: Duration = Duration::from_secs(90);
 /// Waits for a complete line with this text, and returns the rest of the line.
 async fn after(log: &Path, text: &str) -> String {
     let find = async || {
-        Some(
-            fs::read_to_string(log)
-                .ok()?
-                .split_once(text)?
-                .1
-                .split_once('\n')?
-                .0
-                .to_owned(),
-        )
+        let log = fs::read_to_string(log)?;
+        let rest = log
+            .split_once(text)
+            .and_then(|(_, rest)| rest.split_once('\n'));
+        rest.map(|(line, _)| line.to_owned())
+            .ok_or(Seen::from(log.as_str()))
     };
     eventually(text, LIMIT, find).await
 }
@@ -79,9 +76,12 @@ fn a_seed_repeats_its_faults_and_the_data_is_removed() {
                 &log,
             );
             let client = Client::connect([after(&log, "ETCDCTL_ENDPOINTS=").await]).expect("URLs");
-            eventually("a put", LIMIT, async || client.put("key", "").await.ok()).await;
+            eventually("a put", LIMIT, async || client.put("key", "").await).await;
             after(&log, "is back").await;
-            eventually("the key", LIMIT, async || client.get("key").await.ok()?).await;
+            eventually("the key", LIMIT, async || {
+                client.get("key").await?.ok_or(Seen::from("no such key"))
+            })
+            .await;
             dev.signal(Signal::INT);
             assert!(dev.end(LIMIT).await.success());
             fs::remove_dir(temporary).expect("it is empty");

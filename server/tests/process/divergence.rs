@@ -2,20 +2,14 @@
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
-use crate::{
-    harness::{Cluster, FAST, Member, QUORATE, copy_directory, eventually, run},
-    snapshots::execute,
-};
+use crate::harness::{Cluster, FAST, Member, QUORATE, copy_directory, eventually, execute, run};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
 pub(crate) const DIVERGED: &str = "this member has diverged from its cluster";
 
 async fn put(member: &Member, key: &str) {
-    eventually("a put", LIMIT, async || {
-        member.client().put(key, "v").await.ok()
-    })
-    .await;
+    eventually("a put", LIMIT, async || member.client().put(key, "v").await).await;
 }
 
 async fn keys(member: &Member) -> Vec<Vec<u8>> {

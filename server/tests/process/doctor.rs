@@ -10,11 +10,11 @@ use serde_json::Value;
 use crate::{
     full_disk::Mounted,
     harness::{
-        Cluster, FAST, FAST_ALONE, InProcess, Member, Port, QUORATE, Writers, eventually, peers,
-        run, skip,
+        Cluster, FAST, FAST_ALONE, InProcess, Member, Observed as _, Port, QUORATE, Writers,
+        eventually, execute, peers, refusal, run, skip,
     },
     inspect::value_file,
-    snapshots::{create, execute, text},
+    snapshots::{create, text},
     storage_faults::flip,
     tokens,
 };
@@ -70,9 +70,7 @@ pub(crate) async fn finds_with(command: impl Fn() -> Command, expected: &str) {
     let look = async || {
         findings(command())
             .await
-            .iter()
-            .any(|it| it == expected)
-            .then_some(())
+            .such_that(|found| found.iter().any(|it| it == expected))
     };
     eventually(expected, LIMIT, look).await;
 }
@@ -87,7 +85,7 @@ pub(crate) async fn loses_with(command: impl Fn() -> Command, check: &str) {
         let found = findings(command()).await;
         let is_there =
             |it: &String| it.ends_with(&format!(" {check}")) || it.ends_with("no-access");
-        (!found.iter().any(is_there)).then_some(())
+        found.such_that(|found| !found.iter().any(is_there))
     };
     eventually(&format!("no {check}"), LIMIT, is_gone).await;
 }
@@ -102,9 +100,7 @@ pub(crate) async fn has_only(command: impl Fn() -> Command, allowed: &[&str]) {
     let look = async || {
         findings(command())
             .await
-            .iter()
-            .all(is_allowed)
-            .then_some(())
+            .such_that(|found| found.iter().all(is_allowed))
     };
     eventually("no other finding", LIMIT, look).await;
 }
@@ -188,16 +184,9 @@ fn frequent_elections_are_found() {
         eventually("frequent elections", LIMIT, async || {
             let leader = cluster.leader().await;
             let next = cluster.members[(leader + 1) % 3].id().await;
-            cluster.members[leader]
-                .client()
-                .move_leader(next)
-                .await
-                .ok()?;
+            cluster.members[leader].client().move_leader(next).await?;
             let found = findings(doctor(&cluster.members[0].client_url(), &[])).await;
-            found
-                .iter()
-                .any(|it| it == "warning frequent-elections")
-                .then_some(())
+            found.such_that(|found| found.iter().any(|it| it == "warning frequent-elections"))
         })
         .await;
         for member in &mut cluster.members {
@@ -303,10 +292,10 @@ fn a_lack_of_quota_or_memory_is_found() {
             eventually(finding, LIMIT, async || {
                 put().await.expect("the warning comes before the limit");
                 let found = findings(doctor(&member.client_url(), &[])).await;
-                found.iter().any(|it| it == finding).then_some(())
+                found.such_that(|found| found.iter().any(|it| it == finding))
             })
             .await;
-            eventually("writes are refused", LIMIT, async || put().await.err()).await;
+            eventually("writes are refused", LIMIT, async || refusal(put().await)).await;
             finds(member, "failure alarm").await;
             member.client().delete("a").await.expect("deleted");
             compact(member).await;
@@ -489,7 +478,9 @@ fn etcd_is_examined_as_far_as_it_tells() {
             Cluster::start_program(&peers.etcd, &create(&directory, "etcd"), 3, FAST).await;
         let endpoint = etcd.members[0].client_url();
         let has_only_a_note = async || {
-            (findings(doctor(&endpoint, &[])).await == ["note not-examined"]).then_some(())
+            findings(doctor(&endpoint, &[]))
+                .await
+                .equal_to(["note not-examined"])
         };
         eventually("only a note", LIMIT, has_only_a_note).await;
         etcd.members[1].kill();
@@ -532,7 +523,7 @@ fn the_advice_for_etcd_works_on_etcd() {
             execute(command).await
         };
         eventually("writes are refused", LIMIT, async || {
-            first.client().put("a", vec![0; 100_000]).await.err()
+            refusal(first.client().put("a", vec![0; 100_000]).await)
         })
         .await;
         finds(first, "failure alarm").await;
@@ -558,8 +549,7 @@ fn the_advice_for_etcd_works_on_etcd() {
                 member.name(),
                 member.peer_url()
             );
-            let printed =
-                eventually("a new member", LIMIT, async || etcdctl(&add).await.ok()).await;
+            let printed = eventually("a new member", LIMIT, async || etcdctl(&add).await).await;
             let cluster = printed
                 .lines()
                 .find_map(|it| it.strip_prefix("ETCD_INITIAL_CLUSTER="));
@@ -588,10 +578,7 @@ fn a_frozen_first_endpoint_does_not_block_the_login() {
         let flags = ["--user=root:secret", "--command-timeout=2s"];
         let is_examined = async || {
             let found = findings(doctor(&endpoints, &flags)).await;
-            found
-                .iter()
-                .all(|it| it != "failure no-access")
-                .then_some(())
+            found.such_that(|found| found.iter().all(|it| it != "failure no-access"))
         };
         eventually("an examination", LIMIT, is_examined).await;
     });

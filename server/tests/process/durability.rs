@@ -6,7 +6,8 @@ use quorate_core::Command;
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
 use crate::harness::{
-    Cluster, ERROR, FAST_ALONE, InProcess, Signal, Writers, assert_kept, eventually, run,
+    Cluster, ERROR, FAST_ALONE, InProcess, Observed as _, Signal, Writers, assert_kept, eventually,
+    run,
 };
 
 const KILLS: usize = 6;
@@ -31,7 +32,7 @@ fn killed_member_keeps_acknowledged_writes() {
         // On a fast machine, no checkpoint may have been finished between two kills.
         eventually("a checkpoint", WRITE_LIMIT, async || {
             let log = cluster.members[0].log();
-            log.contains("checkpoint written").then_some(())
+            log.containing("checkpoint written")
         })
         .await;
         cluster.members[0].kill_and_start_at_once();

@@ -9,7 +9,9 @@ use quorate_proto::etcdserverpb::{
 };
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, ERROR, FAST_ALONE, eventually, lease_id, run, skip};
+use crate::harness::{
+    Client, Cluster, ERROR, FAST_ALONE, Observed, eventually, lease_id, run, skip,
+};
 
 pub(crate) mod images;
 mod ways_out;
@@ -81,8 +83,8 @@ async fn without_value_files(directory: &Path, flags: &[&str]) -> Cluster {
 /// Waits until a new member has created all files in advance. The ballast is the last one.
 async fn is_prepared(data_dir: &Path) {
     eventually("the ballast", LIMIT, async || {
-        let found = fs::metadata(data_dir.join("member/ballast")).ok()?;
-        (found.len() == SEGMENT_BYTES).then_some(())
+        let found = fs::metadata(data_dir.join("member/ballast"))?;
+        found.len().equal_to(SEGMENT_BYTES)
     })
     .await;
 }
@@ -128,14 +130,14 @@ async fn is_raised(client: &Client) -> bool {
 async fn alarm_is(client: &Client, raised: bool) {
     let what = if raised { "NOSPACE alarm" } else { "no alarm" };
     eventually(what, LIMIT, async || {
-        (is_raised(client).await == raised).then_some(())
+        is_raised(client).await.equal_to(raised)
     })
     .await;
 }
 
 async fn put_is_taken(client: &Client) -> i64 {
     eventually("a put succeeds", LIMIT, async || {
-        client.put("k/after", &"x".repeat(VALUE_BYTES)).await.ok()
+        client.put("k/after", &"x".repeat(VALUE_BYTES)).await
     })
     .await
 }
@@ -223,7 +225,7 @@ fn checkpoint_is_retried_when_space_is_freed() {
         let log = || cluster.members[0].log();
         let refused = |line: &str| line.contains("checkpoint-") && line.contains("out of space");
         eventually("a checkpoint fails for lack of space", LIMIT, async || {
-            log().lines().any(refused).then_some(())
+            log().such_that(|log| log.lines().any(refused))
         })
         .await;
         let once = client.with(|it| (it.retries, it.timeout) = (false, LIMIT));
@@ -299,7 +301,7 @@ fn a_compaction_alone_ends_each_alarm_that_the_log_has_caused() {
             }
             assert_eq!(write().await.expect_err("full").message(), REFUSED);
             client.compact_physically(revision).await.expect("compact");
-            let put = async || write().await.ok();
+            let put = async || write().await;
             revision = eventually(&format!("puts succeed after round {round}"), LIMIT, put).await;
         }
     });

@@ -8,7 +8,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::harness::{Port, Process, QUORATE, Signal, eventually, run};
+use crate::harness::{Observed as _, Port, Process, QUORATE, Signal, eventually, refusal, run};
 
 /// Time limit for each step.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -56,7 +56,7 @@ fn connections_go_to_all_members_that_accept_them() {
         let logged = async |text: &str| {
             let is_logged = async || {
                 let log = fs::read_to_string(&log).unwrap_or_default();
-                log.contains(text).then_some(())
+                log.containing(text)
             };
             eventually(text, LIMIT, is_logged).await;
         };
@@ -67,8 +67,8 @@ fn connections_go_to_all_members_that_accept_them() {
 
         drop(first);
         // A process that another test is starting has a copy of the socket until its `exec`.
-        let refusal = async || TcpStream::connect(("127.0.0.1", a.number())).await.err();
-        eventually("the port is closed", LIMIT, refusal).await;
+        let is_closed = async || refusal(TcpStream::connect(("127.0.0.1", a.number())).await);
+        eventually("the port is closed", LIMIT, is_closed).await;
         for _ in 0..2 {
             assert_eq!(visit(&proxy, &[&second]).await, 0);
         }

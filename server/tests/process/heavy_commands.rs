@@ -9,7 +9,7 @@ use quorate_core::Command;
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::harness::{Cluster, InProcess, Member, eventually, run};
+use crate::harness::{Cluster, InProcess, Member, Seen, eventually, run};
 
 /// The election timeout is long enough to avoid elections on a busy machine, and short enough for
 /// an election within the test's time limits if the leader blocks.
@@ -39,16 +39,16 @@ fn leader_stays_responsive_while_it_applies_a_slow_command() {
         let other = cluster.members[1].client().clone();
         let clients = cluster.clients();
         let term = eventually("the held member leads", LEADER_LIMIT, async || {
-            let status = held.status().await.ok()?;
-            let id = status.header?.member_id;
+            let status = held.status().await?;
+            let id = status.header.unwrap_or_default().member_id;
             if status.leader == id {
-                return Some(status.raft_term);
+                return Ok(status.raft_term);
             }
             for client in &clients {
                 // Fails on all members except the leader.
                 let _ = client.move_leader(id).await;
             }
-            None
+            Err(Seen::from(format!("{status:?}")))
         })
         .await;
         for key in ["a", "b", "c"] {

@@ -12,9 +12,10 @@ use quorate_proto::etcdserverpb::DefragmentRequest;
 
 use crate::{
     harness::{
-        Client, Cluster, FAST_ALONE, Member, QUORATE, copy_directory, eventually, peers, run, skip,
+        Client, Cluster, FAST_ALONE, Member, QUORATE, Seen, copy_directory, creating, eventually,
+        execute, peers, run, save, skip,
     },
-    snapshots::{create, creating, execute, save, text},
+    snapshots::{create, text},
     storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip, flip_in_last},
     tokens,
 };
@@ -50,8 +51,10 @@ fn large() -> String {
 /// Writes checkpoints until there is a value file, which needs the cluster version.
 pub(crate) async fn value_file(member: &Member) -> PathBuf {
     eventually("a value file", LIMIT, async || {
-        member.client().call(DefragmentRequest {}).await.ok()?;
-        files(&member.files(), "values-").pop()
+        member.client().call(DefragmentRequest {}).await?;
+        files(&member.files(), "values-")
+            .pop()
+            .ok_or(Seen::from("no such file"))
     })
     .await
 }
@@ -134,7 +137,7 @@ fn directories_snapshots_and_backups_show_the_same_data() {
             .await
             .expect("a token");
         save(&member.client().with_token(Some(&token)), &snapshot).await;
-        let has_all = async || inspect(&backups, "keys --revision 9").await.ok();
+        let has_all = async || inspect(&backups, "keys --revision 9").await;
         eventually("a backup has all revisions", LIMIT, has_all).await;
         for path in [member.data_dir(), member.files()] {
             assert!(
@@ -195,7 +198,7 @@ fn damage_in_each_kind_of_file_is_found() {
         for value in ["recent", "last"] {
             member.client().put("/a/same", value).await.expect("put");
         }
-        let has_copy = async || files(&member.files(), "vote").pop();
+        let has_copy = async || files(&member.files(), "vote").pop().ok_or("no such file");
         eventually("the vote is stored twice", LIMIT, has_copy).await;
         member.stop().await;
         for (name, offset, expected) in [

@@ -4,7 +4,7 @@ use std::{fs, os::unix::fs::FileExt as _, path::PathBuf, time::Duration};
 
 use quorate_proto::etcdserverpb::{CompactionRequest, DefragmentRequest, HashKvRequest};
 
-use crate::harness::{Client, Cluster, Member, eventually, run};
+use crate::harness::{Client, Cluster, Member, Observed, eventually, run};
 
 mod lost;
 mod pinned;
@@ -36,7 +36,7 @@ async fn put_all(client: &Client, round: usize) -> i64 {
 }
 
 async fn assert_has_all(member: &Member, round: usize) {
-    let read = async || member.client().local("k/").await.ok();
+    let read = async || member.client().local("k/").await;
     let kvs = eventually("all values", LIMIT, read).await;
     assert_eq!(kvs.len(), KEYS);
     assert!((0..KEYS).all(|key| kvs[key].value == value(key, round)));
@@ -60,8 +60,8 @@ fn value_file_bytes(member: &Member) -> usize {
 /// Writes checkpoints until one refers to files, which needs the cluster version.
 async fn store_values(member: &Member) {
     eventually("value files", LIMIT, async || {
-        member.client().call(DefragmentRequest {}).await.ok()?;
-        (value_file_bytes(member) >= KEYS * VALUE_BYTES).then_some(())
+        member.client().call(DefragmentRequest {}).await?;
+        value_file_bytes(member).such_that(|it| *it >= KEYS * VALUE_BYTES)
     })
     .await;
 }
@@ -79,7 +79,7 @@ fn damage(member: &Member) {
 }
 
 async fn metric_becomes(member: &Member, name: &str, expected: u64) {
-    let has_value = async || (member.client().metric(name).await as u64 == expected).then_some(());
+    let has_value = async || (member.client().metric(name).await as u64).equal_to(expected);
     eventually(&format!("{name} is {expected}"), LIMIT, has_value).await;
 }
 
@@ -129,7 +129,8 @@ fn values_survive_a_kill_and_their_space_comes_back_after_a_compaction() {
             .client()
             .call(CompactionRequest { revision, physical });
         compacted.await.expect("compacted");
-        let is_small = async || (value_file_bytes(member) <= 2 * KEYS * VALUE_BYTES).then_some(());
+        let is_small =
+            async || value_file_bytes(member).such_that(|it| *it <= 2 * KEYS * VALUE_BYTES);
         eventually("less disk space", LIMIT, is_small).await;
         member.kill_and_start_at_once();
         assert_has_all(member, ROUNDS).await;
@@ -152,7 +153,7 @@ fn damaged_and_lost_files_are_repaired_from_other_members() {
         member.start();
         assert_has_all(member, 0).await;
         member.wait_for_log("values are missing").await;
-        let is_stored = async || (value_file_bytes(member) >= KEYS * VALUE_BYTES).then_some(());
+        let is_stored = async || value_file_bytes(member).such_that(|it| *it >= KEYS * VALUE_BYTES);
         eventually("new files", LIMIT, is_stored).await;
     });
 }

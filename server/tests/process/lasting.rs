@@ -5,7 +5,7 @@ use std::{fs, time::Duration};
 use quorate_proto::etcdserverpb::{CompactionRequest, SnapshotRequest};
 use tonic::Code;
 
-use crate::harness::{Cluster, FAST_ALONE, Member, eventually, run};
+use crate::harness::{Cluster, FAST_ALONE, Member, Observed as _, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(90);
 
@@ -13,7 +13,7 @@ const LIMIT: Duration = Duration::from_secs(90);
 const PATIENT: &[&str] = &["--election-timeout=3000"];
 
 async fn has_keys(member: &Member, prefix: &str, count: usize) {
-    let has_all = async || (member.client().local(prefix).await.ok()?.len() == count).then_some(());
+    let has_all = async || member.client().local(prefix).await?.len().equal_to(count);
     eventually("the member catches up", LIMIT, has_all).await;
 }
 
@@ -32,7 +32,7 @@ fn a_follower_behind_a_slow_link_catches_up_and_then_makes_a_majority() {
                 .expect("a put");
         }
         cluster.members[other].kill();
-        eventually("a put", LIMIT, async || client.put("after", "").await.ok()).await;
+        eventually("a put", LIMIT, async || client.put("after", "").await).await;
         has_keys(&cluster.members[slow], "after", 1).await;
     });
 }
@@ -82,7 +82,7 @@ fn a_slow_follower_does_not_fill_the_disk_of_its_leader() {
         proxies[(at + 1) % 3].throttle(2);
         for count in (0..).take_while(|_| first_segment().as_ref() == Some(&first)) {
             assert!(count < PUTS_MAX, "the log is not purged");
-            let put = async || leader.client().put("large", &value).await.ok();
+            let put = async || leader.client().put("large", &value).await;
             let revision = eventually("a put", LIMIT, put).await;
             let _ = leader
                 .client()
@@ -108,10 +108,10 @@ fn a_leader_that_commits_nothing_is_not_healthy() {
         let leader = &cluster.members[0];
         let (client, id) = (leader.client(), leader.id().await);
         eventually("it leads", LIMIT, async || {
-            (leader.status().await?.leader == id).then_some(())
+            leader.status().await?.leader.equal_to(id)
         })
         .await;
-        eventually("a put", LIMIT, async || client.put("a", "1").await.ok()).await;
+        eventually("a put", LIMIT, async || client.put("a", "1").await).await;
         fs::write(crate::syncs::switch(&directory), "+600000").expect("writable");
         client
             .put("a", "2")
@@ -119,8 +119,9 @@ fn a_leader_that_commits_nothing_is_not_healthy() {
             .expect_err("the only follower hangs");
         for path in ["/health", "/readyz"] {
             eventually(path, LIMIT, async || {
-                let (status, page) = client.http_get(path).await;
-                (status.contains("503") && page.contains("no majority has stored")).then_some(())
+                client.http_get(path).await.such_that(|(status, page)| {
+                    status.contains("503") && page.contains("no majority has stored")
+                })
             })
             .await;
         }
@@ -144,7 +145,7 @@ fn snapshots_that_nobody_reads_give_way_to_a_new_one() {
                 .await
                 .expect("a put");
         }
-        let open = async || cluster.client(0).call(SnapshotRequest {}).await.ok();
+        let open = async || cluster.client(0).call(SnapshotRequest {}).await;
         let mut unread = Vec::new();
         for _ in 0..5 {
             unread.push(eventually("a snapshot", LIMIT, open).await);

@@ -6,7 +6,7 @@ use std::{path::Path, time::Duration};
 use quorate_proto::etcdserverpb::{LeaseRevokeRequest, RangeRequest};
 use tokio::time::sleep;
 
-use crate::harness::{Client, Cluster, Proxy, eventually, lease_id, run};
+use crate::harness::{Client, Cluster, Observed as _, Proxy, eventually, lease_id, run};
 
 /// The old leader believes in its majority for an election timeout, in which all steps must happen.
 const FLAGS: &[&str] = &["--heartbeat-interval=400", "--election-timeout=4000"];
@@ -66,7 +66,7 @@ impl Scene {
         tokio::spawn(async move { leader.put("other", Proxy::MARK).await });
         for ((follower, client), before) in self.followers().into_iter().zip(clients).zip(before) {
             self.proxies[follower].marked.is_held.raised().await;
-            let has_synced = async || (client.metric(SYNCS).await > before).then_some(());
+            let has_synced = async || client.metric(SYNCS).await.such_that(|it| *it > before);
             eventually("the follower has the put", LIMIT, has_synced).await;
         }
         sleep(STEP).await;
@@ -94,10 +94,7 @@ fn old_answers_confirm_no_read() {
         let patient = old_leader.with_timeout(LIMIT);
         patient.put("k", "old").await.expect("there is a quorum");
         let others = scene.desert().await;
-        eventually("a new leader", LIMIT, async || {
-            others.put("k", "new").await.ok()
-        })
-        .await;
+        eventually("a new leader", LIMIT, async || others.put("k", "new").await).await;
         let read = RangeRequest {
             key: "k".into(),
             ..Default::default()
@@ -121,7 +118,7 @@ fn old_answers_confirm_no_keep_alive() {
         eventually("the lease is revoked", LIMIT, async || {
             // The outcome may be unknown.
             let _ = others.call(LeaseRevokeRequest { id }).await;
-            others.time_to_live(id).await.ok().filter(|it| it.ttl == -1)
+            others.time_to_live(id).await?.such_that(|it| it.ttl == -1)
         })
         .await;
         let (ttl_s, ()) = tokio::join!(old_leader.keep_alive_once(id), scene.release());

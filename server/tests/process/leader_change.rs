@@ -6,7 +6,8 @@ use quorate_client::prefix_range;
 use quorate_proto::etcdserverpb::{PutRequest, WatchCreateRequest};
 
 use crate::harness::{
-    Client, Cluster, FAST, Signal, Watch, Writers, assert_kept, eventually, lease_id, put, run,
+    Client, Cluster, FAST, Observed as _, Signal, Watch, Writers, assert_kept, eventually,
+    lease_id, put, run,
 };
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -77,7 +78,7 @@ async fn move_leader_to(cluster: &Cluster, id: u64) {
             let _ = cluster.members[leader].client().move_leader(id).await;
         }
         let leader = cluster.leader().await;
-        (cluster.members[leader].serves().await.leader == id).then_some(())
+        cluster.members[leader].serves().await.leader.equal_to(id)
     })
     .await;
 }
@@ -130,7 +131,7 @@ fn lease_keeps_its_remaining_time_across_a_leader_change() {
         cluster.members[old].kill();
         cluster.leader().await;
         let times = eventually("the new leader returns the TTL", LIMIT, async || {
-            client.time_to_live(left).await.ok()
+            client.time_to_live(left).await
         })
         .await;
         assert_eq!((times.granted_ttl, times.keys.len()), (TTL_S, 1));
@@ -148,8 +149,8 @@ fn lease_keeps_its_remaining_time_across_a_leader_change() {
             // A failed keep-alive is repeated with the next check.
             let _ = client.keep_alive_once(kept).await;
             let before = Instant::now();
-            let keys = client.local("l/left").await.ok()?;
-            keys.is_empty().then_some(before)
+            let keys = client.local("l/left").await?;
+            keys.such_that(Vec::is_empty).map(|_| before)
         })
         .await;
         let lived = gone_at - granted_at;
@@ -183,21 +184,22 @@ fn suspended_leader_returns_no_stale_reads() {
             cluster.members[old].freeze().await;
             let new = eventually("another leader", LIMIT, async || {
                 let status = cluster.members[others[0]].status().await?;
-                let id = status.header?.member_id;
+                let id = status.header.unwrap_or_default().member_id;
                 let other = cluster.members[others[1]].status().await?;
-                let other_id = other.header?.member_id;
-                (status.leader == other.leader && [id, other_id].contains(&status.leader))
-                    .then_some(status.leader)
+                let other_id = other.header.unwrap_or_default().member_id;
+                let leaders = [status.leader, other.leader]
+                    .such_that(|it| *it == [id; 2] || *it == [other_id; 2]);
+                leaders.map(|[leader, _]| leader)
             })
             .await;
             let value = format!("new {round}");
             eventually("a write under the new leader", LIMIT, async || {
-                client.put("k", &value).await.ok()
+                client.put("k", &value).await
             })
             .await;
             cluster.members[old].signal(Signal::CONT);
             let read = eventually("the old leader serves reads again", LIMIT, async || {
-                cluster.members[old].client().get("k").await.ok()
+                cluster.members[old].client().get("k").await
             })
             .await;
             let found = read.expect("a key").value;

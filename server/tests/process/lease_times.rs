@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use quorate_proto::etcdserverpb::PutRequest;
 
-use crate::harness::{Client, Cluster, FAST, eventually, put, run};
+use crate::harness::{Client, Cluster, FAST, Seen, eventually, put, run};
 
 const TTL: Duration = Duration::from_secs(10);
 
@@ -34,14 +34,14 @@ impl Lease {
     async fn grant(client: &Client) -> Self {
         eventually("a lease is granted", LIMIT, async || {
             let asked = Instant::now();
-            let lease = client.grant(0, TTL.as_secs().cast_signed()).await.ok()?;
+            let lease = client.grant(0, TTL.as_secs().cast_signed()).await?;
             let granted = Instant::now();
             let request = PutRequest {
                 lease: lease.id,
                 ..put(&format!("lease/{}", lease.id), "x")
             };
             client.call(request).await.expect("put");
-            Some(Self {
+            Ok::<_, Seen>(Self {
                 id: lease.id,
                 asked,
                 granted,

@@ -14,10 +14,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 async fn put(client: &Client, key: &str) {
     // The value is stored in a file.
-    eventually("a put", LIMIT, async || {
-        client.put(key, [0; 2000]).await.ok()
-    })
-    .await;
+    eventually("a put", LIMIT, async || client.put(key, [0; 2000]).await).await;
 }
 
 #[test]

@@ -1,6 +1,5 @@
-//! Tests of the server binary: they start, kill and restart processes, and send requests to their
-//! ports on the loopback interface. `harness` contains the shared parts. `damage` and `format` run a
-//! `small_member` in this process instead.
+//! The long tests of the server binary: they start, kill and restart processes, and send requests to
+//! their ports on the loopback interface. Cargo builds and runs them only with `--test process`.
 
 #![cfg(not(madsim))]
 
@@ -23,10 +22,10 @@ mod durability;
 mod etcdctl;
 mod failover;
 mod flags;
-mod format;
 mod full_disk;
 mod gateway;
 mod grpc;
+#[path = "../harness/mod.rs"]
 mod harness;
 mod hashes;
 mod heavy_commands;
@@ -58,7 +57,6 @@ mod separate_clusters;
 mod services;
 mod sharing;
 mod silent_clients;
-mod small_member;
 mod snapshot_count;
 mod snapshots;
 mod srv_records;

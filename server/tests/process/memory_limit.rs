@@ -5,7 +5,9 @@ use std::time::Duration;
 use quorate_proto::etcdserverpb::{DefragmentRequest, LeaseRevokeRequest, RangeRequest};
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, FAST_ALONE, eventually, lease_id, run};
+use crate::harness::{
+    Client, Cluster, FAST_ALONE, Observed as _, eventually, lease_id, run, until_purged,
+};
 
 /// The state may use three quarters of this, which is the smallest share.
 const MEMORY_LIMIT: &str = "--memory-limit=89478486";
@@ -58,7 +60,7 @@ fn a_delete_that_does_not_fit_is_refused_and_its_advice_clears_the_alarm() {
             client.compact_physically(revision).await.expect("compact");
             left -= deleted;
         }
-        let put = async || client.put("again", "").await.ok();
+        let put = async || client.put("again", "").await;
         eventually("a put succeeds", LIMIT, put).await;
         cluster.members[0].crash().await;
         assert_eq!(count_keys(&client).await, 0);
@@ -104,6 +106,7 @@ fn a_member_frees_its_keys_for_a_snapshot_that_does_not_fit_beside_them() {
         let own = cluster.members[away].client().with_timeout(LIMIT);
         own.call(DefragmentRequest {}).await.expect("a checkpoint");
         cluster.members[away].kill();
+        let first_missed = cluster.members[leader].serves().await.raft_index + 1;
 
         let large = "v".repeat(100_000);
         for _ in 0..3 {
@@ -116,12 +119,15 @@ fn a_member_frees_its_keys_for_a_snapshot_that_does_not_fit_beside_them() {
                     .expect("a checkpoint");
             }
         }
+        for member in cluster.running() {
+            until_purged(member, first_missed).await;
+        }
         cluster.members[away].start();
         cluster.members[away].serves().await;
         let has_all = async || {
             let count = count_keys(&own).await;
             assert!(count >= KEYS as i64, "released keys were read: {count}");
-            (count > KEYS as i64).then_some(())
+            count.such_that(|it| *it > KEYS as i64)
         };
         eventually("the snapshot is installed", LIMIT, has_all).await;
         assert!(cluster.members[away].log().contains(RELEASED));

@@ -12,7 +12,9 @@ use tokio::{
 };
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, FAST, FAST_ALONE, Port, eventually, programs, run};
+use crate::harness::{
+    Client, Cluster, FAST, FAST_ALONE, Observed as _, Port, eventually, programs, refusal, run,
+};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -30,8 +32,8 @@ fn old_revisions_are_compacted_automatically() {
                 revision: first,
                 ..RangeRequest::default()
             };
-            let code = client.call(request).await.err()?.code();
-            (code == Code::OutOfRange).then_some(())
+            let code = refusal(client.call(request).await)?.code();
+            code.equal_to(Code::OutOfRange)
         };
         eventually("the first revision is compacted", LIMIT, is_compacted).await;
         let value = client.get("a").await.expect("readable").expect("exists");
@@ -47,7 +49,10 @@ fn each_member_shows_its_connections_also_between_followers() {
             for member in cluster.running() {
                 let client = member.client();
                 let has = async || {
-                    (client.metric("etcd_network_active_peers").await == peers).then_some(())
+                    client
+                        .metric("etcd_network_active_peers")
+                        .await
+                        .equal_to(peers)
                 };
                 eventually("the number of connections", LIMIT, has).await;
                 assert_eq!(client.metric("etcd_network_known_peers").await, 3.0);
@@ -147,7 +152,7 @@ fn maintenance_is_counted_as_in_etcd() {
                 ("etcd_disk_backend_snapshot_duration_seconds_count", 1.0),
                 ("etcd_disk_defrag_inflight", 0.0),
             ] {
-                let is_counted = async || (client.metric(metric).await == expected).then_some(());
+                let is_counted = async || client.metric(metric).await.equal_to(expected);
                 eventually(&format!("{name}: {metric}"), LIMIT, is_counted).await;
             }
             let last = client

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_proto::etcdserverpb::LeaseKeepAliveRequest;
 use tonic::Code;
 
-use crate::harness::{Cluster, FAST, eventually, run};
+use crate::harness::{Cluster, FAST, Observed as _, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -46,8 +46,8 @@ fn streams_that_require_a_leader_can_be_opened_while_it_is_replaced() {
         cluster.members[other].kill();
         cluster.members[leader].kill();
         eventually("no leader", LIMIT, async || {
-            let status = cluster.members[left].status().await;
-            status.filter(|status| status.leader == 0)
+            let status = cluster.members[left].status().await?;
+            status.such_that(|status| status.leader == 0)
         })
         .await;
 
@@ -75,8 +75,8 @@ async fn lose_all_but(mut cluster: Cluster, left: usize) {
     }
 
     let status = eventually("no leader", LIMIT, async || {
-        let status = cluster.members[left].status().await;
-        status.filter(|status| status.leader == 0)
+        let status = cluster.members[left].status().await?;
+        status.such_that(|status| status.leader == 0)
     })
     .await;
     assert_eq!(status.errors, ["etcdserver: no leader"]);
@@ -101,7 +101,7 @@ async fn lose_all_but(mut cluster: Cluster, left: usize) {
     cluster.members[others[0]].start();
     let client = &client;
     let revision = eventually("a write with a majority", LIMIT, async || {
-        client.put("k", "after").await.ok()
+        client.put("k", "after").await
     })
     .await;
     let event = waits
@@ -132,7 +132,7 @@ fn member_without_peers_answers_probes_before_it_is_ready() {
         member.start();
         let address = ("127.0.0.1", member.client_port());
         eventually("an open port", LIMIT, async || {
-            tokio::net::TcpStream::connect(address).await.ok()
+            tokio::net::TcpStream::connect(address).await
         })
         .await;
         let probe = member.client().http_get("/health?serializable=true").await;
@@ -140,7 +140,11 @@ fn member_without_peers_answers_probes_before_it_is_ready() {
         // The member looks for a leader for some seconds before it is ready without one.
         assert_eq!(member.log().matches(READY).count(), said, "{probe:?}");
         eventually("the member logs that it is ready", LIMIT, async || {
-            (member.log().matches(READY).count() > said).then_some(())
+            member
+                .log()
+                .matches(READY)
+                .count()
+                .such_that(|it| *it > said)
         })
         .await;
         member.client().local("k").await.expect("serializable read");

@@ -6,9 +6,10 @@ use std::{fs, process::Command, time::Duration};
 
 use crate::{
     harness::{
-        Cluster, FAST, Member, QUORATE, Writers, assert_kept, copy_directory, eventually, run,
+        Cluster, FAST, Member, Observed as _, QUORATE, Writers, assert_kept, copy_directory,
+        eventually, execute, run,
     },
-    snapshots::{execute, text},
+    snapshots::text,
 };
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -52,8 +53,8 @@ fn a_member_with_an_older_copy_of_its_directory_is_refused() {
         cluster.leader().await;
         for member in [old, behind] {
             eventually("the member has all writes", LIMIT, async || {
-                let kvs = cluster.members[member].client().local("w/").await.ok()?;
-                (kvs.len() >= acknowledged.len()).then_some(())
+                let kvs = cluster.members[member].client().local("w/").await?;
+                kvs.len().such_that(|it| *it >= acknowledged.len())
             })
             .await;
             assert_kept(&acknowledged, &cluster.members[member]).await;
@@ -131,10 +132,13 @@ fn a_salvage_says_so_if_it_cannot_show_that_one_log_continues_the_other() {
         let value = "x".repeat(1 << 20);
         eventually("the logs are purged", 3 * LIMIT, async || {
             let _ = cluster.members[0].client().put("large", &value).await;
-            let has_early = |it: &Member| {
-                (1..=2).any(|number| it.files().join(format!("log-{number:016}")).exists())
-            };
-            (!cluster.members[..2].iter().any(has_early)).then_some(())
+            let early =
+                |it: &Member| [1, 2].map(|number| it.files().join(format!("log-{number:016}")));
+            let left = cluster.members[..2]
+                .iter()
+                .flat_map(early)
+                .find(|it| it.exists());
+            left.equal_to(None)
         })
         .await;
         cluster.members[..2].iter_mut().for_each(Member::kill);
@@ -179,12 +183,13 @@ async fn write_and_roll_back(cluster: &mut Cluster) -> u64 {
 async fn reach_term(cluster: &Cluster, term: u64) {
     eventually("the term is reached", LIMIT, async || {
         let leader = cluster.leader().await;
-        if cluster.members[leader].serves().await.raft_term >= term {
-            return Some(());
+        let reached = cluster.members[leader].serves().await.raft_term;
+        if reached >= term {
+            return Ok(());
         }
         let next = cluster.members[usize::from(leader == 0)].id().await;
         let _ = cluster.members[leader].client().move_leader(next).await;
-        None
+        Err(format!("term {reached}"))
     })
     .await;
 }
@@ -195,12 +200,12 @@ async fn write_and_stop(cluster: &mut Cluster, members: usize, prefix: &str, key
     let client = cluster.members[0].client();
     for number in 0..keys {
         let key = format!("{prefix}{number}");
-        eventually("a put", LIMIT, async || client.put(&key, "").await.ok()).await;
+        eventually("a put", LIMIT, async || client.put(&key, "").await).await;
     }
     for member in &cluster.members[..members] {
         eventually("the member has all writes", LIMIT, async || {
-            let kvs = member.client().local(prefix).await.ok()?;
-            (kvs.len() == keys).then_some(())
+            let kvs = member.client().local(prefix).await?;
+            kvs.len().equal_to(keys)
         })
         .await;
     }
@@ -238,7 +243,7 @@ fn an_older_copy_that_has_started_alone_stops_when_a_peer_returns() {
 
         cluster.members[old].start();
         let client = cluster.members[old].client();
-        eventually("it runs", LIMIT, async || client.local("w/").await.ok()).await;
+        eventually("it runs", LIMIT, async || client.local("w/").await).await;
         cluster.members[leader].start();
         let member = &mut cluster.members[old];
         assert_eq!(member.ends(LIMIT).await.code(), Some(1));

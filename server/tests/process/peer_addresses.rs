@@ -16,7 +16,7 @@ fn move_to(member: &mut Member, ip: &str) {
 
 async fn writes(member: &Member) {
     let client = member.client().with_timeout(Duration::from_secs(1));
-    eventually("a put", LIMIT, async || client.put("a", "1").await.ok()).await;
+    eventually("a put", LIMIT, async || client.put("a", "1").await).await;
 }
 
 #[test]

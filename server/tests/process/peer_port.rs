@@ -18,7 +18,7 @@ fn a_leader_that_nobody_can_call_hands_over() {
         proxies[leader].refuse();
         for follower in [1, 2].map(|next| &cluster.members[(leader + next) % 3]) {
             let client = follower.client().with_timeout(Duration::from_secs(1));
-            eventually("a put", LIMIT, async || client.put("k", "v").await.ok()).await;
+            eventually("a put", LIMIT, async || client.put("k", "v").await).await;
             assert_ne!(follower.serves().await.leader, leader_id);
         }
     });

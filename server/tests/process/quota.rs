@@ -10,8 +10,8 @@ use quorate_proto::etcdserverpb::{
 use tonic::{Code, Status};
 
 use crate::harness::{
-    Client, Cluster, Etcdctl, FAST, Member, Peers, Port, QUORATE, assert_same, eventually, peers,
-    put, run,
+    Client, Cluster, Etcdctl, FAST, Member, Observed as _, Peers, Port, QUORATE, assert_same,
+    eventually, peers, put, run,
 };
 
 const QUOTA_BYTES: usize = 1 << 20;
@@ -115,12 +115,12 @@ fn writes_over_the_quota_are_refused_until_space_is_freed() {
         let compact = CompactionRequest { revision, physical };
         client.call(compact).await.expect("compacted");
         eventually("the alarm is cleared", LIMIT, async || {
-            raised_by(&client).await.is_empty().then_some(())
+            raised_by(&client).await.such_that(Vec::is_empty)
         })
         .await;
         // Puts are refused until all members have cleared the alarm. They must not change anything.
         let next = eventually("a put succeeds", LIMIT, async || {
-            client.put("k/00", "y").await.ok()
+            client.put("k/00", "y").await
         })
         .await;
         assert_eq!(next, revision + 1);
@@ -143,7 +143,9 @@ fn smallest_quota_of_all_members_applies() {
             answer.expect("this member is below its quota");
         }
         let raised = eventually("an alarm", LIMIT, async || {
-            Some(raised_by(&client).await).filter(|raised| !raised.is_empty())
+            raised_by(&client)
+                .await
+                .such_that(|raised| !raised.is_empty())
         })
         .await;
         assert_eq!(raised, [small]);
@@ -252,7 +254,7 @@ fn after_a_restart_a_member_clears_its_own_alarm_but_not_that_of_an_operator() {
             member.crash().await;
         }
         let left = eventually("an alarm is cleared", LIMIT, async || {
-            client.alarms().await.ok().filter(|it| it.len() < 2)
+            client.alarms().await?.such_that(|it| it.len() < 2)
         });
         assert_eq!(
             Vec::from_iter(left.await.iter().map(|it| it.member_id)),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use quorate_client::{Client, etcdserverpb::CompactionRequest, txn};
 use quorate_proto::{v3electionpb::LeaderRequest, v3lockpb::LockRequest};
 
-use crate::harness::{Cluster, FAST, eventually, programs, run};
+use crate::harness::{Cluster, FAST, Observed as _, eventually, programs, run};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -24,7 +24,7 @@ fn with_each_server(test: impl AsyncFn(&Client, &mut Cluster)) {
 
 async fn has_keys(client: &Client, prefix: &str, count: usize) {
     eventually(prefix, LIMIT, async || {
-        (client.get_prefix(prefix).await.ok()?.len() == count).then_some(())
+        client.get_prefix(prefix).await?.len().equal_to(count)
     })
     .await;
 }

@@ -5,7 +5,8 @@ use std::{fs, path::Path, time::Duration};
 use crate::{
     divergence::DIVERGED,
     harness::{
-        Acknowledged, Cluster, FAST, Member, Writers, assert_kept, copy_directory, eventually, run,
+        Acknowledged, Cluster, FAST, Member, Observed as _, Seen, Writers, assert_kept,
+        copy_directory, eventually, run,
     },
     storage_faults::{FIRST_SEGMENT, HEADER_BYTES, files, flip, flip_in_last},
 };
@@ -19,8 +20,8 @@ async fn start(directory: &Path) -> (Cluster, Acknowledged) {
     let cluster = Cluster::start(directory, 3, FAST).await;
     for member in &cluster.members {
         eventually("the identity has the peers", LIMIT, async || {
-            let identity = fs::read_to_string(member.files().join("identity")).ok()?;
-            (identity.matches("\npeer ").count() == 2).then_some(())
+            let identity = fs::read_to_string(member.files().join("identity"))?;
+            identity.matches("\npeer ").count().equal_to(2)
         })
         .await;
     }
@@ -38,13 +39,14 @@ fn damage_first_batch(member: &Member) {
 /// Puts a new value, and returns it when the first segment of this member has it.
 async fn put_in_log(member: &Member, word: &str) -> String {
     let value = format!("{word} value of {}", member.name());
-    let put = async || member.client().put("a", value.clone()).await.ok();
+    let put = async || member.client().put("a", value.clone()).await;
     eventually("a put", LIMIT, put).await;
     eventually("the log has the put", LIMIT, async || {
-        let log = fs::read(member.files().join(FIRST_SEGMENT)).ok()?;
-        (log.windows(value.len())
-            .position(|it| it == value.as_bytes()))
-        .map(drop)
+        let log = fs::read(member.files().join(FIRST_SEGMENT))?;
+        let found = log
+            .windows(value.len())
+            .position(|it| it == value.as_bytes());
+        found.ok_or(Seen::from("a log without the value"))
     })
     .await;
     value

@@ -7,12 +7,12 @@ use quorate_proto::{
     etcdserverpb::{AuthStatusRequest, AuthUserAddRequest},
 };
 
-use crate::harness::{Cluster, FAST, FAST_ALONE, Member, eventually, run};
+use crate::harness::{Cluster, FAST, FAST_ALONE, Member, Observed as _, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
 async fn logs_in(member: &Member, password: &str) -> String {
-    let token = async || member.client().log_in("root", password).await.ok();
+    let token = async || member.client().log_in("root", password).await;
     eventually("root logs in", LIMIT, token).await
 }
 
@@ -28,10 +28,7 @@ fn no_client_is_served_without_authentication_and_a_restart_sets_a_new_password(
         for member in &cluster.members {
             let is_refused = async || {
                 let refused = member.client().put("a", "1").await.expect_err("no user");
-                refused
-                    .message()
-                    .contains("user name is empty")
-                    .then_some(())
+                refused.such_that(|it| it.message().contains("user name is empty"))
             };
             eventually("the member asks for a user", LIMIT, is_refused).await;
         }
@@ -95,7 +92,7 @@ fn a_password_that_cannot_be_set_stops_the_member() {
             .args(["config", "check", "--root-password-file"])
             .arg(&file);
         assert!(
-            crate::snapshots::execute(check)
+            crate::harness::execute(check)
                 .await
                 .unwrap_err()
                 .contains("cannot read")

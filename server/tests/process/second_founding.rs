@@ -18,14 +18,14 @@ async fn lose_founder(cluster: &mut Cluster) -> u64 {
     let id = cluster.members[2].id().await;
     let moved = async || {
         let leader = cluster.leader().await;
-        cluster.members[leader].client().move_leader(id).await.ok()
+        cluster.members[leader].client().move_leader(id).await
     };
     eventually("the third member leads", LIMIT, moved).await;
     let client = cluster.members[2].client().clone();
     client.put("real", "1").await.expect("written");
     cluster.members[0].kill();
     fs::remove_dir_all(cluster.members[0].data_dir()).expect("removed");
-    let written = async || client.put("real", "2").await.ok();
+    let written = async || client.put("real", "2").await;
     eventually("two members are a majority", LIMIT, written).await;
     term_of(&cluster.members[2]).await
 }

@@ -23,7 +23,7 @@ fn an_empty_majority_is_a_separate_cluster() {
             member.start();
         }
         let new = cluster.members[1].client();
-        eventually("a write", LIMIT, async || new.put("new", "1").await.ok()).await;
+        eventually("a write", LIMIT, async || new.put("new", "1").await).await;
         cluster.members[0].start();
         let expected = "failure separate-clusters";
         finds(&cluster.members[1], expected).await;

@@ -8,11 +8,11 @@ use tonic::{Code, Status};
 use crate::{
     doctor,
     harness::{
-        Client, Cluster, FAST, FAST_ALONE, InProcess, Member, QUORATE, Writers, assert_kept,
-        eventually, peers, run,
+        Client, Cluster, FAST, FAST_ALONE, InProcess, Member, Observed as _, QUORATE, Seen,
+        Writers, assert_kept, eventually, execute, peers, refusal, run, save,
     },
     membership::machines::with_spare,
-    snapshots::{create, execute, round_trip::restore, save, text},
+    snapshots::{create, round_trip::restore, text},
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -29,13 +29,13 @@ pub(crate) async fn quota(member: &Member, arguments: &str) -> Result<String, St
 
 /// Waits until the cluster has its version, and sets a quota.
 pub(crate) async fn set_quota(member: &Member, arguments: &str) -> String {
-    let set = async || quota(member, &format!("set {arguments}")).await.ok();
+    let set = async || quota(member, &format!("set {arguments}")).await;
     eventually("the quota is set", LIMIT, set).await
 }
 
 /// Overwrites one key until that is refused.
 pub(crate) async fn fill(client: &Client, key: &str) -> Status {
-    let refused = async || client.put(key, vec![7; 20_000]).await.err();
+    let refused = async || refusal(client.put(key, vec![7; 20_000]).await);
     let refused = eventually("a put is refused", LIMIT, refused).await;
     assert_eq!(refused.code(), Code::ResourceExhausted, "{refused}");
     refused
@@ -44,7 +44,7 @@ pub(crate) async fn fill(client: &Client, key: &str) -> Status {
 async fn doctor_shows(member: &Member, expected: &str) {
     let shows = async || {
         let (Ok(text) | Err(text)) = execute(doctor::doctor(&member.client_url(), &[])).await;
-        text.contains(expected).then_some(())
+        text.containing(expected)
     };
     eventually(expected, LIMIT, shows).await;
 }
@@ -100,7 +100,7 @@ fn a_full_prefix_refuses_only_its_own_puts_until_it_is_compacted() {
             physical: false,
         };
         client.call(compaction).await.expect("compacted");
-        let has_room = async || client.put("events/a", "").await.ok();
+        let has_room = async || client.put("events/a", "").await;
         eventually("the prefix has room", LIMIT, has_room).await;
         doctor::loses(&cluster.members[2], "prefix-quota").await;
 
@@ -129,8 +129,8 @@ fn quotas_are_in_snapshots_and_backups_and_etcd_ignores_them() {
         eventually("the revision is in a backup", LIMIT, async || {
             let mut list = Command::new(QUORATE);
             list.args(["backup", "list", text(&backups)]);
-            let listed = execute(list).await.ok()?;
-            listed.contains(&format!(" {revision}  ")).then_some(())
+            let listed = execute(list).await?;
+            listed.containing(&format!(" {revision}  "))
         })
         .await;
 
@@ -141,7 +141,7 @@ fn quotas_are_in_snapshots_and_backups_and_etcd_ignores_them() {
             let restored = restore(Path::new(QUORATE), command, &create(&directory, name)).await;
             let member = &restored.members[0];
             let is_full = async || member.client().metric("quorate_prefix_is_full").await == 1.0;
-            let marked = async || is_full().await.then_some(());
+            let marked = async || is_full().await.equal_to(true);
             eventually("the new leader marks the prefix", LIMIT, marked).await;
             assert_full(member).await;
         }
@@ -181,7 +181,7 @@ fn the_running_member_with_the_highest_priority_leads() {
             member.add_flags(&[&format!("--leader-priority={priority}")]);
         }
         let leads = async |cluster: &Cluster, member| {
-            let is_it = async || (cluster.leader().await == member).then_some(());
+            let is_it = async || cluster.leader().await.equal_to(member);
             eventually("the preferred member leads", LIMIT, is_it).await;
         };
         cluster.members[..2].iter_mut().for_each(Member::start);
@@ -208,7 +208,7 @@ fn a_learner_serves_clients_only_with_its_flag() {
         let learner = member.client().clone();
         assert!(member.serves().await.is_learner);
         let is_ready = async || learner.http_get("/readyz").await.0.contains("200");
-        let ready = async || is_ready().await.then_some(());
+        let ready = async || is_ready().await.equal_to(true);
         eventually("it is ready", LIMIT, ready).await;
 
         let revision = learner.put("k", "1").await.expect("forwarded");
@@ -270,7 +270,13 @@ fn a_learner_replaces_a_learner_but_no_voter() {
         member.join(&url).await;
         assert!(member.serves().await.is_learner);
         assert_ne!(member.id().await, old_id);
-        let read = async || member.client().get("k").await.ok().flatten();
+        let read = async || {
+            member
+                .client()
+                .get("k")
+                .await?
+                .ok_or(Seen::from("no such key"))
+        };
         assert_eq!(eventually("it serves", LIMIT, read).await.value, "1");
     });
 }
@@ -296,7 +302,7 @@ fn kept_values_overshoot_a_quota_by_one_value_and_metrics_can_omit_its_name() {
                 .await
         };
         eventually("it is counted", LIMIT, async || {
-            (size().await > 0.0).then_some(())
+            size().await.such_that(|it| *it > 0.0)
         })
         .await;
         let keep = PutRequest {

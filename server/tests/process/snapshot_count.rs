@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use quorate_proto::etcdserverpb::{CompactionRequest, DefragmentRequest, DeleteRangeRequest};
 
-use crate::harness::{Cluster, FAST_ALONE, Member, eventually, run};
+use crate::harness::{Cluster, FAST_ALONE, Member, Observed as _, eventually, run};
 
 const SNAPSHOT_COUNT: usize = 100;
 
@@ -54,7 +54,7 @@ fn a_large_state_is_not_written_after_few_entries() {
             physical: true,
         };
         client.call(compaction).await.expect("compaction");
-        let is_written = async || has_new().then_some(());
+        let is_written = async || has_new().equal_to(true);
         eventually("a checkpoint of the small state", LIMIT, is_written).await;
     });
 }

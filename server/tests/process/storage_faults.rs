@@ -9,8 +9,8 @@ use std::{
 };
 
 use crate::harness::{
-    Acknowledged, Cluster, ERROR, FAST_ALONE, WARN, Writers, assert_kept, copy_directory,
-    eventually, run,
+    Acknowledged, Cluster, ERROR, FAST_ALONE, Observed as _, WARN, Writers, assert_kept,
+    copy_directory, eventually, run,
 };
 
 const WRITES_MIN: usize = 400;
@@ -43,8 +43,9 @@ impl Stopped {
         let writers = Writers::start(&cluster.clients(), 8, "w/");
         eventually("writes", WRITE_LIMIT, async || {
             let checkpoints = files(&cluster.members[0].files(), "checkpoint-");
-            let enough = writers.count() >= WRITES_MIN && checkpoints.len() >= CHECKPOINTS_MIN;
-            enough.then_some(())
+            (writers.count(), checkpoints).such_that(|(writes, checkpoints)| {
+                *writes >= WRITES_MIN && checkpoints.len() >= CHECKPOINTS_MIN
+            })
         })
         .await;
         let acknowledged = writers.stop().await;

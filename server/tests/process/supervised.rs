@@ -2,7 +2,7 @@
 
 use std::{os::unix::net::UnixDatagram, time::Duration};
 
-use crate::harness::{Cluster, Process, QUORATE, Signal, eventually, run};
+use crate::harness::{Cluster, Observed as _, Process, QUORATE, Signal, eventually, run};
 
 /// Time limit for the start of a member.
 const START_LIMIT: Duration = Duration::from_secs(30);
@@ -51,16 +51,12 @@ fn process_waits_for_a_data_directory_in_use() {
         eventually(
             "the second process logs why it waits",
             START_LIMIT,
-            async || {
-                read_log()
-                    .contains("in use by another process")
-                    .then_some(())
-            },
+            async || read_log().containing("in use by another process"),
         )
         .await;
         assert!(member.stop().await.success());
         eventually("the second process answers", START_LIMIT, async || {
-            member.client().status().await.ok()
+            member.client().status().await
         })
         .await;
         second.signal(Signal::TERM);
@@ -86,8 +82,8 @@ fn systemd_is_notified_when_the_member_is_ready_and_alive() {
         for expected in ["READY=1", "WATCHDOG=1", "WATCHDOG=1"] {
             let notification = eventually("a notification", START_LIMIT, async || {
                 let mut message = [0; 100];
-                let length = socket.recv(&mut message).ok()?;
-                Some(String::from_utf8_lossy(&message[..length]).into_owned())
+                let length = socket.recv(&mut message);
+                length.map(|length| String::from_utf8_lossy(&message[..length]).into_owned())
             });
             assert_eq!(notification.await.trim_end(), expected);
         }
@@ -118,7 +114,7 @@ fn the_socket_for_notifications_may_be_abstract() {
         let _process = Process::spawn(&mut command, &directory.join("m1.log"));
         let received = async || {
             let mut message = [0; 8];
-            socket.recv(&mut message).ok().map(|_| message)
+            socket.recv(&mut message).map(|_| message)
         };
         assert_eq!(
             &eventually("a notification", START_LIMIT, received).await,

@@ -44,10 +44,7 @@ fn a_put_is_not_acknowledged_without_a_sync_of_the_log() {
         let cluster = Cluster::stopped(&directory, 1, FAST_ALONE);
         let member = &cluster.members[0];
         let process = start(member, &directory);
-        eventually("a put", LIMIT, async || {
-            member.client().put("a", "1").await.ok()
-        })
-        .await;
+        eventually("a put", LIMIT, async || member.client().put("a", "1").await).await;
         let segments = member.files().join("log-");
         fs::write(switch(&directory), segments.display().to_string()).expect("writable");
         member
@@ -74,7 +71,7 @@ fn a_member_does_not_start_without_a_sync_of_its_directory() {
         let process = start(member, &directory);
         let ended = eventually("the member ends or serves", LIMIT, async || {
             assert!(member.client().put("a", "1").await.is_err(), "it serves");
-            process.ended()
+            process.ended().ok_or("it runs")
         });
         assert_eq!(ended.await.code(), Some(1));
         assert!(
@@ -93,7 +90,7 @@ fn a_leader_is_elected_although_all_syncs_are_slow() {
         let mut processes: Vec<_> = members.iter().map(|it| start(it, &directory)).collect();
         for member in members {
             // From then on, a vote takes two syncs.
-            let has_copy = async || member.files().join("vote").exists().then_some(());
+            let has_copy = async || fs::metadata(member.files().join("vote"));
             eventually("the copy of the vote", LIMIT, has_copy).await;
         }
         let (leader_id, mut leader) = (members[0].serves().await.leader, 0);
@@ -104,7 +101,7 @@ fn a_leader_is_elected_although_all_syncs_are_slow() {
         processes.remove(leader).kill();
         processes.push(start(&members[leader], &directory));
         for member in members {
-            let put = async || member.client().put("a", "1").await.ok();
+            let put = async || member.client().put("a", "1").await;
             eventually("a put", 2 * LIMIT, put).await;
         }
     });

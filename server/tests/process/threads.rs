@@ -11,7 +11,9 @@ use quorate_proto::{
     v3lockpb::LockRequest,
 };
 
-use crate::harness::{Client, Cluster, FAST_ALONE, Member, QUORATE, eventually, run};
+use crate::harness::{
+    Client, Cluster, FAST_ALONE, Member, Observed as _, QUORATE, eventually, run,
+};
 
 /// More keys than are read or changed in place.
 const KEYS: usize = 3_000;
@@ -98,10 +100,10 @@ fn locks_and_elections_read_wide_prefixes_on_another_thread() {
             lease: 0,
         };
         let patient = member.client().with_timeout(LIMIT);
-        let has_read = async || (count(member, "run_blocking-") > 0).then_some(());
+        let has_read = async || count(member, "run_blocking-").such_that(|it| *it > 0);
         tokio::select! {
             locked = patient.call(lock) => panic!("other keys are first: {locked:?}"),
-            () = eventually("a thread for blocking work", LIMIT, has_read) => {}
+            _ = eventually("a thread for blocking work", LIMIT, has_read) => {}
         }
     });
 }

@@ -7,7 +7,7 @@ use tonic::{Code, Status};
 
 use crate::{
     grpc::send,
-    harness::{Client, Cluster, FAST, eventually, run},
+    harness::{Client, Cluster, FAST, Observed as _, eventually, refusal, run},
 };
 
 fn flags() -> Vec<&'static str> {
@@ -97,7 +97,7 @@ fn token_is_valid_on_all_members_until_the_password_changes() {
         // accept it.
         cluster.members[0].stop().await;
         cluster.members[0].start();
-        let log_in_again = async || one.log_in("root", OTHER_PASSWORD).await.ok();
+        let log_in_again = async || one.log_in("root", OTHER_PASSWORD).await;
         eventually("the member answers again", LIMIT, log_in_again).await;
         assert_invalid(get(&one, &token_2).await);
         get(&two, &token_2).await.expect("the token is valid");
@@ -173,14 +173,16 @@ fn restarted_member_requires_authentication_for_local_reads() {
         // By now, everything that the member has applied is also on disk.
         let alone = eventually("no leader", LIMIT, async || {
             let (_, body) = client.http_get("/health").await;
-            body.contains("RAFT NO LEADER").then_some(())
+            body.containing("RAFT NO LEADER")
         });
         alone.await;
         cluster.members[0].kill();
         cluster.members[0].start();
         eventually("the member is ready again", LIMIT, async || {
             let log = cluster.members[0].log();
-            (log.matches("ready to serve client requests").count() == 2).then_some(())
+            log.matches("ready to serve client requests")
+                .count()
+                .equal_to(2)
         })
         .await;
         let refused = client
@@ -207,10 +209,8 @@ fn restart_invalidates_a_token_whose_login_is_the_last_entry() {
         cluster.members[0].kill();
         cluster.members[0].start();
         let refused = eventually("an answer", LIMIT, async || {
-            let answer = get(&client, &token).await;
-            answer
-                .err()
-                .filter(|refused| refused.code() != Code::Unavailable)
+            refusal(get(&client, &token).await)?
+                .such_that(|refused| refused.code() != Code::Unavailable)
         });
         let refused = refused.await;
         assert_eq!(refused.message(), "etcdserver: invalid auth token");

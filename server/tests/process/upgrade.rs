@@ -63,7 +63,11 @@ async fn upgrade(cluster: &mut Cluster, old: &Path, while_mixed: impl AsyncFn(&C
         member.serves().await;
         writers.write(WRITES).await;
     }
-    let all_have_one = async || cluster.members.iter().map(origin).collect();
+    let all_have_one = async || {
+        let origin_of =
+            |member: &Member| origin(member).ok_or(format!("{} has none", member.name()));
+        cluster.members.iter().map(origin_of).collect()
+    };
     let origins: Vec<String> = eventually("all have an origin", LIMIT, all_have_one).await;
     assert!(origins.iter().all(|it| *it == origins[0]), "{origins:?}");
     for member in &mut cluster.members {
@@ -190,7 +194,7 @@ fn new_commands_are_refused_until_all_members_are_upgraded() {
         })
         .await;
         eventually("a new kind of command is supported", LIMIT, async || {
-            add_member(&cluster).await.ok()
+            add_member(&cluster).await
         })
         .await;
     });

@@ -8,7 +8,9 @@ use quorate_proto::{
     mvccpb::Event,
 };
 
-use crate::harness::{Cluster, FAST_ALONE, Process, eventually, lease_id, peers, run};
+use crate::harness::{
+    Cluster, FAST_ALONE, Observed as _, Process, eventually, lease_id, peers, run,
+};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -170,8 +172,8 @@ fn leases_that_are_due_together_get_a_revision_each() {
         client.put("k/last", "").await.expect("put");
         eventually("the mirror has only the last key", LIMIT, async || {
             assert_eq!(mirroring.ended(), None);
-            let keys = copy.client().local("k/").await.ok()?;
-            (keys.len() == 1 && keys[0].key == "k/last").then_some(())
+            let keys = copy.client().local("k/").await?;
+            keys.such_that(|keys| keys.len() == 1 && keys[0].key == "k/last")
         })
         .await;
     });

@@ -86,7 +86,7 @@ async fn watch_silently(endpoint: &str, has_wide_window: bool) -> Result<(), Box
             .initial_connection_window_size(WINDOW_MAX);
     }
     // `h2` writes to the connection, but reads from a pipe that stays empty.
-    let (empty, pipe) = io::simplex(1);
+    let (empty, pipe) = io::duplex(1);
     let stream = io::join(empty, TcpStream::connect(endpoint).await?);
     let (mut connection, driver) = builder.handshake::<_, Bytes>(stream).await?;
     let request = Request::post("http://silent/etcdserverpb.Watch/Watch")

@@ -13,6 +13,7 @@ use quorate_runtime::{
     Signal, clock,
     task::{JoinHandle, Workers, spawn},
 };
+use quorate_waiting::{Observed as _, eventually};
 
 use super::{endpoint::Address, *};
 use service::Probe;
@@ -83,11 +84,13 @@ fn authority(addr: SocketAddr) -> Authority {
     authority.expect("an address is an authority")
 }
 
-/// Waits until `condition` is true. The time limit of the scenario applies.
-async fn eventually(condition: impl Fn() -> bool) {
-    while !condition() {
-        clock::sleep(Duration::from_millis(2)).await;
-    }
+/// Waits until the server has `count` calls or streams that have not ended.
+async fn until_live(probe: &Probe, count: usize) {
+    let what = format!("{count} calls are live");
+    eventually(&what, SCENARIO_TIMEOUT, async || {
+        probe.live().equal_to(count)
+    })
+    .await;
 }
 
 #[cfg(not(madsim))]

@@ -17,8 +17,12 @@ use quorate_client::{
 use quorate_net::{ChannelOptions, NotSent};
 use quorate_proto::etcdserverpb::*;
 use quorate_runtime::clock;
+use quorate_waiting::{Observed as _, eventually};
 use tokio::{io::AsyncReadExt as _, net::TcpListener};
 use tonic::{Code, Status};
+
+/// Time limit for a state that a test waits for.
+const LIMIT: Duration = Duration::from_secs(60);
 
 /// Notes endpoint, method and error code of each attempt.
 #[derive(Default)]
@@ -291,9 +295,10 @@ fn after_an_outage_a_dropped_guard_revokes_its_lease_and_a_session_does_not() {
         }
         assert_eq!(revocations(), 0);
         drop(guard);
-        while revocations() == 0 {
-            clock::sleep(Duration::from_millis(10)).await;
-        }
+        eventually("a revocation", LIMIT, async || {
+            revocations().such_that(|it| *it > 0)
+        })
+        .await;
     });
 }
 

@@ -1,14 +1,13 @@
 //! Tests of the plain HTTP pages.
 
-use std::time::Duration;
-
 use http::{Method, Request, StatusCode, header};
 use http_body_util::BodyExt as _;
-use quorate_runtime::{clock, task};
+use quorate_runtime::task;
+use quorate_waiting::{Observed as _, eventually};
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
-use super::support::{Member, put};
+use super::support::{Member, SCENARIO_TIMEOUT, put};
 
 /// Requests a page and returns status, `Content-Type`, `Allow` and body.
 pub(super) async fn ask(
@@ -44,9 +43,12 @@ pub(super) async fn a_stalled_log_fails_the_checks_of_health_and_readiness(membe
     let get = async |path| ask(&member, Method::GET, path).await;
     let (end, mut kv) = (member.disk.stall(), member.kv());
     let waiting = task::spawn(async move { kv.put(put("a", "b")).await });
-    while get("/readyz/disk").await.0 == StatusCode::OK {
-        clock::sleep(Duration::from_millis(50)).await;
-    }
+    let is_not_ready = async || {
+        get("/readyz/disk")
+            .await
+            .such_that(|it| it.0 != StatusCode::OK)
+    };
+    eventually("the disk is not ready", SCENARIO_TIMEOUT, is_not_ready).await;
     let reason = "a write of the log has not completed for ";
     for (path, start) in [("/readyz", "[-]disk failed: "), ("/health", "DISK ERROR:")] {
         let (status, .., body) = get(path).await;

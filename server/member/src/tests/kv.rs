@@ -1,7 +1,5 @@
 //! Tests of the KV service.
 
-use std::time::Duration;
-
 use quorate_core::StateMachine;
 use quorate_net::Channel;
 use quorate_proto::etcdserverpb::{
@@ -11,10 +9,10 @@ use quorate_proto::etcdserverpb::{
     response_op::Response as OpResponse,
     *,
 };
-use quorate_runtime::clock;
+use quorate_waiting::{Observed as _, eventually};
 use tonic::{Code, codec::CompressionEncoding};
 
-use super::support::{Member, assert_refused, delete, get, put, revision};
+use super::support::{Member, SCENARIO_TIMEOUT, assert_refused, delete, get, put, revision};
 
 fn op(request: Op) -> RequestOp {
     RequestOp {
@@ -233,9 +231,13 @@ pub(super) async fn a_read_only_transaction_writes_nothing(member: Member) {
         state.cluster_version().is_some()
             && state.members().iter().all(|member| member.instance != 0)
     };
-    while !member.server.node().with_state(is_told) {
-        clock::sleep(Duration::from_millis(5)).await;
-    }
+    let has_attributes = async || member.server.node().with_state(is_told).equal_to(true);
+    eventually(
+        "the attributes are written",
+        SCENARIO_TIMEOUT,
+        has_attributes,
+    )
+    .await;
     let applied = member.server.node().status().applied_index;
     let reads = TxnRequest {
         compare: vec![version_is("a", 1)],

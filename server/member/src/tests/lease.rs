@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use quorate_proto::etcdserverpb::*;
 use quorate_runtime::clock;
+use quorate_waiting::{Observed as _, eventually};
 use tonic::Code;
 
-use super::support::{Member, assert_refused, get, put, requests, revision};
+use super::support::{Member, SCENARIO_TIMEOUT, assert_refused, get, put, requests, revision};
 
 async fn grant(member: &Member, id: i64, ttl: i64) -> LeaseGrantResponse {
     let granted = member
@@ -166,9 +167,16 @@ pub(super) async fn a_lease_that_is_not_kept_alive_expires(member: Member) {
     })
     .await
     .expect("written");
-    while kv.range(get("a")).await.expect("read").into_inner().count > 0 {
-        clock::sleep(Duration::from_millis(20)).await;
-    }
+    let is_gone = async || {
+        kv.clone()
+            .range(get("a"))
+            .await
+            .expect("read")
+            .into_inner()
+            .count
+            .equal_to(0)
+    };
+    eventually("the lease expires", SCENARIO_TIMEOUT, is_gone).await;
     assert!(before.elapsed() >= Duration::from_secs(TTL_S.unsigned_abs()));
     assert_eq!(time_to_live(&member, 7).await.ttl, -1);
 }

@@ -1,20 +1,16 @@
 //! Tests of a member without a quorum: which requests fail, and which still succeed.
 
-use std::time::Duration;
-
 use http::{Method, StatusCode};
 use quorate_node::NodeError;
 use quorate_proto::etcdserverpb::*;
-use quorate_runtime::{clock, task};
+use quorate_runtime::task;
+use quorate_waiting::{Observed as _, eventually};
 use tonic::{Code, Request};
 
 use super::{
     http::ask,
-    support::{Member, assert_refused, get, put},
+    support::{Member, SCENARIO_TIMEOUT, assert_refused, get, put},
 };
-
-/// Interval at which the number of waiting reads is checked.
-const POLL: Duration = Duration::from_millis(5);
 
 fn requiring_leader<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
@@ -93,9 +89,10 @@ pub(super) async fn stopping_the_server_ends_waiting_reads(member: Member) {
         task::spawn(async move { node.read_barrier().await })
     };
     let reads: [_; READS] = std::array::from_fn(|_| read());
-    while waiting() < READS {
-        clock::sleep(POLL).await;
-    }
+    eventually("all reads wait", SCENARIO_TIMEOUT, async || {
+        waiting().such_that(|it| *it >= READS)
+    })
+    .await;
     member.server.stop().await;
     for read in reads {
         assert_eq!(read.await.expect("no panic"), Err(NodeError::Stopped));

@@ -1,7 +1,7 @@
 //! Tests of how calls for locks and elections end. Their responses are compared with those of etcd
 //! in `tests/process/beside_etcd`.
 
-use std::{future::Future, time::Duration};
+use std::future::Future;
 
 use quorate_net::Channel;
 use quorate_proto::{
@@ -9,13 +9,13 @@ use quorate_proto::{
     v3electionpb::{CampaignRequest, LeaderRequest, election_client::ElectionClient},
     v3lockpb::{LockRequest, lock_client::LockClient},
 };
-use quorate_runtime::{
-    clock,
-    task::{self, JoinHandle},
-};
+use quorate_runtime::task::{self, JoinHandle};
+use quorate_waiting::{Observed as _, eventually};
 use tonic::{Code, Status};
 
-use super::support::{Member, assert_refused, delete, get, put, with_early_headers};
+use super::support::{
+    Member, SCENARIO_TIMEOUT, assert_refused, delete, get, put, with_early_headers,
+};
 
 fn locks(member: &Member) -> LockClient<Channel> {
     LockClient::new(member.channel())
@@ -57,16 +57,18 @@ async fn waiting<T: Send + 'static>(
     call: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {
     let waiting = task::spawn(call);
-    while !exists(member, key).await {
-        clock::sleep(Duration::from_millis(5)).await;
-    }
+    eventually("the key exists", SCENARIO_TIMEOUT, async || {
+        exists(member, key).await.equal_to(true)
+    })
+    .await;
     waiting
 }
 
 async fn gone(member: &Member, key: &'static str) {
-    while exists(member, key).await {
-        clock::sleep(Duration::from_millis(5)).await;
-    }
+    eventually("the key is gone", SCENARIO_TIMEOUT, async || {
+        exists(member, key).await.equal_to(false)
+    })
+    .await;
 }
 
 pub(super) async fn a_canceled_call_leaves_the_queue(member: Member) {

@@ -1,12 +1,10 @@
 //! Tests of the status of a member and of the cluster.
 
-use std::time::Duration;
-
 use quorate_proto::etcdserverpb::{alarm_request::AlarmAction, *};
-use quorate_runtime::clock;
+use quorate_waiting::{Observed as _, eventually};
 use tonic::Code;
 
-use super::support::{Member, assert_refused, put, revision};
+use super::support::{Member, SCENARIO_TIMEOUT, assert_refused, put, revision};
 
 pub(super) async fn reports_status_and_members(member: Member) {
     member.kv().put(put("a", "1")).await.expect("written");
@@ -33,9 +31,8 @@ pub(super) async fn reports_status_and_members(member: Member) {
             .expect("a list")
             .into_inner()
     };
-    while list().await.members[0].name.is_empty() {
-        clock::sleep(Duration::from_millis(10)).await;
-    }
+    let is_named = async || list().await.members.such_that(|it| !it[0].name.is_empty());
+    eventually("the member publishes its name", SCENARIO_TIMEOUT, is_named).await;
     let list = list().await;
     assert_eq!(revision(list.header.as_ref()), 0);
     let [only] = &list.members[..] else {

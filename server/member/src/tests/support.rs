@@ -22,13 +22,14 @@ use quorate_proto::etcdserverpb::{
 use quorate_replication::raft;
 use quorate_runtime::{clock, disk::memory::MemoryDisk};
 use quorate_storage::{Directory, LogOptions, Owner, StorageError, ValueOptions};
+use quorate_waiting::eventually;
 use tokio::sync::mpsc;
 use tonic::{Code, Status};
 
 use crate::{Hooks, RunningMember, Tuning};
 
 /// Time limit for a scenario.
-const SCENARIO_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const SCENARIO_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The ID of the data directory.
 const DIRECTORY_ID: u64 = 1;
@@ -121,9 +122,10 @@ impl Member {
     }
 
     async fn leads(&self) {
-        while self.server.node().leader().is_none() {
-            clock::sleep(Duration::from_millis(5)).await;
-        }
+        eventually("a leader", SCENARIO_TIMEOUT, async || {
+            self.server.node().leader().ok_or("none")
+        })
+        .await;
         // A scenario that stalls the disk before this would never get an answer.
         self.server.ready().await;
     }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::{Transcript, at, compare, text};
-use crate::harness::{Client, eventually};
+use crate::harness::{Client, Observed as _, Seen, eventually};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -58,7 +58,7 @@ async fn second_candidate(client: &Client) -> task::JoinHandle<Result<CampaignRe
     let candidate = client.with_timeout(LIMIT);
     let waiting = task::spawn(async move { candidate.call(campaign(32, "c")).await });
     eventually("the second candidate has a key", LIMIT, async || {
-        client.get("e/20").await.ok().flatten()
+        client.get("e/20").await?.ok_or(Seen::from("no such key"))
     })
     .await;
     waiting
@@ -163,7 +163,7 @@ leader: Unknown: election: no leader
         eventually(
             "the key of the canceled call is deleted",
             LIMIT,
-            async || client.get("e/20").await.ok()?.is_none().then_some(()),
+            async || client.get("e/20").await?.equal_to(None),
         )
         .await;
         resign(client, transcript, leader_key("e/1f", 2, 31)).await;

@@ -10,7 +10,7 @@ use quorate_runtime::task;
 use tonic::Status;
 
 use super::{Transcript, at, compare, text};
-use crate::harness::{Client, eventually};
+use crate::harness::{Client, Observed as _, Seen, eventually};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -32,7 +32,7 @@ async fn wait_for(client: &Client, name: &'static str, lease: i64) -> Waiting {
     let waiting = task::spawn(async move { waiter.call(on(name, lease)).await });
     let key = format!("{name}/{lease:x}");
     eventually("the waiting call has a key", LIMIT, async || {
-        client.get(&key).await.ok().flatten()
+        client.get(&key).await?.ok_or(Seen::from("no such key"))
     })
     .await;
     waiting
@@ -124,10 +124,7 @@ lock l 34: Unknown: mutex: session is expired
         eventually(
             "the key of the canceled call is deleted",
             LIMIT,
-            async || {
-                let gone = client.get("l/21").await.ok()?.is_none();
-                gone.then_some(())
-            },
+            async || client.get("l/21").await?.equal_to(None),
         )
         .await;
         let revoke = LeaseRevokeRequest { id: 34 };

@@ -94,11 +94,16 @@ fn metrics() {
         use_everything(client).await;
         let page = async || {
             let response = ask(client.port(), "GET /metrics", 0).await;
-            let (_, page) = response.split_once("\r\n\r\n")?;
-            let is_complete = page.contains("etcd_cluster_version")
-                && page.contains(NO_PROPOSALS)
-                && ENDED_WATCH.iter().all(|line| page.contains(line));
-            is_complete.then(|| page.to_owned())
+            let (_, page) = response.split_once("\r\n\r\n").ok_or(response.as_str())?;
+            let expected = ["etcd_cluster_version", NO_PROPOSALS];
+            match expected
+                .iter()
+                .chain(&ENDED_WATCH)
+                .find(|it| !page.contains(**it))
+            {
+                Some(missing) => Err(format!("a page without {missing}")),
+                None => Ok(page.to_owned()),
+            }
         };
         let page = eventually("everything is counted", CLUSTER_VERSION_TIME, page).await;
         describe(&page, transcript);

@@ -11,9 +11,8 @@ use quorate_proto::etcdserverpb::DefragmentRequest;
 use super::*;
 use crate::{
     doctor::doctor,
-    harness::{FAST, Member},
+    harness::{FAST, Member, Seen, execute, refusal},
     membership::machines::{add_second, with_spare},
-    snapshots::execute,
 };
 
 /// How long a watch may stay open at a member that is stalled.
@@ -35,8 +34,8 @@ async fn fails_alone(sound: &Member, full: &Member, mounted: &Mounted<'_>) {
         let key = format!("k/{number:04}");
         // The member may have to hand over its leadership.
         let put = async || match client.put(&key, &value).await {
-            Err(refused) if refused.code() != Code::ResourceExhausted => None,
-            put => Some(put.expect("there is no alarm")),
+            Err(refused) if refused.code() != Code::ResourceExhausted => Err(refused),
+            put => Ok(put.expect("there is no alarm")),
         };
         acknowledged.insert(key.clone(), eventually("a put", LIMIT, put).await);
     }
@@ -96,7 +95,7 @@ fn the_alarm_of_a_full_log_is_raised_and_cleared_after_an_election_and_a_restart
         eventually("a full log", LIMIT, async || {
             put_is_taken(&client).await;
             let (_, page) = cluster.members[2].client().http_get("/readyz").await;
-            page.contains("the log is stalled").then_some(())
+            page.containing("the log is stalled")
         })
         .await;
 
@@ -195,8 +194,7 @@ fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
         is_prepared(&data_dir).await;
         let full = cluster.members[2].client().requiring_leader();
-        let mut watch =
-            eventually("a watch", LIMIT, async || full.watch("other", 0).await.ok()).await;
+        let mut watch = eventually("a watch", LIMIT, async || full.watch("other", 0).await).await;
         // Until the queue of its log is full, the member applies what it cannot store. So it can recover from a
         // stall, and the writes must go on until the watch has ended.
         let (end, stalled_since) = (OnceCell::new(), Cell::new(None));
@@ -212,11 +210,9 @@ fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
             let (status, _) = full.http_get("/readyz/progress").await;
             let since = stalled_since.get().unwrap_or_else(Instant::now);
             stalled_since.set(status.contains("503").then_some(since));
-            assert!(
-                stalled_since.get()?.elapsed() < STALLED_WATCH_LIMIT,
-                "the watch stays open"
-            );
-            end.get()
+            let is_late = stalled_since.get().ok_or(status)?.elapsed() >= STALLED_WATCH_LIMIT;
+            assert!(!is_late, "the watch stays open");
+            end.get().ok_or(Seen::from("the watch is open"))
         });
         let (end, _) = tokio::join!(receive, write);
         assert_eq!(end.message(), "etcdserver: no leader");
@@ -224,12 +220,10 @@ fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
         crate::doctor::finds(&cluster.members[0], "failure full-disk").await;
         // The disk of the other member may really have been slow with these writes.
         eventually("a full disk that is not called slow", LIMIT, async || {
-            let report = execute(doctor(&cluster.members[0].client_url(), &[]))
-                .await
-                .err()?;
-            let is_right =
-                report.contains("the disk of m3 is full") && !report.contains("member m3 is slow");
-            is_right.then_some(())
+            let report = refusal(execute(doctor(&cluster.members[0].client_url(), &[])).await)?;
+            report.such_that(|it| {
+                it.contains("the disk of m3 is full") && !it.contains("member m3 is slow")
+            })
         })
         .await;
         drop(cluster);

@@ -9,7 +9,7 @@ use std::{
 use quorate_tests::scenario::Settings;
 use tonic::Code;
 
-use crate::harness::{Client, Cluster, Peers, Port, QUORATE, eventually, peers};
+use crate::harness::{Client, Cluster, Observed as _, Peers, Port, QUORATE, eventually, peers};
 
 /// Time limit for the start of a single member on a slow and busy machine.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -123,12 +123,13 @@ impl Server {
 
     async fn serves(&self) {
         eventually("the server is ready", START_LIMIT, async || {
-            let is_ready = match self.client.status().await {
-                Ok(status) => status.leader != 0,
+            match self.client.status().await {
+                Ok(status) => status.such_that(|it| it.leader != 0).map(drop),
                 // Authentication is enabled.
-                Err(status) => status.code() == Code::InvalidArgument,
-            };
-            is_ready.then_some(())
+                Err(status) => status
+                    .such_that(|it| it.code() == Code::InvalidArgument)
+                    .map(drop),
+            }
         })
         .await;
     }

@@ -7,9 +7,9 @@ use serde_json::json;
 
 use super::{Kv, assert_has};
 use crate::{
-    harness::{Cluster, FAST_ALONE, Member, QUORATE, peers, run},
+    harness::{Cluster, FAST_ALONE, Member, QUORATE, execute, peers, run},
     sharing::{fill, set_quota},
-    snapshots::{create, execute},
+    snapshots::create,
 };
 
 struct Shell {

@@ -5,7 +5,7 @@ use std::fs;
 use quorate_client::txn;
 
 use super::{assert_has, terminal, with_both};
-use crate::{harness::QUORATE, snapshots::execute};
+use crate::harness::{QUORATE, execute};
 
 #[test]
 fn a_directory_is_imported_at_once_and_a_bad_push_is_reverted() {

@@ -6,10 +6,7 @@ use quorate_client::txn;
 use serde_json::json;
 
 use super::{assert_has, with_both};
-use crate::{
-    harness::{QUORATE, peers},
-    snapshots::execute,
-};
+use crate::harness::{QUORATE, execute, peers};
 
 #[test]
 fn what_an_import_ignores_is_not_pruned() {

@@ -8,8 +8,11 @@ use serde_json::{Value, json};
 
 use super::{Kv, with_both};
 use crate::{
-    harness::{Cluster, FAST, FAST_ALONE, Process, QUORATE, eventually, run},
-    snapshots::{create, creating, execute, save, text},
+    harness::{
+        Cluster, FAST, FAST_ALONE, Observed as _, Process, QUORATE, creating, eventually, execute,
+        run, save,
+    },
+    snapshots::{create, text},
     tokens::{self, PASSWORD},
 };
 
@@ -35,11 +38,7 @@ fn a_user_finds_who_has_changed_what_and_goes_back_in_time() {
         let setup = "user add al secret\nrole add al\nuser grant-role al al\nrole grant-permission al readwrite app/..app0\nrole grant-permission al read one";
         crate::grpc::send(client, setup).await.expect("a user");
         eventually("the cluster version", LIMIT, async || {
-            cluster.members[0]
-                .files()
-                .join("vote")
-                .exists()
-                .then_some(())
+            fs::metadata(cluster.members[0].files().join("vote"))
         })
         .await;
         let leased = txn::put_with_lease(
@@ -49,7 +48,7 @@ fn a_user_finds_who_has_changed_what_and_goes_back_in_time() {
         );
         client.txn([], [leased]).await.expect("written");
         eventually("the expiry", LIMIT, async || {
-            client.get("app/gone").await.ok()?.is_none().then_some(())
+            client.get("app/gone").await?.equal_to(None)
         })
         .await;
         tokens::enable(client).await;
@@ -103,7 +102,7 @@ fn a_user_finds_who_has_changed_what_and_goes_back_in_time() {
             member.kill_and_start_at_once();
         }
         let other = Kv::new(&cluster.members[2], &directory).as_user("root", PASSWORD);
-        let answers = async || execute(other.command("get other")).await.ok();
+        let answers = async || execute(other.command("get other")).await;
         eventually("the cluster works again", LIMIT, answers).await;
         assert_eq!(stamps(&other, "").await, before);
     });
@@ -133,10 +132,7 @@ fn the_stamp_of_a_key_survives_a_compaction_backups_snapshots_and_an_export() {
         let is_saved = async |revision: i64| {
             let mut list = std::process::Command::new(QUORATE);
             list.args(["backup", "list", text(&backups)]);
-            execute(list)
-                .await
-                .ok()
-                .filter(|it| it.contains(&format!(" {revision}  ")))
+            execute(list).await?.containing(&format!(" {revision}  "))
         };
         eventually("a backup", LIMIT, async || is_saved(4).await).await;
         kv.ok("put later 1").await;
@@ -222,7 +218,7 @@ fn a_watch_prints_differences() {
         let _watch = Process::spawn(&mut kv.command("watch a/"), &log);
         let prints = async |text: &str| {
             eventually(text, LIMIT, async || {
-                fs::read_to_string(&log).ok().filter(|it| it.contains(text))
+                fs::read_to_string(&log)?.containing(text)
             })
             .await
         };

@@ -15,8 +15,8 @@ use std::{
 use serde_json::Value;
 
 use crate::{
-    harness::{Cluster, FAST_ALONE, Member, QUORATE, peers, run},
-    snapshots::{create, execute},
+    harness::{Cluster, FAST_ALONE, Member, QUORATE, execute, peers, run},
+    snapshots::create,
 };
 
 /// Runs `quorate kv` in a directory.

@@ -4,7 +4,7 @@ use std::{fs, io::Write as _, process::Command, time::Duration};
 
 use rustix::pty::{self, OpenptFlags};
 
-use crate::harness::{Process, eventually};
+use crate::harness::{Observed as _, Process, eventually};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -31,10 +31,7 @@ pub(super) async fn answer(
         .stdout(output);
     let (process, mut keyboard) = (Process::start(&mut command), fs::File::from(keyboard));
     let said = || fs::read_to_string(&log).expect("readable");
-    eventually("a question", LIMIT, async || {
-        said().contains("Continue?").then_some(())
-    })
-    .await;
+    eventually("a question", LIMIT, async || said().containing("Continue?")).await;
     meanwhile.await;
     keyboard.write_all(text.as_bytes()).expect("typed");
     match process.end(LIMIT).await.success() {

@@ -8,8 +8,8 @@ use tonic::Code;
 use super::*;
 use crate::{
     divergence::{DIVERGED, roll_back_followers},
-    harness::{QUORATE, put},
-    snapshots::{execute, save, text},
+    harness::{QUORATE, execute, put, save},
+    snapshots::text,
     storage_faults::{FIRST_SEGMENT, flip_in_last},
 };
 
@@ -83,7 +83,7 @@ fn a_lost_value_is_named_and_can_be_given_up() {
         }
         member.wait_for_log("no member has sent these").await;
         member.wait_for_log("backup failed").await;
-        let is_empty = async || fs::read_dir(&backups).ok()?.next().is_none().then_some(());
+        let is_empty = async || fs::read_dir(&backups)?.next().such_that(Option::is_none);
         eventually("no directory of a failed backup", LIMIT, is_empty).await;
         let mut blobs = client.call(SnapshotRequest {}).await.expect("it begins");
         let end = loop {

@@ -4,7 +4,11 @@ use quorate_proto::etcdserverpb::PutRequest;
 use tonic::Code;
 
 use super::{lost::inspect, pinned::Pinned, *};
-use crate::{full_disk::images::mounted, harness::put, membership::machines::with_spare};
+use crate::{
+    full_disk::images::mounted,
+    harness::{Seen, put, until_purged},
+    membership::machines::with_spare,
+};
 
 #[test]
 fn a_member_that_lacks_its_values_is_not_ready() {
@@ -120,7 +124,7 @@ fn values_that_short_entries_copy_count_as_growth_of_the_log() {
             client.call(keep).await.expect("a leader");
         }
         // Reading values also causes a checkpoint, but only after a minute. So this one is for the size.
-        let is_written = async || (checkpoints() > before).then_some(());
+        let is_written = async || checkpoints().such_that(|it| *it > before);
         eventually("a checkpoint", LIMIT / 3, is_written).await;
     });
 }
@@ -138,12 +142,19 @@ fn a_leader_that_has_lost_a_value_still_sends_its_snapshot() {
         // The log is purged up to the older of two checkpoints.
         leader.client().put("a", "b").await.expect("a leader");
         store_values(leader).await;
+        until_purged(leader, 1).await;
         damage(leader);
 
         let (url, new) = (leader.peer_url(), &mut cluster.members[1]);
         new.join(&url).await;
         metric_becomes(new, "quorate_values_damaged", 1).await;
-        let read = async || new.client().local("k/0007").await.ok()?.pop();
+        let read = async || {
+            new.client()
+                .local("k/0007")
+                .await?
+                .pop()
+                .ok_or(Seen::from("no such key"))
+        };
         assert!(eventually("another value", LIMIT, read).await.value == value(7, 0));
     });
 }

@@ -26,7 +26,7 @@ fn a_frozen_learner_is_not_promoted() {
         client.put("a", "1").await.expect("one voter is enough");
 
         cluster.members[1].signal(Signal::CONT);
-        eventually("a promotion", LIMIT, async || promote().await.ok()).await;
+        eventually("a promotion", LIMIT, async || promote().await).await;
     });
 }
 
@@ -39,7 +39,7 @@ fn a_voter_is_not_removed_beside_a_frozen_one() {
             peer_ur_ls: vec!["http://127.0.0.1:1".into()],
             is_learner: true,
         };
-        let add = async || cluster.members[0].client().call(add.clone()).await.ok();
+        let add = async || cluster.members[0].client().call(add.clone()).await;
         eventually("stable connections", LIMIT, add).await;
         let leader = cluster.leader().await;
         let [leader, frozen, other] = [0, 1, 2].map(|it| &cluster.members[(leader + it) % 3]);

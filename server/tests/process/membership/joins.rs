@@ -9,7 +9,7 @@ use quorate_proto::etcdserverpb::{
 
 use super::machines::{add_second, with_spare};
 use crate::{
-    harness::{eventually, run},
+    harness::{Observed as _, eventually, run, until_purged},
     tokens::{PASSWORD, enable},
 };
 
@@ -39,7 +39,7 @@ fn a_new_member_serves_nothing_before_it_has_the_users() {
                 start_revision: 1,
                 ..Default::default()
             });
-            let open = async || anonymous.call(create.clone()).await.ok();
+            let open = async || anonymous.call(create.clone()).await;
             eventually("a stream", LIMIT, open).await.message().await
         };
         let update = MemberUpdateRequest {
@@ -50,7 +50,7 @@ fn a_new_member_serves_nothing_before_it_has_the_users() {
         let repair = async {
             eventually("the request is not answered", LIMIT, async || {
                 let refused = impatient.call(update.clone()).await.expect_err("no token");
-                (refused.code() != tonic::Code::Unavailable).then_some(())
+                refused.such_that(|it| it.code() != tonic::Code::Unavailable)
             })
             .await;
             let token = founder.log_in("root", PASSWORD).await.expect("log in");
@@ -92,7 +92,7 @@ fn a_learner_that_has_stopped_is_not_promoted() {
         let failures = async || client.metric("etcd_network_peer_sent_failures_total").await;
         let before = failures().await;
         cluster.members[1].kill();
-        let noticed = async || (failures().await > before).then_some(());
+        let noticed = async || failures().await.such_that(|it| *it > before);
         eventually("the leader misses the learner", LIMIT, noticed).await;
         let promoted = client.call(MemberPromoteRequest { id }).await;
         let refused = promoted.expect_err("one of two voters is no majority");
@@ -112,12 +112,13 @@ fn promotions_and_snapshots_between_members_are_counted() {
         cluster.members[0].crash().await;
         let [leader, learner] = [0, 1].map(|at| cluster.members[at].client().clone());
         // Once the learner is added, the leader may keep the entries that it is sending to it.
-        let trim = async || leader.call(DefragmentRequest {}).await.ok();
-        eventually("the log is trimmed", LIMIT, trim).await;
+        let trim = async || leader.call(DefragmentRequest {}).await;
+        eventually("a checkpoint", LIMIT, trim).await;
+        until_purged(&cluster.members[0], 1).await;
         let url = cluster.members[1].peer_url();
         let id = add_second(&mut cluster, url, true).await;
-        let promote = async || leader.call(MemberPromoteRequest { id }).await.ok();
-        assert!(promote().await.is_none(), "it does not run yet");
+        let promote = async || leader.call(MemberPromoteRequest { id }).await;
+        assert!(promote().await.is_err(), "it does not run yet");
         assert_eq!(
             leader.metric("etcd_server_learner_promote_failures").await,
             1.0

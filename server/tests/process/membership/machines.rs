@@ -9,7 +9,9 @@ use quorate_proto::etcdserverpb::{
 use quorate_runtime::{clock, disk::RealDisk};
 use quorate_storage::Directory;
 
-use crate::harness::{Client, Cluster, FAST, Member, Port, QUORATE, eventually, put, run};
+use crate::harness::{
+    Client, Cluster, FAST, Member, Observed as _, Port, QUORATE, Seen, eventually, put, run,
+};
 
 /// Time limit for a member to notice that it was removed.
 const LIMIT: Duration = Duration::from_secs(20);
@@ -40,11 +42,11 @@ pub(crate) async fn with_spare(directory: &std::path::Path, count: usize) -> Clu
 }
 
 /// The names of all members that have started, in alphabetical order.
-async fn names(member: &Member) -> Option<Vec<String>> {
-    let list = member.client().member_list().await.ok()?;
+async fn names(member: &Member) -> Result<Vec<String>, Seen> {
+    let list = member.client().member_list().await?;
     let mut names: Vec<_> = list.into_iter().map(|member| member.name).collect();
     names.sort();
-    Some(names)
+    Ok(names)
 }
 
 #[test]
@@ -66,7 +68,7 @@ fn a_failed_member_is_replaced_in_one_step() {
         }
         eventually("m4 is listed", LIMIT, async || {
             let names = names(&cluster.members[0]).await?;
-            (names == ["m1", "m2", "m4"]).then_some(())
+            names.equal_to(["m1", "m2", "m4"])
         })
         .await;
         let ended = {
@@ -90,7 +92,7 @@ fn a_removed_leader_stops_and_does_not_start_again() {
         let id = cluster.members[leader].id().await;
         let client = cluster.members[leader].client().clone();
         eventually("the leader is removed", STABLE_LIMIT, async || {
-            client.call(MemberRemoveRequest { id }).await.ok()
+            client.call(MemberRemoveRequest { id }).await
         })
         .await;
         let member = &mut cluster.members[leader];
@@ -112,7 +114,7 @@ fn a_founder_that_was_removed_before_its_first_start_stops() {
         let mut members = listed.expect("members").members.into_iter();
         let found = members.find(|it| it.peer_ur_ls == [late.peer_url()]);
         let id = found.expect("it is listed").id;
-        let remove = async || client.call(MemberRemoveRequest { id }).await.ok();
+        let remove = async || client.call(MemberRemoveRequest { id }).await;
         eventually("it is removed", STABLE_LIMIT, remove).await;
 
         late.start();
@@ -218,7 +220,12 @@ fn a_member_that_is_starting_is_not_removed_by_force() {
         starting.add_flags(&["--election-timeout=50000"]);
         let earlier = starting.log().len();
         starting.start();
-        let asks = async || starting.log()[earlier..].find("cannot-connect");
+        let asks = async || {
+            starting
+                .log()
+                .split_off(earlier)
+                .containing("cannot-connect")
+        };
         eventually("it asks the others", LIMIT, asks).await;
         forced.add_flags(&["--force-new-cluster"]);
         let refused = forced.fails_to_start().await;
@@ -273,8 +280,8 @@ fn a_member_that_was_not_reached_yet_does_not_form_a_cluster() {
         member.start();
         let identity = member.files().join("identity");
         eventually("the member has joined", LIMIT, async || {
-            let identity = fs::read_to_string(&identity).ok()?;
-            identity.contains("standing member").then_some(())
+            let identity = fs::read_to_string(&identity)?;
+            identity.containing("standing member")
         })
         .await;
         member.kill();

@@ -17,7 +17,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_runtime::clock;
 use tonic::Status;
 
-use crate::harness::{Cluster, Member, Port, eventually, programs, run, version_flags};
+use crate::harness::{Cluster, Member, Port, Seen, eventually, programs, run, version_flags};
 
 /// Each line has a command and the expected answer. `eventually` repeats the command until it gets
 /// this answer, because etcd wants connections to be stable for five seconds.
@@ -209,9 +209,9 @@ impl Run {
         member.start();
         let client = self.cluster.members[0].client();
         let id = eventually("the member is listed as started", LIMIT, async || {
-            let list = client.member_list().await.ok()?;
+            let list = client.member_list().await?;
             let own = list.iter().find(|member| member.name == name(index));
-            own.map(|own| own.id)
+            own.map(|own| own.id).ok_or(Seen::from(format!("{list:?}")))
         });
         self.ids[index] = id.await;
         String::new()

@@ -55,7 +55,11 @@ async fn get(member: &Member, request: &str) -> Answer {
 }
 
 pub(super) async fn answers(member: &Member, request: &str, status: u16) -> Answer {
-    let has_status = async || Some(get(member, request).await).filter(|it| it.status == status);
+    let has_status = async || {
+        get(member, request)
+            .await
+            .such_that(|it| it.status == status)
+    };
     eventually(&format!("{request} has {status}"), LIMIT, has_status).await
 }
 
@@ -71,7 +75,7 @@ async fn block(member: &Member, request: &str) -> TcpStream {
     let before = waiting().await;
     let stream = ask(member, &format!("{request}&index={index}")).await;
     eventually("it waits", LIMIT, async || {
-        (waiting().await > before).then_some(())
+        waiting().await.such_that(|it| *it > before)
     })
     .await;
     stream
@@ -162,7 +166,7 @@ fn without_a_leader_only_stale_queries_are_answered() {
         }
         member.kill();
         member.start();
-        let starts = async || (member.log().matches("serving Consul").count() == 2).then_some(());
+        let starts = async || member.log().matches("serving Consul").count().equal_to(2);
         eventually("it listens again", LIMIT, starts).await;
         assert!(get(member, &stale).await.body.contains("not caught up"));
         cluster.members[1].start();
@@ -228,16 +232,16 @@ fn no_port_has_data_before_root_has_its_password() {
         ]);
         member.start();
         eventually("the ports are bound", LIMIT, async || {
-            (member.log().matches("serving DNS").count() == 2).then_some(())
+            member.log().matches("serving DNS").count().equal_to(2)
         })
         .await;
         let is_denied = async || {
             assert_ne!(resolve(member, name).await.as_deref(), Some(address));
             let status = get(member, "GET /v1/kv/a").await.status;
             assert_ne!(status, 200);
-            (status == 403).then_some(())
+            status.equal_to(403)
         };
-        let (status, ()) = tokio::join!(gateway(member), eventually("a denial", LIMIT, is_denied));
+        let (status, _) = tokio::join!(gateway(member), eventually("a denial", LIMIT, is_denied));
         assert_ne!(status, 200);
         member
             .wait_for_log("--metrics-names=false omits them")

@@ -18,7 +18,7 @@ use hickory_proto::{
 };
 use tokio::{net::UdpSocket, time::timeout};
 
-use crate::harness::{Cluster, Member, Process, QUORATE, eventually};
+use crate::harness::{Cluster, Member, Observed, Process, QUORATE, eventually};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const LISTEN: &str = "--listen-dns=127.0.0.1:0";
@@ -86,7 +86,12 @@ async fn resolve(member: &Member, name: &str) -> Option<String> {
 }
 
 async fn resolves(member: &Member, name: &str, expected: &str) {
-    let is_expected = async || resolve(member, name).await.filter(|it| it == expected);
+    let is_expected = async || {
+        resolve(member, name)
+            .await
+            .ok_or("no answer")?
+            .equal_to(expected)
+    };
     eventually(&format!("{name} is {expected}"), LIMIT, is_expected).await;
 }
 

@@ -85,7 +85,7 @@ fn no_instance_is_missing_while_members_are_killed() {
                         answers += 1;
                     }
                 }
-                (answers == 3).then_some(())
+                answers.equal_to(3)
             })
             .await;
         }
@@ -96,12 +96,12 @@ fn no_instance_is_missing_while_members_are_killed() {
                 .await
         };
         eventually("it is up to date", LIMIT, async || {
-            (staleness(&cluster).await < 1.5).then_some(())
+            staleness(&cluster).await.such_that(|it| *it < 1.5)
         })
         .await;
         cluster.members[1..].iter_mut().for_each(Member::kill);
         eventually("it is stale", LIMIT, async || {
-            (staleness(&cluster).await > 3.0).then_some(())
+            staleness(&cluster).await.such_that(|it| *it > 3.0)
         })
         .await;
         resolves(&cluster.members[0], "none.service.quorate", "ServFail").await;
@@ -142,8 +142,8 @@ fn on_all_addresses_the_one_that_was_asked_answers() {
                 let mut response = [0; 512];
                 socket.send(&query).await.expect("sent");
                 let received = timeout(Duration::from_millis(500), socket.recv(&mut response));
-                let size = received.await.ok()?.ok()?;
-                (summary(&response[..size]) == asked.ip().to_string()).then_some(())
+                let size = received.await??;
+                summary(&response[..size]).equal_to(asked.ip().to_string())
             })
             .await;
             let response = exchange_by_tcp(asked, &query).await.expect("a response");

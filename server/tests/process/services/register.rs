@@ -5,7 +5,7 @@ use std::fs;
 use quorate_proto::etcdserverpb::LeaseLeasesRequest;
 
 use super::*;
-use crate::harness::{FAST, Port, Signal, programs, run, skip};
+use crate::harness::{FAST, Port, Seen, Signal, programs, run, skip};
 
 pub(super) fn services(cluster: &Cluster) -> String {
     let output = tool(cluster, "services").output().expect("it runs");
@@ -17,18 +17,11 @@ pub(super) fn services(cluster: &Cluster) -> String {
 }
 
 pub(super) async fn lists(cluster: &Cluster, text: &str) {
-    eventually(text, LIMIT, async || {
-        services(cluster).contains(text).then_some(())
-    })
-    .await;
+    eventually(text, LIMIT, async || services(cluster).containing(text)).await;
 }
 
 pub(super) async fn logs(directory: &Path, text: &str) {
-    let log = async || {
-        fs::read_to_string(directory.join("register.log"))
-            .ok()
-            .filter(|it| it.contains(text))
-    };
+    let log = async || fs::read_to_string(directory.join("register.log"))?.containing(text);
     eventually(text, LIMIT, log).await;
 }
 
@@ -55,8 +48,12 @@ fn an_instance_follows_its_check_and_is_restored() {
             assert_eq!(client.get_prefix("/services/web").await.expect("get"), []);
 
             fs::write(directory.join("well"), "").expect("written");
-            let stored =
-                async || eventually("the key", LIMIT, async || client.get(key).await.ok()?).await;
+            let stored = async || {
+                eventually("the key", LIMIT, async || {
+                    client.get(key).await?.ok_or(Seen::from("no such key"))
+                })
+                .await
+            };
             let first = stored().await;
             assert_eq!(
                 first.value,

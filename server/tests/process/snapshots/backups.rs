@@ -10,9 +10,10 @@ use std::{
 
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
-use super::{contents::Contents, create, creating, execute, fill, text};
+use super::{contents::Contents, create, fill, text};
 use crate::harness::{
-    Cluster, FAST_ALONE, Member, Port, Process, QUORATE, eventually, peers, provide, run,
+    Cluster, FAST_ALONE, Member, Observed as _, Port, Process, QUORATE, Seen, creating, eventually,
+    execute, peers, provide, run,
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -42,12 +43,7 @@ impl Place {
     }
 
     async fn wait_for(&self, revision: i64) {
-        let listed = async || {
-            self.ask("list")
-                .await
-                .ok()
-                .filter(|it| it.contains(&format!(" {revision}  ")))
-        };
+        let listed = async || self.ask("list").await?.containing(&format!(" {revision} "));
         eventually("the revision is in a backup", LIMIT, listed).await;
     }
 
@@ -169,7 +165,14 @@ impl Place {
             .expect("it is restored");
         member.start();
         member.serves().await;
-        let kept = async || member.client().local("later").await.ok()?.pop();
+        let kept = async || {
+            member
+                .client()
+                .local("later")
+                .await?
+                .pop()
+                .ok_or(Seen::from("no such key"))
+        };
         eventually("the later key is kept", LIMIT, kept).await;
     }
 }

@@ -25,9 +25,12 @@ use quorate_net::{Listener, PortSignals, Security, ServeOptions, Services, url::
 use quorate_runtime::task::{self, Workers};
 use quorate_tls::{Tls, TlsOptions};
 
-use super::{execute, text};
+use super::text;
 use crate::{
-    harness::{Cluster, FAST_ALONE, Member, Port, Process, QUORATE, eventually, run},
+    harness::{
+        Cluster, FAST_ALONE, Member, Observed as _, Port, Process, QUORATE, eventually, execute,
+        run,
+    },
     tls::kinds::Kinds,
 };
 
@@ -232,7 +235,7 @@ fn foreign_objects_stay_and_old_backups_are_removed_one_by_one() {
             .find(|key| key.ends_with(".db"));
         let first = first.expect("the first backup");
         bucket.objects.refuses_deletes.store(false, Relaxed);
-        let is_removed = async || bucket.keys(&first).is_empty().then_some(());
+        let is_removed = async || bucket.keys(&first).such_that(Vec::is_empty);
         eventually("the first backup is removed", LIMIT, is_removed).await;
         process.kill();
         bucket
@@ -254,7 +257,7 @@ fn an_upload_of_more_than_half_a_minute_finishes() {
         member.kill();
         bucket.objects.is_slow.store(true, Relaxed);
         let _process = bucket.back_up(member, "s3://bucket/main").await;
-        let is_written = async || member.log().contains("full backup written").then_some(());
+        let is_written = async || member.log().containing("full backup written");
         eventually("a backup", 2 * LIMIT, is_written).await;
         assert!(!member.log().contains("backup failed"));
     });
@@ -274,7 +277,7 @@ fn backups_below_a_percent_encoded_prefix_are_still_found() {
         assert!(said.expect("valid backups").contains("ok, revision 1"));
 
         let _process = bucket.back_up(member, "s3://bucket/prod~1").await;
-        let has_moved = async || bucket.keys("prod%7E1/").is_empty().then_some(());
+        let has_moved = async || bucket.keys("prod%7E1/").such_that(Vec::is_empty);
         eventually("only the new place is used", LIMIT, has_moved).await;
         assert!(bucket.keys("prod~1/").len() >= 3);
         bucket.objects.refuses_encoded.store(true, Relaxed);

@@ -6,9 +6,10 @@ use quorate_proto::etcdserverpb::{
     AuthRoleAddRequest, AuthRoleListRequest, LeaseRevokeRequest, PutRequest,
 };
 
-use super::{contents::Contents, create, creating, execute, fill, text};
+use super::{contents::Contents, create, fill, text};
 use crate::harness::{
-    Client, Cluster, FAST, Member, QUORATE, Writers, assert_kept, programs, put, run,
+    Client, Cluster, FAST, Member, QUORATE, Writers, assert_kept, creating, execute, programs, put,
+    run,
 };
 
 fn migrate(from: &Member, to: &Member, snapshot: &Path) -> Command {

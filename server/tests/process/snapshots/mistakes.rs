@@ -9,10 +9,13 @@ use std::{
 
 use quorate_proto::etcdserverpb::MemberRemoveRequest;
 
-use super::{create, creating, execute, save, text};
+use super::{create, text};
 use crate::{
     grpc::send,
-    harness::{Client, Cluster, FAST, FAST_ALONE, Member, QUORATE, eventually, run},
+    harness::{
+        Client, Cluster, FAST, FAST_ALONE, Member, Observed as _, QUORATE, creating, eventually,
+        execute, run, save,
+    },
     tokens::{PASSWORD, enable},
     upgrade,
 };
@@ -74,14 +77,15 @@ fn a_member_that_never_starts_can_be_removed() {
     run(async |directory| {
         let cluster = two_of_three(&directory).await;
         let client = cluster.members[0].client();
-        let listed = async || client.member_list().await.ok();
+        let listed = async || client.member_list().await;
         let list = eventually("the members are listed", LIMIT, listed).await;
         let absent = list.iter().find(|member| member.name == "m3");
         let id = absent.expect("a founder").id;
         eventually("the member is removed", LIMIT, async || {
             let removed = client.call(MemberRemoveRequest { id }).await;
             let is_unhealthy = |error: &tonic::Status| error.message().contains("unhealthy");
-            (!removed.as_ref().is_err_and(is_unhealthy)).then(|| removed.expect("supported"))
+            let removed = removed.such_that(|it| !it.as_ref().is_err_and(is_unhealthy));
+            removed.map(|it| it.expect("supported"))
         })
         .await;
     });
@@ -91,7 +95,7 @@ fn a_member_that_never_starts_can_be_removed() {
 async fn assert_apart(restored: &Member, old: &Member) {
     restored.wait_for_log("request origin mismatch").await;
     for (member, key) in [(restored, "new"), (old, "old")] {
-        let written = async || member.client().put(key, "1").await.ok();
+        let written = async || member.client().put(key, "1").await;
         eventually("a write", LIMIT, written).await;
     }
     for (member, key) in [(restored, "old"), (old, "new")] {
@@ -105,10 +109,7 @@ pub(crate) async fn assert_restored_founder_stays_alone(program: &Path, director
     let file = snapshot(cluster.members[0].client(), directory).await;
     let id = cluster.members[2].id().await;
     let client = cluster.members[0].client().clone();
-    eventually("m3 votes", LIMIT, async || {
-        client.move_leader(id).await.ok()
-    })
-    .await;
+    eventually("m3 votes", LIMIT, async || client.move_leader(id).await).await;
     cluster.members.iter_mut().for_each(Member::kill);
     for member in &mut cluster.members {
         member.set_program(QUORATE.as_ref());
@@ -116,7 +117,9 @@ pub(crate) async fn assert_restored_founder_stays_alone(program: &Path, director
     restore_with(program, &mut cluster.members[0], &file, &[]).await;
     let restored = &cluster.members[0];
     eventually("an origin", LIMIT, async || {
-        upgrade::origin(restored).filter(|it| it.contains('/'))
+        upgrade::origin(restored)
+            .ok_or("no origin")?
+            .containing("/")
     })
     .await;
     restored.serves().await;
@@ -144,7 +147,7 @@ fn a_second_restore_of_the_same_file_is_another_lineage() {
             restore(member, &file, &flags).await;
         }
         let client = cluster.members[0].client();
-        eventually("a write", LIMIT, async || client.put("new", "1").await.ok()).await;
+        eventually("a write", LIMIT, async || client.put("new", "1").await).await;
         cluster.members[2]
             .wait_for_log("request origin mismatch")
             .await;
@@ -160,7 +163,7 @@ async fn restore_with_users(member: &mut Member, directory: &Path, password: &st
     let file = snapshot(&client.with_token(Some(&token)), directory).await;
     member.kill();
     restore(member, &file, &[]).await;
-    let log_in = async || client.log_in("root", password).await.ok();
+    let log_in = async || client.log_in("root", password).await;
     let token = eventually("the password is restored", LIMIT, log_in).await;
     let written = client.with_token(Some(&token)).put("a", "1").await;
     written.expect("a new token is valid");

@@ -9,33 +9,17 @@ pub(crate) mod round_trip;
 mod shapes;
 
 use std::{
-    ffi::OsStr,
     fs,
-    io::{self, Read as _},
     path::{Path, PathBuf},
-    process::{Command, Stdio},
-    time::Duration,
 };
 
 use quorate_proto::etcdserverpb::{
-    AuthUserAddRequest, CompactionRequest, DeleteRangeRequest, PutRequest, SnapshotRequest,
+    AuthUserAddRequest, CompactionRequest, DeleteRangeRequest, PutRequest,
 };
-use quorate_runtime::task;
 
-use crate::harness::{Client, Cluster, Member, Process, QUORATE, put, run};
+use crate::harness::{Client, Cluster, QUORATE, creating, execute, put, run, save};
 
 pub(crate) use contents::Contents;
-
-/// Flags that a restored member has at its first start and at its restore.
-const FLAGS: [&str; 4] = [
-    "--name=",
-    "--data-dir=",
-    "--initial-cluster=",
-    "--initial-advertise-peer-urls=",
-];
-
-/// Time for a process to end after it has closed its output.
-const EXIT_LIMIT: Duration = Duration::from_secs(10);
 
 /// Creates a directory for the members of a cluster.
 pub(crate) fn create(parent: &Path, name: &str) -> PathBuf {
@@ -72,52 +56,6 @@ pub(crate) async fn fill(client: &Client) {
         ..Default::default()
     };
     client.call(user).await.expect("user");
-}
-
-pub(crate) async fn save(client: &Client, file: &Path) {
-    let mut blobs = client.call(SnapshotRequest {}).await.expect("a snapshot");
-    let mut content = Vec::new();
-    while let Some(part) = blobs.message().await.expect("no error") {
-        content.extend_from_slice(&part.blob);
-    }
-    fs::write(file, content).expect("writable");
-}
-
-/// Returns a command that creates the data directory of a member, which was not started yet.
-pub(crate) fn creating(program: &[&str], member: &Member) -> Command {
-    let start = member.command();
-    // Later flags override earlier ones.
-    let own = FLAGS.iter().filter_map(|flag| {
-        let is_it = |argument: &&OsStr| argument.to_string_lossy().starts_with(flag);
-        start.get_args().filter(is_it).last()
-    });
-    let mut command = Command::new(program[0]);
-    command.args(&program[1..]).args(own);
-    command
-}
-
-/// Runs a command without blocking the other tasks of the test. Returns its stdout, followed by its
-/// stderr. The process is killed if the test reaches its time limit.
-pub(crate) async fn execute(mut command: Command) -> Result<String, String> {
-    let (output, output_end) = io::pipe().expect("a pipe");
-    let (errors, errors_end) = io::pipe().expect("a pipe");
-    command.stdout(output_end).stderr(errors_end);
-    let process = Process::start(command.stdin(Stdio::null()));
-    // The command holds the write ends of the pipes. Reading would not end while they are open.
-    drop(command);
-    let read = |mut pipe: io::PipeReader| {
-        task::run_blocking(move || {
-            let mut bytes = Vec::new();
-            pipe.read_to_end(&mut bytes).expect("readable");
-            String::from_utf8_lossy(&bytes).into_owned()
-        })
-    };
-    let (output, errors) = tokio::join!(read(output), read(errors));
-    let text = output + &errors;
-    match process.end(EXIT_LIMIT).await.success() {
-        true => Ok(text),
-        false => Err(text),
-    }
 }
 
 pub(crate) fn text(path: &Path) -> &str {

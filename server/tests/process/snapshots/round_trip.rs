@@ -11,12 +11,12 @@ use quorate_tests::{
     scenario::{self, Settings, Step},
 };
 
-use super::{contents::Contents, create, creating, execute, fill, save, text};
+use super::{contents::Contents, create, fill, text};
 use crate::{
     grpc::{Program, Session},
     harness::{
-        Client, Cluster, FAST, FAST_ALONE, Peers, Port, QUORATE, Writers, assert_kept, eventually,
-        in_directory, peers, put, run, runtime,
+        Client, Cluster, FAST, FAST_ALONE, Peers, Port, QUORATE, Writers, assert_kept, creating,
+        eventually, execute, in_directory, peers, put, run, runtime, save,
     },
 };
 
@@ -47,7 +47,6 @@ pub(crate) async fn restore(program: &Path, command: &[&str], directory: &Path) 
             .await
             .call(AuthStatusRequest {})
             .await
-            .ok()
     };
     eventually("the member serves", START_LIMIT, status).await;
     cluster

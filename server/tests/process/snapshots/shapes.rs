@@ -9,8 +9,8 @@ use quorate_proto::etcdserverpb::{
 };
 use tonic::Code;
 
-use super::{contents::Contents, create, execute, round_trip::restore, save, text};
-use crate::harness::{Client, Cluster, FAST_ALONE, Peers, peers, put, run};
+use super::{contents::Contents, create, round_trip::restore, text};
+use crate::harness::{Client, Cluster, FAST_ALONE, Peers, execute, peers, put, run, save};
 
 /// The longest key of bbolt.
 const NAME_BYTES_MAX: usize = 32_768;

@@ -8,10 +8,7 @@ use tokio::{
 };
 
 use super::{Etcd, assert_untouched};
-use crate::{
-    harness::{Member, QUORATE, run},
-    snapshots::execute,
-};
+use crate::harness::{Member, QUORATE, execute, run};
 
 /// Runs `quorate doctor --before-takeover` with the flags of a member, and some more.
 pub(super) async fn doctor(

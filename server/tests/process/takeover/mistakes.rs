@@ -5,12 +5,9 @@ use std::{fs, process::Command};
 use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
 use super::{Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, export, switch};
-use crate::{
-    harness::{
-        Acknowledged, Client, Member, QUORATE, Writers, assert_kept, copy_directory, eventually,
-        run,
-    },
-    snapshots::execute,
+use crate::harness::{
+    Acknowledged, Client, Member, QUORATE, Writers, assert_kept, copy_directory, eventually,
+    execute, run,
 };
 
 async fn write(members: &[Member], prefix: &str) -> Acknowledged {

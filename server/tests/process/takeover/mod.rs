@@ -19,8 +19,11 @@ use std::{
 use quorate_proto::etcdserverpb::HashKvRequest;
 
 use crate::{
-    harness::{Acknowledged, Cluster, FAST, Member, Port, QUORATE, assert_kept, eventually, peers},
-    snapshots::{creating, execute, text},
+    harness::{
+        Acknowledged, Cluster, FAST, Member, Observed as _, Port, QUORATE, assert_kept, creating,
+        eventually, execute, peers,
+    },
+    snapshots::text,
 };
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -106,10 +109,10 @@ async fn assert_all_kept(acknowledged: &Acknowledged, cluster: &Cluster) {
             if member.status().await?.is_learner {
                 continue;
             }
-            let hashed = member.client().call(HashKvRequest::default()).await.ok()?;
-            hashes.push((hashed.header?.revision, hashed.hash));
+            let hashed = member.client().call(HashKvRequest::default()).await?;
+            hashes.push((hashed.header.unwrap_or_default().revision, hashed.hash));
         }
-        hashes.iter().all(|hash| *hash == hashes[0]).then_some(())
+        hashes.such_that(|hashes| hashes.iter().all(|hash| *hash == hashes[0]))
     })
     .await;
     for member in &cluster.members {

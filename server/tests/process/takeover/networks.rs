@@ -4,7 +4,9 @@ use quorate_proto::etcdserverpb::MemberUpdateRequest;
 use tokio::{net::TcpListener, task::JoinSet};
 
 use super::{Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, doctor::doctor, switch};
-use crate::harness::{Cluster, FAST, Member, Port, QUORATE, Writers, eventually, run};
+use crate::harness::{
+    Cluster, FAST, Member, Observed as _, Port, QUORATE, Writers, eventually, run,
+};
 
 /// Starts a cluster whose members advertise these URLs.
 async fn start_with(cluster: &mut Cluster, urls: &[Vec<String>]) {
@@ -54,17 +56,14 @@ async fn follow_advice(cluster: &Cluster, closed: &Port) {
             .client()
             .http_get("/readyz?exclude=linearizable_read")
             .await;
-        (body.contains(&advice) && body.contains(&closed.url())).then_some(())
+        body.containing(&advice)?.containing(&closed.url())
     })
     .await;
     let update = MemberUpdateRequest {
         id,
         peer_ur_ls: vec![member.peer_url()],
     };
-    eventually("updated", LIMIT, async || {
-        client.call(update.clone()).await.ok()
-    })
-    .await;
+    eventually("updated", LIMIT, async || client.call(update.clone()).await).await;
 }
 
 #[test]
@@ -217,7 +216,7 @@ fn an_unreachable_founder_says_what_helps() {
         follow_advice(&cluster, &closed).await;
         eventually("it is ready", LIMIT, async || {
             let (status, _) = cluster.members[0].client().http_get("/readyz").await;
-            status.contains("200").then_some(())
+            status.containing("200")
         })
         .await;
     });

@@ -50,9 +50,7 @@ async fn grant(client: &Client, kind: permission::Type) {
 }
 
 async fn log_in(client: &Client, user: &str) -> Client {
-    let token = eventually("a login", LIMIT, async || {
-        client.log_in(user, "p").await.ok()
-    });
+    let token = eventually("a login", LIMIT, async || client.log_in(user, "p").await);
     client.with_token(Some(&token.await))
 }
 

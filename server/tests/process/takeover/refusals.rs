@@ -7,8 +7,8 @@ use quorate_proto::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmA
 use super::{Etcd, LIMIT, doctor::doctor, export, switch};
 use crate::{
     full_disk::Mounted,
-    harness::{Cluster, Member, QUORATE, eventually, run},
-    snapshots::{create, creating, execute, text},
+    harness::{Cluster, Member, Observed as _, QUORATE, creating, eventually, execute, run},
+    snapshots::{create, text},
 };
 
 /// Checks the error of Quorate, and that etcd starts afterwards.
@@ -108,7 +108,7 @@ fn a_takeover_needs_space_beside_the_files_of_etcd() {
         // would have enough space.
         let spare = member.files().join("wal/0.tmp");
         eventually("etcd has its spare segment", LIMIT, async || {
-            (fs::metadata(&spare).ok()?.len() > 0).then_some(())
+            fs::metadata(&spare)?.len().such_that(|it| *it > 0)
         })
         .await;
         let said = doctor(member, &[], &[]).await.expect_err("a failure");

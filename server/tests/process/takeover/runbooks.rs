@@ -6,8 +6,8 @@ use quorate_proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest};
 
 use super::{Etcd, LIMIT};
 use crate::{
-    harness::{Cluster, FAST, Member, eventually, programs, run},
-    snapshots::{Contents, create, execute, fill, save},
+    harness::{Cluster, FAST, Member, eventually, execute, programs, run, save},
+    snapshots::{Contents, create, fill},
 };
 
 const ESTABLISHED: &str = "established TCP streaming connection with remote peer";
@@ -61,7 +61,7 @@ fn a_member_is_added_again_after_its_member_directory_was_removed() {
         let remove = MemberRemoveRequest {
             id: member.id().await,
         };
-        eventually("removed", LIMIT, async || client.call(remove).await.ok()).await;
+        eventually("removed", LIMIT, async || client.call(remove).await).await;
         member.ends(LIMIT).await;
         let logged = member.log().len();
         member.start();
@@ -81,7 +81,7 @@ fn a_member_is_added_again_after_its_member_directory_was_removed() {
             peer_ur_ls: vec![member.peer_url()],
             is_learner: false,
         };
-        eventually("added", LIMIT, async || client.call(add.clone()).await.ok()).await;
+        eventually("added", LIMIT, async || client.call(add.clone()).await).await;
         member.start();
         member.serves().await;
         assert!(member.files().is_dir());

@@ -12,8 +12,8 @@ use quorate_proto::etcdserverpb::{MemberAddRequest, MemberRemoveRequest, Respons
 
 use super::{Etcd, LIMIT, WAITING, assert_all_kept, export, switch};
 use crate::{
-    harness::{Cluster, Member, QUORATE, Writers, assert_kept, eventually, run},
-    snapshots::{Contents, execute, fill},
+    harness::{Cluster, Member, QUORATE, Writers, assert_kept, eventually, execute, run},
+    snapshots::{Contents, fill},
 };
 
 /// All files below a directory with their lengths.
@@ -53,7 +53,7 @@ async fn add(cluster: &mut Cluster, index: usize, is_learner: bool) {
     };
     let first = cluster.members[0].client();
     eventually("etcd adds a member", LIMIT, async || {
-        first.call(request.clone()).await.ok()
+        first.call(request.clone()).await
     })
     .await;
     start_listing_those_before(cluster, index, "existing").await;
@@ -170,7 +170,7 @@ fn the_leader_sends_only_the_values_that_a_member_lacks() {
         let put = async |member: &Member, key: &str| {
             let value = key.repeat(VALUE_BYTES);
             eventually("a put", LIMIT, async || {
-                member.client().put(key, &value).await.ok()
+                member.client().put(key, &value).await
             })
             .await
         };
@@ -215,7 +215,7 @@ fn a_member_that_was_removed_meanwhile_changes_nothing() {
         cluster.members[2].kill();
         cluster.members[..2].iter_mut().for_each(switch);
         let client = cluster.members[0].client();
-        eventually("removed", LIMIT, async || client.call(request).await.ok()).await;
+        eventually("removed", LIMIT, async || client.call(request).await).await;
         cluster.members[1]
             .client()
             .member_list()

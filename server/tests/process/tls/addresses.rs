@@ -32,8 +32,7 @@ fn a_member_that_listens_everywhere_announces_the_default_route() {
                 ]);
             let process = Process::spawn(&mut command, &directory.join(format!("{name}.log")));
             let client = Client::new(client_port.number());
-            let listed =
-                eventually("it serves", LIMIT, async || client.member_list().await.ok()).await;
+            let listed = eventually("it serves", LIMIT, async || client.member_list().await).await;
             let expected = format!("http://10.9.0.1:{}", peer_port.number());
             assert_eq!(listed[0].peer_ur_ls, [expected], "{name}");
             ids.push(listed[0].id);

@@ -12,8 +12,8 @@ use quorate_tls::{Tls, TlsOptions};
 
 use super::certs::{Certs, Client as Holder};
 use crate::harness::{
-    Client, Cluster, Member, MemberSpec, Port, QUORATE, Signal, Writers, assert_kept,
-    copy_directory, eventually, run,
+    Client, Cluster, Member, MemberSpec, Observed as _, Port, QUORATE, Signal, Writers,
+    assert_kept, copy_directory, eventually, refusal, run,
 };
 
 /// Time limit for a reload. Members check for changed files every second.
@@ -136,7 +136,7 @@ async fn all_have_reloaded(cluster: &Cluster, times: usize) {
         eventually("both ports use the new files", RELOAD_LIMIT, async || {
             let log = member.log();
             let reloads = log.matches("using changed certificate files").count();
-            (reloads == 2 * times).then_some(())
+            reloads.equal_to(2 * times)
         })
         .await;
     }
@@ -239,7 +239,7 @@ fn a_member_whose_certificate_is_refused_names_each_peer_with_that_error() {
                 line.contains(code) && line.split("; ").filter(is_refusal).count() == 2
             };
             eventually(code, RELOAD_LIMIT, async || {
-                member.log().lines().any(names_both).then_some(())
+                member.log().such_that(|log| log.lines().any(names_both))
             })
             .await;
         };
@@ -288,10 +288,8 @@ fn a_member_with_a_foreign_ca_is_not_forced_beside_the_others() {
         others.iter_mut().for_each(Member::start);
         let endpoints = format!("{},{}", forced.client_url(), others[0].client_url());
         let finds_split = async || {
-            let said = crate::snapshots::execute(doctor(&endpoints, &certs))
-                .await
-                .err()?;
-            said.contains("Both accept writes").then_some(())
+            let said = refusal(crate::harness::execute(doctor(&endpoints, &certs)).await)?;
+            said.containing("Both accept writes")
         };
         eventually("the doctor finds two clusters", RELOAD_LIMIT, finds_split).await;
     });

@@ -13,7 +13,7 @@ use super::{
     frames::{begin, connect, prefixed},
     http::Response,
 };
-use crate::harness::{Cluster, FAST_ALONE, eventually, put, run};
+use crate::harness::{Cluster, FAST_ALONE, Observed as _, eventually, put, run};
 
 #[test]
 fn a_client_that_does_not_read_is_stopped_and_later_gets_all_answers() {
@@ -91,7 +91,10 @@ fn a_paused_watch_keeps_its_connection_and_its_events() {
             // Events that wait would be joined. The window holds about 35,000 responses.
             let sent = (WATCHERS * count).min(30_000) as f64;
             eventually("responses", super::RESPONSE_TIME, async || {
-                (client.metric("grpc_server_msg_sent_total").await > sent).then_some(())
+                client
+                    .metric("grpc_server_msg_sent_total")
+                    .await
+                    .such_that(|it| *it > sent)
             })
             .await;
         }

@@ -55,6 +55,12 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
     },
     Exception {
         rule: "dependencies are used",
+        path: "server/cluster/auth/Cargo.toml",
+        what: "byteorder",
+        reason: "it only selects features",
+    },
+    Exception {
+        rule: "dependencies are used",
         path: "server/base/tls/Cargo.toml",
         what: "rustls-webpki",
         reason: "its library is called webpki",

@@ -17,7 +17,10 @@ use quorate_runtime::{Signal, clock};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::{Code, Request, Status};
 
-use super::{Fixture, channel, connect, eventually, service::Probe};
+use super::{
+    Fixture, Observed as _, SCENARIO_TIMEOUT, channel, connect, eventually, service::Probe,
+    until_live,
+};
 use crate::{Channel, Listener, reset_connections, set_link_held};
 
 const SERVER: ([u8; 4], u16) = ([10, 0, 0, 1], 2379);
@@ -88,7 +91,8 @@ fn simulate<F: Future<Output = ()>>(scenario: impl FnOnce(Nodes) -> F) {
     clock::reset_clocks();
     Runtime::with_seed_and_config(1, Default::default()).block_on(async move {
         let nodes = Nodes::start();
-        eventually(|| nodes.probe.lock().unwrap().is_some()).await;
+        let has_started = async || nodes.probe.lock().unwrap().is_some().equal_to(true);
+        eventually("the server starts", SCENARIO_TIMEOUT, has_started).await;
         scenario(nodes).await;
     });
 }
@@ -242,9 +246,9 @@ fn a_crash_of_the_client_cancels_its_handlers() {
             };
             drop(kv.range(never).await);
         });
-        eventually(|| probe.live() == 1).await;
+        until_live(&probe, 1).await;
         Handle::current().kill(nodes.client.id());
-        eventually(|| probe.live() == 0).await;
+        until_live(&probe, 0).await;
     });
 }
 
@@ -282,7 +286,7 @@ fn a_reset_breaks_only_the_calls_in_progress() {
         let (outcome, _) = broken.expect("it breaks at once");
         assert_eq!(outcome.expect_err("it is broken").code(), Code::Unavailable);
         let probe = nodes.probe.lock().unwrap().clone().expect("it runs");
-        eventually(|| probe.live() == 0).await;
+        until_live(&probe, 0).await;
         nodes.call(&channel, "a").await.0.expect("dialed again");
     });
 }

@@ -16,8 +16,9 @@ use tonic::{Code, Request, Status, body::Body};
 use tower::ServiceExt as _;
 
 use super::{
-    Fixture, GRACE, channel, connect, eventually,
+    Fixture, GRACE, SCENARIO_TIMEOUT, channel, connect, eventually,
     service::{ANSWER, ENDLESS},
+    until_live,
 };
 use crate::frames::{ACK, Frames, GOAWAY, HEADERS, PING, PREFACE, RST_STREAM};
 
@@ -111,7 +112,7 @@ pub(super) async fn flow_control_limits_the_server_if_the_client_reads_slowly(se
     }
     assert!(before < 2_000, "produced {before}");
     drop(chunks);
-    eventually(|| server.probe.live() == 0).await;
+    until_live(&server.probe, 0).await;
 }
 
 pub(super) async fn responses_continue_after_the_request_stream_has_ended(server: Fixture) {
@@ -147,7 +148,7 @@ pub(super) async fn responses_continue_after_the_request_stream_has_ended(server
     assert_eq!(ids, [0, 1, -1, -2]);
     assert_eq!(server.probe.live(), 1);
     drop(answers);
-    eventually(|| server.probe.live() == 0).await;
+    until_live(&server.probe, 0).await;
 
     let three = [5, 6, 7].map(|id| LeaseKeepAliveRequest { id });
     let mut lease = LeaseClient::new(server.channel());
@@ -176,7 +177,7 @@ pub(super) async fn a_deadline_ends_the_call_on_both_ends(server: Fixture) {
     assert_eq!(expired.code(), Code::DeadlineExceeded);
     assert_eq!(expired.message(), "context deadline exceeded");
     assert!(before.elapsed() >= Duration::from_millis(100));
-    eventually(|| server.probe.live() == 0).await;
+    until_live(&server.probe, 0).await;
     kv.range(range("a"))
         .await
         .expect("the connection is still open");
@@ -187,14 +188,14 @@ pub(super) async fn dropping_a_call_cancels_its_handler(server: Fixture) {
     let mut other = kv.clone();
     {
         let call = kv.range(range("never"));
-        let entered = eventually(|| server.probe.live() == 1);
+        let entered = until_live(&server.probe, 1);
         tokio::select! {
             biased;
             _ = call => panic!("it never answers"),
             () = entered => {}
         }
     }
-    eventually(|| server.probe.live() == 0).await;
+    until_live(&server.probe, 0).await;
     other
         .range(range("a"))
         .await
@@ -260,7 +261,7 @@ pub(super) async fn a_stopped_server_finishes_calls_and_accepts_no_new_ones(serv
     let mut kv = KvClient::new(server.channel());
     let mut late = KvClient::new(server.channel());
     let slow = quorate_runtime::task::spawn(async move { kv.range(range("slow")).await });
-    eventually(|| server.probe.live() == 1).await;
+    until_live(&server.probe, 1).await;
     server.stop.raise();
     let answer = slow
         .await
@@ -351,9 +352,10 @@ pub(super) async fn a_channel_reconnects_to_a_restarted_server(server: Fixture) 
         .await
         .expect_err("there is no listener");
     let _next = Fixture::start(addr).await;
-    while kv.range(range("a")).await.is_err() {
-        clock::sleep(Duration::from_millis(5)).await;
-    }
+    eventually("an answer", SCENARIO_TIMEOUT, async || {
+        kv.clone().range(range("a")).await
+    })
+    .await;
 }
 
 #[cfg(not(madsim))]

@@ -9,16 +9,13 @@ use std::{
     process,
     sync::atomic::{AtomicU32, Ordering},
     thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 use tokio::runtime::Runtime;
 
 /// Time limit for a test, many times the duration of the longest one on an idle machine.
 const SCENARIO_LIMIT: Duration = Duration::from_secs(180);
-
-/// Interval between two checks of an expected state.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Number of lines of each log that a failed test prints. The whole log stays in its directory.
 const LOG_LINES_SHOWN: usize = 25;
@@ -42,25 +39,6 @@ pub(crate) fn run<F: Future<Output = ()>>(scenario: impl FnOnce(PathBuf) -> F) {
 pub(crate) fn runtime() -> Runtime {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().build().expect("build a runtime")
-}
-
-/// Polls `check` until it returns a value.
-///
-/// # Panics
-/// `check` returns no value within `limit`.
-pub(crate) async fn eventually<T>(
-    what: &str,
-    limit: Duration,
-    check: impl AsyncFn() -> Option<T>,
-) -> T {
-    let start = Instant::now();
-    loop {
-        if let Some(found) = check().await {
-            return found;
-        }
-        assert!(start.elapsed() < limit, "timeout after {limit:?}: {what}");
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
 }
 
 /// Like [`run`], without a runtime and a time limit.

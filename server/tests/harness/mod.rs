@@ -1,5 +1,5 @@
-//! Shared parts of the tests: processes, directories and ports that are released after the test,
-//! and clients.
+//! Shared parts of the programs `basics` and `process`: clients, and processes, directories and ports
+//! that are released after the test.
 
 use std::{
     ffi::OsStr,
@@ -11,6 +11,7 @@ use std::{
 
 mod client;
 mod cluster;
+mod commands;
 mod etcdctl;
 pub(crate) mod http2;
 mod in_process;
@@ -19,10 +20,12 @@ mod peers;
 mod process;
 mod proxy;
 mod scenario;
+mod small_member;
 mod writers;
 
 pub(crate) use client::{Client, Watch, lease_id, put};
 pub(crate) use cluster::{Cluster, Member, MemberSpec};
+pub(crate) use commands::{creating, execute, save, until_purged};
 pub(crate) use etcdctl::{Etcdctl, assert_same};
 pub(crate) use in_process::InProcess;
 pub(crate) use namespace::is_in_namespace;
@@ -30,7 +33,9 @@ pub(crate) use peers::{Peers, peers, programs, version_flags};
 pub(crate) use process::Process;
 pub(crate) use proxy::Proxy;
 pub(crate) use quorate_launch::{Port, Signal};
-pub(crate) use scenario::{eventually, in_directory, run, runtime};
+pub(crate) use quorate_waiting::{Observed, Seen, eventually, refusal};
+pub(crate) use scenario::{in_directory, run, runtime};
+pub(crate) use small_member::with_member;
 pub(crate) use writers::{Acknowledged, Writers, assert_kept};
 
 /// Short timeouts, so that clusters elect leaders sooner.
@@ -65,7 +70,7 @@ pub(crate) fn provide(script: &str, arguments: &[&OsStr]) -> Option<String> {
 
 /// Copies the files of a data directory that is not in use.
 pub(crate) fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir(to).expect("writable");
+    fs::create_dir_all(to).expect("writable");
     for entry in fs::read_dir(from).expect("readable").flatten() {
         let (from, to) = (entry.path(), to.join(entry.file_name()));
         match from.is_dir() {

@@ -2,6 +2,7 @@
 
 use std::{
     env,
+    fmt::Write as _,
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     process::{Command, ExitStatus},
@@ -12,8 +13,9 @@ use quorate_client::CallOptions;
 use quorate_launch::{Place, initial_cluster};
 use quorate_net::ChannelOptions;
 use quorate_proto::etcdserverpb::StatusResponse;
+use tonic::Status;
 
-use super::{Client, Port, Process, QUORATE, Signal, eventually};
+use super::{Client, Observed as _, Port, Process, QUORATE, Signal, eventually};
 
 /// Time limit for an election. Usually it takes a few election timeouts, on a busy machine longer.
 const ELECTION_LIMIT: Duration = Duration::from_secs(30);
@@ -220,10 +222,11 @@ impl Member {
         self.start();
         let what = format!("{} is ready or ends", self.place.name);
         let is_ready = eventually(&what, limit, async || {
-            let ended = self.process.as_ref().and_then(Process::ended).is_some();
-            let status = self.client.status().await.ok();
-            let is_ready = status.is_some_and(|status| status.leader != 0);
-            (ended || is_ready).then_some(!ended)
+            if self.process.as_ref().and_then(Process::ended).is_some() {
+                return Ok(false);
+            }
+            let status = self.client.status().await?;
+            status.such_that(|status| status.leader != 0).map(|_| true)
         });
         let is_ready = is_ready.await;
         if !is_ready {
@@ -255,10 +258,7 @@ impl Member {
     /// Waits until the log contains this text.
     pub(crate) async fn wait_for_log(&self, text: &str) {
         let what = format!("{} logs {text:?}", self.place.name);
-        eventually(&what, CATCH_UP_LIMIT, async || {
-            self.log().contains(text).then_some(())
-        })
-        .await;
+        eventually(&what, CATCH_UP_LIMIT, async || self.log().containing(text)).await;
     }
 
     /// Sends a signal that does not end the process, such as `HUP`.
@@ -279,19 +279,19 @@ impl Member {
         self.process.is_some()
     }
 
-    /// The status of the member if it answers. Panics if the process has exited.
-    pub(crate) async fn status(&self) -> Option<StatusResponse> {
+    /// The status of the member. Panics if the process has exited.
+    pub(crate) async fn status(&self) -> Result<StatusResponse, Status> {
         if let Some(ended) = self.process.as_ref().and_then(Process::ended) {
             panic!("{} has ended: {ended}", self.place.name);
         }
-        self.client.status().await.ok()
+        self.client.status().await
     }
 
     /// Waits until the member answers and has a leader.
     pub(crate) async fn serves(&self) -> StatusResponse {
         let what = format!("{} is ready", self.place.name);
         eventually(&what, ELECTION_LIMIT, async || {
-            self.status().await.filter(|status| status.leader != 0)
+            self.status().await?.such_that(|status| status.leader != 0)
         })
         .await
     }
@@ -307,8 +307,8 @@ impl Member {
         let what = format!("{} applies entry {index}", self.place.name);
         eventually(&what, CATCH_UP_LIMIT, async || {
             self.status()
-                .await
-                .filter(|status| status.raft_applied_index >= index)
+                .await?
+                .such_that(|status| status.raft_applied_index >= index)
         })
         .await
     }
@@ -401,11 +401,8 @@ impl Cluster {
             "all members have published their names",
             ELECTION_LIMIT,
             async || {
-                let known = self.members[0].client.member_list().await.ok()?;
-                known
-                    .iter()
-                    .all(|member| !member.name.is_empty())
-                    .then_some(())
+                let known = self.members[0].client.member_list().await?;
+                known.such_that(|known| known.iter().all(|member| !member.name.is_empty()))
             },
         )
         .await;
@@ -439,12 +436,20 @@ impl Cluster {
         eventually("a leader", ELECTION_LIMIT, async || self.leader_now().await).await
     }
 
-    async fn leader_now(&self) -> Option<usize> {
+    async fn leader_now(&self) -> Result<usize, String> {
         let mut leading = None;
-        let mut said = Vec::new();
+        let (mut said, mut seen) = (Vec::new(), String::new());
         let members = self.members.iter().enumerate();
         for (index, member) in members.filter(|(_, member)| member.is_running()) {
-            let Some(status) = member.status().await else {
+            let status = member.status().await;
+            let view = status.as_ref().map(|it| (it.raft_term, it.leader));
+            let _ = write!(
+                seen,
+                "{}: term and leader {:x?}; ",
+                member.name(),
+                view.map_err(Status::message)
+            );
+            let Ok(status) = status else {
                 continue;
             };
             let id = status.header.map_or(0, |header| header.member_id);
@@ -453,9 +458,10 @@ impl Cluster {
             }
             said.push((status.raft_term, status.leader));
         }
-        let (term, index, id) = leading?;
-        let agree = said.iter().filter(|said| **said == (term, id)).count();
-        (agree > self.members.len() / 2).then_some(index)
+        let agreed = leading.filter(|&(term, _, id)| {
+            said.iter().filter(|said| **said == (term, id)).count() > self.members.len() / 2
+        });
+        agreed.map(|(_, index, _)| index).ok_or(seen)
     }
 
     /// Waits until all members have applied the entries that the leader has applied now.

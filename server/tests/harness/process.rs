@@ -37,7 +37,11 @@ impl Process {
         self.signal(Signal::STOP);
         let id = Pid::from_raw(self.0.id().cast_signed()).expect("not zero");
         let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG;
-        let stopped = async || waitid(WaitId::Pid(id), options).expect("a child");
+        let stopped = async || {
+            waitid(WaitId::Pid(id), options)
+                .expect("a child")
+                .ok_or("it runs")
+        };
         eventually("the process is frozen", limit, stopped).await;
     }
 
@@ -79,6 +83,9 @@ impl Process {
 
     /// Waits for the end of the process.
     pub(crate) async fn end(&self, limit: Duration) -> ExitStatus {
-        eventually("the process ends", limit, async || self.ended()).await
+        eventually("the process ends", limit, async || {
+            self.ended().ok_or("it runs")
+        })
+        .await
     }
 }

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use super::{Process, eventually};
+use super::{Observed as _, Process, eventually};
 
 /// Time limit for one command. The timeouts of `etcdctl` are shorter.
 const COMMAND_LIMIT: Duration = Duration::from_secs(30);
@@ -34,7 +34,7 @@ impl Watching {
     /// Waits until the output contains `text`.
     pub(crate) async fn prints(&self, text: &str) {
         let what = format!("{} prints {text:?}", self.title.trim());
-        let printed = async || read(&self.stdout).contains(text).then_some(());
+        let printed = async || read(&self.stdout).containing(text);
         eventually(&what, COMMAND_LIMIT, printed).await;
     }
 }

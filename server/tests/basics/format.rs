@@ -3,7 +3,7 @@
 //! The samples have segments of 4 KiB; `format/v5.txt` describes the content of `format/v5`.
 //!
 //! After a change of a format, increment [`NEWEST`], add it to [`SUPPORTED`], and create a new sample
-//! with `cargo test -p quorate-server --test process format:: -- --ignored`. Never change a committed sample.
+//! with `cargo test --test basics format:: -- --ignored`. Never change a committed sample.
 
 use std::{
     fmt::Write as _,
@@ -25,7 +25,10 @@ use quorate_core::{
 use quorate_node::Node;
 use quorate_runtime::clock;
 
-use crate::small_member::{copy_directory, with_member};
+use crate::{
+    LIMIT,
+    harness::{Observed as _, copy_directory, eventually, refusal, with_member},
+};
 
 /// The sample in the current formats.
 const NEWEST: &str = "v12";
@@ -138,9 +141,8 @@ fn samples_of_supported_versions_are_read() {
                 node.read_barrier().await.expect("the member is the leader");
                 let found = describe(node);
                 node.defragment().await.expect("write a checkpoint");
-                while scratch.join("identity").exists() {
-                    clock::sleep(Duration::from_millis(5)).await;
-                }
+                let is_moved = async || refusal(fs::metadata(scratch.join("identity")));
+                eventually("the files are moved", LIMIT, is_moved).await;
                 found
             });
             let found = found.expect("start the server");
@@ -231,9 +233,11 @@ fn write_sample() {
             peer_urls: vec!["http://127.0.0.1:1".to_owned()],
             is_learner: true,
         };
-        while node.with_state(|state| state.cluster_version()) != Some(Version::LATEST) {
-            clock::sleep(Duration::from_millis(5)).await;
-        }
+        let is_latest = async || {
+            node.with_state(|state| state.cluster_version())
+                .equal_to(Some(Version::LATEST))
+        };
+        eventually("the latest cluster version", LIMIT, is_latest).await;
         let rules = Rules {
             is_strict: false,
             learners_max: 1,

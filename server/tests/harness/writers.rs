@@ -14,7 +14,7 @@ use quorate_proto::mvccpb::KeyValue;
 use quorate_runtime::task;
 use tokio::task::JoinHandle;
 
-use super::{Client, Member, eventually};
+use super::{Client, Member, Observed as _, eventually};
 
 /// Time limit for writes, which may have to wait for an election.
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
@@ -74,7 +74,10 @@ impl Writers {
     /// Waits until `count` more writes are acknowledged.
     pub(crate) async fn write(&self, count: usize) {
         let enough = self.count() + count;
-        let is_written = async || (self.count() >= enough).then_some(());
+        let is_written = async || {
+            let seen = (self.count(), self.failures().pop());
+            seen.such_that(|(count, _last_failure)| *count >= enough)
+        };
         eventually("writes", WRITE_LIMIT, is_written).await;
     }
 

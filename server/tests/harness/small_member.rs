@@ -1,11 +1,12 @@
 //! A single member in the process of a test, with so small limits that a few entries create all kinds of files.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use quorate_config::Config;
 use quorate_member::{Hooks, RunningMember, StartError, Tuning};
 use quorate_runtime::{clock, disk::RealDisk};
 use quorate_storage::{LogOptions, ValueOptions};
+use quorate_waiting::eventually;
 
 /// Small, so that a few entries fill several segments.
 const SEGMENT_BYTES: u64 = 4096;
@@ -27,18 +28,6 @@ const FLAGS: &[&str] = &[
 ];
 
 const LIMIT: Duration = Duration::from_secs(60);
-
-pub(crate) fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).expect("create a directory");
-    for entry in fs::read_dir(from).expect("read the sample") {
-        let entry = entry.expect("read the sample");
-        let (from, to) = (entry.path(), to.join(entry.file_name()));
-        match from.is_dir() {
-            true => copy_directory(&from, &to),
-            false => drop(fs::copy(from, to).expect("copy a file")),
-        }
-    }
-}
 
 /// Starts a member with this data directory, runs `f`, and stops the member.
 pub(crate) fn with_member<T>(
@@ -73,9 +62,10 @@ pub(crate) fn with_member<T>(
         };
         let server = quorate_member::start(&config, disk.clone(), tuning, hooks).await?;
         let done = async {
-            while server.node().leader().is_none() {
-                clock::sleep(Duration::from_millis(5)).await;
-            }
+            eventually("a leader", LIMIT, async || {
+                server.node().leader().ok_or("none")
+            })
+            .await;
             f(&server).await
         };
         let done = clock::timeout(LIMIT, done).await.expect("finish in time");

@@ -295,7 +295,14 @@ impl Watch {
         while events.len() < count && start.elapsed() < MESSAGE_TIMEOUT {
             events.extend(self.response().await?.events);
         }
-        Ok(events)
+        match events.len() < count {
+            true => Err(Status::deadline_exceeded(format!(
+                "only {} of {count} events; the last is {:?}",
+                events.len(),
+                events.last()
+            ))),
+            false => Ok(events),
+        }
     }
 }
 
