@@ -12,8 +12,9 @@ use super::{
     Result, Settings,
     cause::cause,
     children::Finished,
+    commit,
     coverage::{self, Reached},
-    keep, read, shares, write,
+    keep, quoted, read, shares, write,
 };
 use crate::{
     history::{History, Stats},
@@ -195,7 +196,8 @@ impl Case {
 
     /// Returns the command that repeats the run.
     pub(super) fn command(&self) -> String {
-        format!("cargo sim {}", self.arguments().join(" "))
+        let words: Vec<String> = self.arguments().iter().map(|it| quoted(it)).collect();
+        format!("cargo sim {}", words.join(" "))
     }
 
     /// Returns the arguments for a child process that writes files to `out`.
@@ -275,15 +277,16 @@ impl Case {
         out: &Path,
     ) -> Result<Report> {
         let path = self.path_in(out);
-        write(&path, plan)?;
-        let (title, saved) = (self.title(), path.display());
-        let mut text = format!("{title}  FAILED  {reason}\n  plan:   {saved}\n");
+        let (title, command) = (self.title(), self.command());
+        let comment = command.replace('\n', "\n# ");
+        write(&path, commit::above(format!("# replay: {comment}\n{plan}")))?;
+        let mut text = format!("{title}  FAILED  {reason}\n  plan:   {}\n", path.display());
         if let Some(history) = history {
-            let trace = path.with_extension("trace");
+            let (trace, hash) = (path.with_extension("trace"), history.trace_hash());
             write(&trace, history)?;
-            text += &format!("  trace:  {}\n", trace.display());
+            text += &format!("  trace:  {hash:016x} in {}\n", trace.display());
         }
-        text += &format!("  replay: {}", Self::of_file(path, self.mutant).command());
+        text += &format!("  commit: {}\n  replay: {command}", commit::current());
         Ok(Report {
             is_ok: false,
             text,
@@ -305,7 +308,7 @@ mod tests {
 
     use super::{Case, Focus, Report};
     use crate::{
-        cli::{children::Finished, read, tests::settings},
+        cli::{children::Finished, commit, read, tests::settings},
         mutants::parse,
         plan::Plan,
     };
@@ -321,8 +324,8 @@ mod tests {
             "run --seed 7 --focus crashes --mutant read-without-quorum --coverage --out o";
         assert_eq!(line, expected);
         assert_eq!(
-            Case::of_file("a.toml", None).command(),
-            "cargo sim run --plan a.toml"
+            Case::of_file("a b.toml", None).command(),
+            "cargo sim run --plan 'a b.toml'"
         );
     }
 
@@ -364,19 +367,19 @@ mod tests {
 
     #[test]
     fn failed_run_prints_the_reason_and_the_command_to_repeat_it() {
+        const COMMAND: &str = "cargo sim run --seed 7 --focus crashes --mutant read-without-quorum";
         let (out, report) = judge("broken", "1 n1 leads term=1\n2 n2 leads term=1");
         let plan = out.join("seed-7-crashes.toml");
         assert!(!report.is_ok);
         for part in [
             "seed 7  FAILED  leadership: n1 and n2 both lead in term 1",
             "\n    2.000000000 n2 leads term=1",
-            &format!(
-                "cargo sim run --plan {} --mutant read-without-quorum",
-                plan.display()
-            ),
+            &format!("\n  commit: {}\n  replay: {COMMAND}", commit::current()),
         ] {
             assert!(report.text.contains(part), "{}", report.text);
         }
+        let comments = ["commit", "replay"].map(|name| commit::comment(&plan, name).unwrap());
+        assert_eq!(comments, [commit::current(), COMMAND]);
         assert_eq!(read::<Plan>(&plan).unwrap(), case().plan().unwrap());
         let trace = fs::read_to_string(plan.with_extension("trace")).unwrap();
         assert!(trace.contains("n2 leads"));

@@ -16,7 +16,7 @@ use std::{
 
 use clap::Args;
 
-use super::user::Test;
+use super::{commit, user::Test};
 
 /// How often to check whether a process has ended.
 const POLL: Duration = Duration::from_millis(10);
@@ -93,6 +93,7 @@ impl Processes {
                     && let Some((arguments, result)) = next()
                 {
                     let mut command = Command::new(&program);
+                    command.env(commit::VARIABLE, commit::current());
                     let finished = match &test {
                         None => finish(command.args(arguments), give_up, &enough),
                         Some(test) => {

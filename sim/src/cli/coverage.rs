@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_core::probe::Point;
 
-use super::case::Report;
+use super::{case::Report, shares};
 use crate::{
     history::{History, Outcome, Text, What},
     plan::Plan,
@@ -127,8 +127,18 @@ impl Coverage {
         }
     }
 
+    /// Returns the points that were not reached, the excuses of the oracles, and all tables.
+    pub(super) fn summary(&self) -> String {
+        format!(
+            "{}\n\n{}{}",
+            self.points(),
+            shares::table(self),
+            self.tables()
+        )
+    }
+
     /// Returns a table of points, one of faults and one of operations.
-    pub(super) fn tables(&self) -> String {
+    fn tables(&self) -> String {
         // Also list the points that were not reached.
         let points = point_names().map(|name| format!("point/{name}"));
         let others = self

@@ -4,7 +4,11 @@ use std::{env, fs, ops::RangeInclusive, path::Path};
 
 use clap::Args;
 
-use super::{Result, Settings, at_path, case::Case, say, seeds};
+use super::{
+    Result, Settings, at_path,
+    case::{Case, flag_value},
+    commit, say, seeds,
+};
 use crate::plan::Focus;
 
 /// Number of equal lines to show before the first difference.
@@ -61,7 +65,14 @@ pub(super) fn determinism(args: &DeterminismArgs) -> Result<bool> {
                 return Err(format!("seed {seed} left no trace: {words}").into());
             }
         }
-        all_same &= compare(seed, [&paths[0], &paths[1]])?;
+        if !compare(seed, [&paths[0], &paths[1]])? {
+            all_same = false;
+            let (commit, focus) = (commit::current(), flag_value(args.focus));
+            let messages = if args.messages { " --messages" } else { "" };
+            say(format!(
+                "  commit: {commit}\n  replay: cargo sim determinism --seeds {seed} --focus {focus}{messages}"
+            ));
+        }
     }
     Ok(all_same)
 }

@@ -7,6 +7,7 @@ mod alerts;
 mod case;
 mod cause;
 mod children;
+mod commit;
 mod coverage;
 mod determinism;
 mod keep;
@@ -156,7 +157,7 @@ fn dispatch(command: Command) -> Result<bool> {
     match command {
         Command::Run(args) => run::run(&args),
         Command::Plan { seed, focus } => {
-            say(Plan::generate(seed, focus).to_string().trim_end());
+            say(commit::above(Plan::generate(seed, focus)).trim_end());
             Ok(true)
         }
         Command::Determinism(args) => determinism::determinism(&args),
@@ -193,6 +194,17 @@ fn check(trace: &Path) -> Result<bool> {
 /// with `| head`.
 fn say(text: impl Display) {
     let _ = writeln!(io::stdout(), "{text}");
+}
+
+/// Returns text as one word of a shell.
+fn quoted(text: &str) -> String {
+    match text
+        .chars()
+        .all(|it| it.is_ascii_alphanumeric() || "_-./:".contains(it))
+    {
+        true => text.to_owned(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
+    }
 }
 
 /// For `map_err`: adds the path to an error.

@@ -7,7 +7,7 @@ use clap::Args;
 use super::{
     Result,
     case::{Case, carry_out},
-    read, say, seed, write,
+    commit, quoted, read, say, seed, write,
 };
 use crate::{
     history::History,
@@ -72,6 +72,7 @@ pub(super) fn report(args: ReportArgs) -> Result<bool> {
     let about = About {
         title: case.title(),
         seed: Some(plan.seed),
+        commit: Some(commit::current().to_owned()),
         command: case.command(),
         panic: result.as_ref().err().cloned(),
     };
@@ -83,16 +84,18 @@ pub(super) fn report(args: ReportArgs) -> Result<bool> {
 /// Writes the page of a trace, and describes it in one line.
 ///
 /// A trace contains neither the seed nor the plan, but a failed run saves its plan next to the
-/// trace.
+/// trace, with the commit and the command as comments.
 pub(super) fn of_trace(trace: &Path, out: &Path) -> Result<String> {
     let beside = trace.with_extension("toml");
     let plan = read::<Plan>(&beside).ok();
     let about = About {
         title: trace.display().to_string(),
         seed: plan.as_ref().map(|plan| plan.seed),
-        command: match plan {
-            Some(_) => Case::of_file(beside, None).command(),
-            None => format!("cargo sim check {}", trace.display()),
+        commit: commit::comment(&beside, "commit"),
+        command: match (commit::comment(&beside, "replay"), plan) {
+            (Some(command), _) => command,
+            (None, Some(_)) => Case::of_file(beside, None).command(),
+            (None, None) => format!("cargo sim check {}", quoted(&trace.to_string_lossy())),
         },
         panic: None,
     };

@@ -1,14 +1,20 @@
 //! The `run` command.
 
-use std::{ops::RangeInclusive, path::PathBuf, time::Instant};
+use std::{
+    io::{self, Write as _},
+    ops::RangeInclusive,
+    path::PathBuf,
+    time::Instant,
+};
 
 use clap::Args;
 
 use super::{
     Result, Settings,
     case::{Case, carry_out, reports},
+    commit,
     coverage::{self, Coverage},
-    say, seed, seeds, shares,
+    say, seed, seeds,
     user::Test,
     write,
 };
@@ -30,7 +36,7 @@ pub(super) struct RunArgs {
     /// Also record the messages between members.
     #[arg(long, conflicts_with = "seeds")]
     messages: bool,
-    /// Print which points of the code, faults and operations the runs have reached.
+    /// Print which points of the code, faults and operations the runs have reached, and what the oracles have excused.
     #[arg(long)]
     coverage: bool,
     /// Write the trace to this file, whatever the verdict. Only for a single run.
@@ -61,9 +67,8 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
     if let Some(seeds) = &args.source.seeds {
         let cases: Vec<Case> = seeds.clone().map(of_seed).collect();
         let (all_ok, coverage) = run_all(&cases, &args.settings)?;
-        say(coverage.points());
         if args.coverage {
-            say(coverage.tables());
+            say(format!("\n{}", coverage.summary()));
         }
         return Ok(all_ok);
     }
@@ -72,6 +77,17 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
         (None, seed) => of_seed(seed.expect("clap requires exactly one source")),
     };
     let plan = case.plan()?;
+    let saved_at = args
+        .source
+        .plan
+        .as_ref()
+        .and_then(|it| commit::comment(it, "commit"));
+    if let Some(saved_at) = saved_at.filter(|it| it != commit::current()) {
+        let _ = writeln!(
+            io::stderr(),
+            "note: the plan was saved on commit {saved_at}; on other code, its run can differ"
+        );
+    }
     let begin = Instant::now();
     let recording = Recording {
         messages: args.messages,
@@ -108,10 +124,6 @@ fn run_all(cases: &[Case], settings: &Settings) -> Result<(bool, Coverage)> {
         }
         failed += usize::from(!report.is_ok);
     }
-    say(format!(
-        "\n{}See \"Excuses\" in sim/REFERENCE.md.\n",
-        shares::table(&coverage)
-    ));
     let ok = cases.len() - failed;
     let elapsed = begin.elapsed().as_secs_f64();
     let rate = cases.len() as f64 * 60.0 / elapsed.max(1e-3);

@@ -15,7 +15,7 @@ use super::{
     Result, Settings, at_path,
     case::{Case, reports},
     children::Processes,
-    read, say, write,
+    commit, read, say, write,
 };
 use crate::{
     mutants::Mutant,
@@ -90,7 +90,8 @@ pub(super) fn in_file(
             Some(cause) => format!("\n  IT FAILS WITHOUT {name}, too: {cause}"),
         };
     }
-    Ok(text + &format!("\n  replay: {}", Case::of_file(out, mutant).command()))
+    let command = Case::of_file(out, mutant).command();
+    Ok(text + &format!("\n  commit: {}\n  replay: {command}", commit::current()))
 }
 
 /// Like [`in_file`], but passes its progress to `say`, and describes only the reduction.
@@ -134,7 +135,7 @@ pub(super) fn reduce(
         Err(None) => "out of time",
         Err(Some(error)) => return Err(error),
     };
-    write(out, &small)?;
+    write(out, commit::above(&small))?;
     let (runs, seconds) = (trials.runs, begin.elapsed().as_secs_f64());
     let sizes = describe(&original, &small);
     Ok(format!("{sizes} ({runs} runs, {seconds:.0} s, {end})"))
@@ -183,7 +184,7 @@ impl Trials<'_> {
                 return Err(None);
             }
             if cause.as_ref() == Some(&self.cause) {
-                write(self.out, &plans[at])?;
+                write(self.out, commit::above(&plans[at]))?;
                 let sizes = describe(self.original, &plans[at]);
                 if self.said != sizes {
                     (self.say)(format!("  {sizes} ({} runs)", self.runs));

@@ -129,9 +129,13 @@ impl History {
         })
     }
 
-    /// 64-bit FNV-1a hash of the trace. Equal traces have equal hashes.
+    /// 64-bit FNV-1a hash of the trace without the messages between members. So a run has the same hash
+    /// whether they are recorded or not.
     pub fn trace_hash(&self) -> u64 {
-        crate::fnv::fnv1a(self.to_string().as_bytes())
+        let is_message = |it: &&Record| matches!(it.what, What::Sent { .. } | What::Arrived { .. });
+        let others = self.records.iter().filter(|it| !is_message(it));
+        let text: String = others.map(|record| format!("{record}\n")).collect();
+        crate::fnv::fnv1a(text.as_bytes())
     }
 }
 

@@ -20,7 +20,7 @@ pub struct Data {
     title: String,
     seed: Option<u64>,
     command: String,
-    versions: [(&'static str, String); 2],
+    versions: [(&'static str, String); 3],
     figures: String,
     /// Number of oracles that have judged the history.
     judges: usize,
@@ -56,6 +56,10 @@ impl Data {
             command: about.command.clone(),
             versions: [
                 ("Quorate", env!("CARGO_PKG_VERSION").into()),
+                (
+                    "commit",
+                    about.commit.as_deref().unwrap_or("unknown").into(),
+                ),
                 ("trace", hash),
             ],
             figures: Stats::of(history).to_string(),

@@ -20,6 +20,8 @@ pub struct About {
     pub title: String,
     /// The seed, if it is known.
     pub seed: Option<u64>,
+    /// The commit on which the run took place, if it is known.
+    pub commit: Option<String>,
     /// The command that repeats the run, or its verdict.
     pub command: String,
     /// The message of the panic that ended the run, if there was one.

@@ -10,6 +10,7 @@ fn about() -> About {
     About {
         title: "<b>seed</b> {{script}}".into(),
         seed: Some(7),
+        commit: Some("0123abc".into()),
         command: "cargo sim run --seed 7".into(),
         panic: None,
     }

@@ -6,8 +6,7 @@ use std::{
     collections::BTreeSet,
     fs, iter,
     path::{Path, PathBuf},
-    process::{self, Command},
-    slice,
+    process, slice,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
@@ -17,6 +16,7 @@ use super::{
     Result, Settings, at_path,
     case::{Case, Report, flag_value, reports},
     children::Processes,
+    commit,
     keep::KEPT_PLANS,
     replay::ReplayArgs,
     report, say,
@@ -86,7 +86,7 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<bool> {
         out.display()
     ));
     let mut night = Night {
-        commit: commit(),
+        commit: commit::current(),
         first_seed,
         jobs: args.processes.jobs(),
         ..Night::default()
@@ -164,7 +164,7 @@ fn run_batch(
         } else {
             let directory = out.join("failures").join(format!("seed-{seed}"));
             let directory = Some(directory).filter(|_| night.failures.len() < KEPT);
-            let failed = keep((seed, &case), &report, directory, args, settings)?;
+            let failed = keep((seed, &case), &report, directory, settings)?;
             say(format!("{}  ({})", failed.reason, case.command()));
             night.failures.push(failed);
         }
@@ -172,32 +172,20 @@ fn run_batch(
     Ok(())
 }
 
-/// Returns the current Git commit.
-fn commit() -> Option<String> {
-    let git = Command::new("git")
-        .args(["rev-parse", "HEAD"])
-        .output()
-        .ok()?;
-    let name = String::from_utf8(git.stdout).ok()?;
-    Some(name.trim().to_owned()).filter(|name| !name.is_empty())
-}
-
 /// Moves the files of a failed run to `directory`. Removes them if there is none.
 fn keep(
     (seed, case): (u64, &Case),
     report: &Report,
     directory: Option<PathBuf>,
-    args: &NightlyArgs,
     settings: &Settings,
 ) -> Result<Failed> {
     let plan = case.path_in(&settings.out);
     let trace = plan.with_extension("trace");
-    let mut commands = Vec::new();
+    let mut commands = vec![case.command()];
     if let Some(directory) = &directory {
         write(&directory.join("verdict.txt"), format!("{}\n", report.text))?;
         let full = directory.join("plan.full.toml");
         fs::rename(&plan, &full).map_err(at_path(&plan))?;
-        commands.push(Case::of_file(&full, args.mutant).command());
         // A run that panicked has no trace.
         if trace.exists() {
             let kept = full.with_extension("trace");

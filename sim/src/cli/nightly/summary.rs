@@ -10,8 +10,8 @@ const SEEDS_LISTED: usize = 12;
 /// Results of a nightly run.
 #[derive(Debug, Default)]
 pub(super) struct Night {
-    /// The tested commit, if it is known.
-    pub(super) commit: Option<String>,
+    /// The tested commit.
+    pub(super) commit: &'static str,
     /// The first seed. Each run has the next one.
     pub(super) first_seed: u64,
     /// Duration of the runs, without shrinking.
@@ -94,9 +94,7 @@ impl Night {
                 text += &format!("| {name} | {sum:.0} |\n");
             }
         }
-        let (points, tables) = (self.coverage.points(), self.coverage.tables());
-        let shares = shares::table(&self.coverage);
-        text + &format!("\n## Coverage\n\n{points}\n\n{shares}{tables}")
+        text + &format!("\n## Coverage\n\n{}", self.coverage.summary())
     }
 
     fn head(&self) -> String {
@@ -107,7 +105,7 @@ impl Night {
         };
         let minutes = self.elapsed.as_secs_f64() / 60.0;
         let rate = runs as f64 / minutes.max(1e-3);
-        let commit = self.commit.as_deref().unwrap_or("unknown");
+        let commit = self.commit;
         let (jobs, ok, failed) = (self.jobs, self.ok, self.failures.len());
         let repeated = self.repeated;
         let head = format!(
@@ -177,7 +175,7 @@ mod tests {
     #[test]
     fn summary_without_failures_is_short() {
         let mut night = Night {
-            commit: Some("abc".into()),
+            commit: "abc",
             first_seed: 1000,
             elapsed: Duration::from_secs(90),
             jobs: 2,

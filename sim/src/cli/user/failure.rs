@@ -2,9 +2,9 @@
 
 use std::{env, path::Path, time::Duration};
 
-use super::{PLAN, Runs, SEEDS, test::quoted};
+use super::{PLAN, Runs, SEEDS};
 use crate::{
-    cli::{Result, case::Report, shrink, write},
+    cli::{Result, case::Report, commit, quoted, shrink, write},
     history::History,
     report::{About, page},
 };
@@ -70,6 +70,7 @@ impl Runs {
             title: self.test.title().to_owned(),
             // Shrinking may have changed it.
             seed: None,
+            commit: Some(commit::current().to_owned()),
             command: self.test.command(PLAN, &plan.to_string_lossy()),
             panic: None,
         };
@@ -89,7 +90,7 @@ fn has_trace(report: &Report) -> bool {
     report.text.contains("\n  trace: ")
 }
 
-/// Returns the verdict of a report without its files, which are temporary.
+/// Returns the verdict of a report and the commit, without the files of the run, which are temporary.
 fn reason(report: &Report) -> String {
     let text = report
         .text
@@ -99,10 +100,9 @@ fn reason(report: &Report) -> String {
         .rsplit_once("\n  plan: ")
         .map_or(text, |(first, _)| first);
     let advice = ADVICE.iter().filter(|(part, _)| text.contains(part));
-    advice.fold(
-        text.trim_start_matches("programs: ").to_owned(),
-        |text, (_, it)| format!("{text}\n  {it}"),
-    )
+    let advice: String = advice.map(|(_, it)| format!("\n  {it}")).collect();
+    let text = text.trim_start_matches("programs: ");
+    format!("{text}{advice}\n  commit: {}", commit::current())
 }
 
 fn shrink_time() -> Result<Duration> {

@@ -7,7 +7,7 @@ use std::{
     thread,
 };
 
-use crate::cli::{Result, children::Finished, say};
+use crate::cli::{Result, children::Finished, quoted, say};
 
 /// Has the arguments of `cargo sim` for a child process, as JSON.
 const ARGUMENTS: &str = "QUORATE_SIM_ARGUMENTS";
@@ -133,16 +133,5 @@ impl Test {
             None => {}
         }
         Ok(finished)
-    }
-}
-
-/// Returns text as one word of a shell.
-pub(super) fn quoted(text: &str) -> String {
-    match text
-        .chars()
-        .all(|it| it.is_ascii_alphanumeric() || "_-./:".contains(it))
-    {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
