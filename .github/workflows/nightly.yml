@@ -12,29 +12,60 @@ env:
   CARGO_INCREMENTAL: 0
 
 jobs:
-  all-tests:
+  # The parts of `ci/test --all`. The workflow `test` runs its usual steps, but allows them to skip.
+  tests:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [usual, simulation, programs, bugs, releases, arm64]
+    # The checks download programs from Debian, and as root they can mount the file systems that they fill.
+    container:
+      image: rust:1-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # for the earlier releases
-      - uses: mamba-org/setup-micromamba@v2
-      - uses: helm/kind-action@v1
-        with:
-          cluster_name: kind
       - run: ci/workflows/setup --all
-      # Only root can mount the file systems that the tests fill.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/test --all --strict
-        env:
-          QUORATE_KUBE_CONTEXT: kind-kind
+      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/etcd/go.mod
+          cache-dependency-path: tests/etcd/go.sum
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: ci/test --strict ${{ matrix.part != 'usual' && format('--only {0}', matrix.part) || '' }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: all-tests
+          name: tests-${{ matrix.part }}
           path: |
             target/test.log
             target/sim-out
+
+  # This part needs the Docker of the runner, for kind.
+  containers:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # for the earlier chart
+      - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/etcd/go.mod
+          cache-dependency-path: tests/etcd/go.sum
+      - uses: helm/kind-action@v1
+        with:
+          cluster_name: kind
+      - run: ci/workflows/setup --packages
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/test --only containers --strict
+        env:
+          QUORATE_KUBE_CONTEXT: kind-kind
 
   suites:
     runs-on: ubuntu-24.04
@@ -45,16 +76,17 @@ jobs:
         server: [target/release/quorate, etcd]
     # Debian has the source of Patroni. The tests create namespaces.
     container:
-      image: rust:bookworm
-      options: --privileged
+      image: rust:1-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v4
+      - run: ci/workflows/setup --all
       - uses: actions/setup-go@v5
         with:
           go-version-file: tests/etcd/go.mod
-      - run: apt-get update && apt-get install --yes iproute2 postgresql python3-venv
+          cache-dependency-path: tests/etcd/go.sum
       - if: matrix.server != 'etcd'
-        run: ci/workflows/setup && cargo build --release -p quorate-server
+        run: cargo build --release -p quorate-server
       - run: ci/suites --server ${{ matrix.server }}
       - if: failure()
         uses: actions/upload-artifact@v4
@@ -69,6 +101,8 @@ jobs:
       - uses: actions/checkout@v4
       - run: ci/workflows/setup
       - run: ci/sim nightly 280 target/sim-nightly
+      - if: always()
+        run: cat target/sim-nightly/summary.md >>"$GITHUB_STEP_SUMMARY"
       # The summary, and the shrunk plan and the report of each failure.
       - if: always()
         uses: actions/upload-artifact@v4

@@ -10,7 +10,21 @@ permissions:
   contents: read
 
 jobs:
+  # Finds a wrong tag or a missing setting before the builds, which take hours.
+  settings:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v4
+      - if: github.ref_type == 'tag'
+        run: ci/workflows/check-release "$GITHUB_REF_NAME" "$REPOSITORY"
+        env:
+          REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+
   build:
+    needs: settings
     strategy:
       matrix:
         system: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -20,12 +34,11 @@ jobs:
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
+      - run: ci/workflows/setup --packages
       - uses: actions/setup-go@v5
         with:
           go-version-file: tests/etcd/go.mod
           cache-dependency-path: tests/etcd/go.sum
-      - run: git config --global --add safe.directory "$PWD"
-      - run: ci/workflows/setup --packages
       - uses: Swatinem/rust-cache@v2
       - run: ci/package --pgo
       - uses: actions/upload-artifact@v4
@@ -77,18 +90,11 @@ jobs:
         with:
           path: packages
       - uses: mamba-org/setup-micromamba@v2
-      - name: The tag names the version
-        run: test -f "packages/packages-ubuntu-24.04/quorate-chart-${GITHUB_REF_NAME#v}.tgz"
-      - run: ci/workflows/publish "${REPOSITORY:?set the variable IMAGE_REPOSITORY}" packages/*
+      - run: ci/workflows/publish "$REPOSITORY" packages/*
         env:
           REPOSITORY: ${{ vars.IMAGE_REPOSITORY }}
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
-      - name: Attach the packages to a release
-        run: |
-          mkdir release
-          cp packages/*/*.deb packages/*/*.tar.gz packages/packages-ubuntu-24.04/*.tgz release
-          (cd release && sha256sum -- *) >SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes release/* SHA256SUMS
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes target/published/*
         env:
           GH_TOKEN: ${{ github.token }}

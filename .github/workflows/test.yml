@@ -15,12 +15,17 @@ env:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
       - run: ci/workflows/setup
-      - run: ci/test
+      - uses: Swatinem/rust-cache@v2
+        with:
+          workspaces: |
+            . -> target
+            . -> target/sim
+      - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
@@ -29,14 +34,21 @@ jobs:
             target/test.log
             target/sim-out
 
-  other-systems:
-    strategy:
-      fail-fast: false
-      matrix:
-        system: [macos-15, ubuntu-24.04-arm]
-    runs-on: ${{ matrix.system }}
+  # Real hardware also shows what qemu hides: another order of accesses to memory.
+  arm64:
+    runs-on: ubuntu-24.04-arm
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@v4
       - run: ci/workflows/setup
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - run: ci/workflows/setup
+      - uses: Swatinem/rust-cache@v2
       - run: ci/workflows/smoke

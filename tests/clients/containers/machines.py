@@ -35,7 +35,9 @@ def machine(podman: Podman, root: Path, packages: Path, directory: Path) -> Iter
     run("cp", *packages.glob("*.deb"), *packages.glob("*.tar.gz"), directory / "srv")
     (directory / "etc/apt/apt.conf.d/90tests").write_text("APT::Get::Assume-Yes true;\nAPT::Install-Recommends false;\n")
     # Without this capability, systemd would silently run the unit without its sandbox.
-    boot = ["--systemd=always", "--cap-add=SYS_ADMIN", "--rootfs", directory, "/usr/lib/systemd/systemd"]
+    # Where AppArmor is active, as on Ubuntu, podman's own profile would deny the mounts of that sandbox.
+    rights = ["--cap-add=SYS_ADMIN", "--security-opt=apparmor=unconfined"]
+    boot = ["--systemd=always", *rights, "--rootfs", directory, "/usr/lib/systemd/systemd"]
     with podman.container(*boot) as name:
 
         def shell(script: str) -> str:
