@@ -12,7 +12,7 @@ env:
   CARGO_INCREMENTAL: 0
 
 jobs:
-  # The parts of `ci/test --all`. The workflow `test` runs its usual steps, but allows them to skip.
+  # The parts of `ci/test --all`. The part `usual` repeats the workflow `test`, with `--strict`.
   tests:
     runs-on: ubuntu-24.04
     timeout-minutes: 180

@@ -74,7 +74,9 @@ fn a_watch_gets_past_and_new_changes_from_other_members_in_order() {
 
         let mut seen = Vec::new();
         while seen.len() < 2 {
-            for event in watch.next().await.expect("a response").events {
+            let next = tokio::time::timeout(LIMIT, watch.next()).await;
+            let next = next.unwrap_or_else(|_| panic!("no further event after {seen:?}"));
+            for event in next.expect("a response").events {
                 let kind = event.r#type().as_str_name();
                 seen.push((kind, event.kv.expect("a key").mod_revision));
             }

@@ -7,7 +7,7 @@ use tonic::Code;
 
 use crate::{
     LIMIT,
-    harness::{Client, Member, Observed as _, eventually, execute, refusal, run},
+    harness::{Client, Member, Observed as _, eventually, execute, run},
     programs, start, three_members,
 };
 
@@ -108,12 +108,15 @@ fn with_authentication_a_token_of_one_member_is_needed_and_valid_on_all() {
             let root = client.with_token(Some(&token));
             eventually("a put as root", LIMIT, async || root.put("key", "").await).await;
             let without_token = async || {
-                let error = refusal(client.get("key").await)?;
+                let error = client.get("key").await.expect_err("there is no token");
                 error.such_that(|it| it.message() == "etcdserver: user name is empty")
             };
             eventually("a read without a token is refused", LIMIT, without_token).await;
             let guess = async || {
-                let error = refusal(client.log_in("root", "guess").await)?;
+                let error = client
+                    .log_in("root", "guess")
+                    .await
+                    .expect_err("the password is wrong");
                 error.such_that(|it| it.code() == Code::InvalidArgument)
             };
             eventually("a wrong password is refused", LIMIT, guess).await;

@@ -126,8 +126,8 @@ impl Writer {
 
 /// Checks that a member has all acknowledged writes. Returns all its keys below `w/`.
 pub(crate) async fn assert_kept(acknowledged: &Acknowledged, member: &Member) -> Vec<KeyValue> {
-    let kvs = member.client().local("w/").await;
-    let kvs = kvs.expect("the member answers");
+    let read = async || member.client().local("w/").await;
+    let kvs = eventually("the member answers", WRITE_LIMIT, read).await;
     let broken = broken_writes(acknowledged, &kvs);
     let shown = &broken[..broken.len().min(10)];
     let (count, of) = (broken.len(), acknowledged.len());

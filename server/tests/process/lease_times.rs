@@ -56,12 +56,16 @@ impl Lease {
         let mut there = self.granted;
         loop {
             let asked = Instant::now();
-            match client.get(&key).await {
+            let seen = client.get(&key).await;
+            match seen {
                 Ok(Some(_)) => there = asked,
                 Ok(None) => return (there - self.granted, self.asked.elapsed()),
                 Err(_) => {}
             }
-            assert!(self.asked.elapsed() < LIMIT, "the lease has not expired");
+            assert!(
+                self.asked.elapsed() < LIMIT,
+                "the lease has not expired; last seen: {seen:?}"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

@@ -10,7 +10,7 @@ pub(super) const VARIABLE: &str = "QUORATE_SIM_COMMIT";
 pub(super) fn current() -> &'static str {
     static COMMIT: LazyLock<String> = LazyLock::new(|| {
         let commit = env::var(VARIABLE).ok().or_else(ask_git);
-        commit.unwrap_or_else(|| "unknown, because Git finds none".to_owned())
+        commit.unwrap_or_else(|| "unknown".to_owned())
     });
     &COMMIT
 }

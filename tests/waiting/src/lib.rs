@@ -11,7 +11,7 @@ use quorate_runtime::clock;
 /// Interval between two checks of an expected state.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Of a longer observation, such as a log, only this many characters at its end are printed.
+/// Only the end of a long observation, such as a log, is printed.
 const CHARACTERS_SHOWN: usize = 3000;
 
 /// What a check saw instead of the expected state: an error, or a value as text.

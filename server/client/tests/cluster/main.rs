@@ -257,16 +257,12 @@ fn a_session_outlasts_renewals_that_are_refused() {
             .expect("a session");
         set_password(&as_root("pw"), "other").await;
         let sees = async |attempt: &str| {
-            while !noted
-                .0
-                .lock()
-                .expect("not poisoned")
-                .iter()
-                .any(|it| it.ends_with(attempt))
-            {
+            let has_seen = async || {
                 assert!(session.is_alive());
-                clock::sleep(Duration::from_millis(10)).await;
-            }
+                let noted = noted.0.lock().expect("not poisoned").clone();
+                noted.such_that(|noted| noted.iter().any(|it| it.ends_with(attempt)))
+            };
+            eventually(attempt, LIMIT, has_seen).await;
         };
         sees("Authenticate InvalidArgument").await;
         set_password(&as_root("other"), "pw").await;

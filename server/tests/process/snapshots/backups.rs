@@ -43,7 +43,11 @@ impl Place {
     }
 
     async fn wait_for(&self, revision: i64) {
-        let listed = async || self.ask("list").await?.containing(&format!(" {revision} "));
+        let listed = async || {
+            self.ask("list")
+                .await?
+                .containing(&format!(" {revision}  "))
+        };
         eventually("the revision is in a backup", LIMIT, listed).await;
     }
 

@@ -14,13 +14,11 @@ use madsim::{
 };
 use quorate_proto::etcdserverpb::{kv_client::KvClient, *};
 use quorate_runtime::{Signal, clock};
+use quorate_waiting::Observed as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::{Code, Request, Status};
 
-use super::{
-    Fixture, Observed as _, SCENARIO_TIMEOUT, channel, connect, eventually, service::Probe,
-    until_live,
-};
+use super::{Fixture, SCENARIO_TIMEOUT, channel, connect, eventually, service::Probe, until_live};
 use crate::{Channel, Listener, reset_connections, set_link_held};
 
 const SERVER: ([u8; 4], u16) = ([10, 0, 0, 1], 2379);
@@ -227,9 +225,8 @@ fn a_channel_reconnects_after_a_crash() {
             assert_eq!(outcome.expect_err("it is dead").code(), Code::Unavailable);
         }
         Handle::current().restart(nodes.server.id());
-        while nodes.call(&channel, "a").await.0.is_err() {
-            clock::sleep(Duration::from_millis(10)).await;
-        }
+        let call = async || nodes.call(&channel, "a").await.0;
+        eventually("an answer", SCENARIO_TIMEOUT, call).await;
     });
 }
 

@@ -8,6 +8,7 @@ use quorate_proto::etcdserverpb::{
     kv_client::KvClient, lease_client::LeaseClient, watch_client::WatchClient, *,
 };
 use quorate_runtime::clock;
+use quorate_waiting::Observed as _;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     sync::mpsc,
@@ -261,7 +262,8 @@ pub(super) async fn a_stopped_server_finishes_calls_and_accepts_no_new_ones(serv
     let mut kv = KvClient::new(server.channel());
     let mut late = KvClient::new(server.channel());
     let slow = quorate_runtime::task::spawn(async move { kv.range(range("slow")).await });
-    until_live(&server.probe, 1).await;
+    let has_begun = async || server.probe.produced().equal_to(1);
+    eventually("the call has begun", SCENARIO_TIMEOUT, has_begun).await;
     server.stop.raise();
     let answer = slow
         .await

@@ -41,7 +41,7 @@ impl Probe {
         self.0.live.load(Ordering::SeqCst)
     }
 
-    /// Number of messages produced by streams.
+    /// Number of messages produced by streams, and of slow calls that have begun.
     pub(super) fn produced(&self) -> usize {
         self.0.produced.load(Ordering::SeqCst)
     }
@@ -93,7 +93,10 @@ impl Kv for TestService {
         let key = request.into_inner().key;
         match key.as_ref() {
             b"" => return Err(Status::invalid_argument("etcdserver: key is not provided")),
-            b"slow" => clock::sleep(Duration::from_millis(300)).await,
+            b"slow" => {
+                self.0.0.produced.fetch_add(1, Ordering::SeqCst);
+                clock::sleep(Duration::from_millis(300)).await;
+            }
             b"never" => std::future::pending().await,
             _ => {}
         }

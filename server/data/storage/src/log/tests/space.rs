@@ -1,5 +1,9 @@
 //! On a full disk, the log keeps acknowledged data and delays further appends until there is space.
 
+use std::time::Duration;
+
+use quorate_waiting::{Observed as _, eventually};
+
 use super::*;
 use crate::space::{Need, SPACE_RETRY_INTERVAL};
 
@@ -29,6 +33,17 @@ async fn fill(process: &Process) -> u64 {
         turns().await;
     }
     index
+}
+
+/// Waits until the log has noticed that the disk is no longer full.
+async fn until_there_is_space(process: &Process) {
+    let is_out = async || process.space.is_out().equal_to(false);
+    eventually(
+        "the disk is no longer full",
+        Duration::from_secs(60),
+        is_out,
+    )
+    .await;
 }
 
 #[test]
@@ -67,9 +82,7 @@ fn full_disk_uses_the_reserve_and_then_delays_appends() {
 
         disk.set_capacity_bytes(None);
         waits.await.unwrap().expect("there is space");
-        while process.space.is_out() {
-            tokio::task::yield_now().await;
-        }
+        until_there_is_space(&process).await;
         append(&log, vec![entry(index + 1, 1, ENTRY_BYTES)])
             .await
             .unwrap();
@@ -109,9 +122,7 @@ fn purge_frees_space() {
         };
         process.log.purge(last).unwrap();
         process.log.flush().await.unwrap();
-        while process.space.is_out() {
-            tokio::task::yield_now().await;
-        }
+        until_there_is_space(&process).await;
         for index in count..3 * count {
             append(&process.log, vec![entry(index, 1, ENTRY_BYTES)])
                 .await
@@ -134,9 +145,7 @@ fn batch_longer_than_a_segment_waits_for_space() {
         assert!(process.space.is_out() && !appended.is_finished());
         disk.set_capacity_bytes(None);
         appended.await.unwrap().expect("there is space");
-        while process.space.is_out() {
-            tokio::task::yield_now().await;
-        }
+        until_there_is_space(&process).await;
         process.kill().await;
         disk.crash();
         let process = Process::start(&disk, &small_options()).await.unwrap();
@@ -174,9 +183,7 @@ fn removes_the_ballast_if_overwriting_needs_space() {
         assert_eq!(process.observe().await.next_index(), 10);
         assert!(!disk.names().contains(&"ballast".to_owned()));
         disk.set_capacity_bytes(None);
-        while process.space.is_out() {
-            tokio::task::yield_now().await;
-        }
+        until_there_is_space(&process).await;
         assert!(disk.names().contains(&"ballast".to_owned()));
         assert_eq!(process.fatal_errors.load(Ordering::Relaxed), 0);
     });
