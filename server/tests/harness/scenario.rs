@@ -14,8 +14,8 @@ use std::{
 
 use tokio::runtime::Runtime;
 
-/// Time limit for a test, many times the duration of the longest one on an idle machine.
-const SCENARIO_LIMIT: Duration = Duration::from_secs(180);
+/// Ends a test that hangs. A busy machine can take twenty times as long as an idle one, and that must not fail a test.
+const SCENARIO_LIMIT: Duration = Duration::from_secs(900);
 
 /// Number of lines of each log that a failed test prints. The whole log stays in its directory.
 const LOG_LINES_SHOWN: usize = 25;

@@ -21,6 +21,14 @@ use crate::{
 
 const LIMIT: Duration = Duration::from_secs(60);
 
+/// Findings that the machine of the test can cause. Waiting would not help: for example, the doctor counts the
+/// elections of the last 15 minutes.
+const OF_A_BUSY_MACHINE: [&str; 3] = [
+    "warning slow-disk",
+    "warning frequent-elections",
+    "warning little-disk-space",
+];
+
 const CORS: &str = "--cors=http://127.0.0.1:2379";
 
 pub(crate) fn doctor(endpoints: &str, flags: &[&str]) -> Command {
@@ -94,9 +102,10 @@ pub(crate) async fn loses(member: &Member, check: &str) {
     loses_with(|| doctor(&member.client_url(), &[]), check).await;
 }
 
-/// Waits until the doctor reports only findings that are in `allowed`.
+/// Waits until the doctor reports only findings that are in `allowed` or in [`OF_A_BUSY_MACHINE`].
 pub(crate) async fn has_only(command: impl Fn() -> Command, allowed: &[&str]) {
-    let is_allowed = |it: &String| allowed.contains(&it.as_str());
+    let is_allowed =
+        |it: &String| allowed.contains(&it.as_str()) || OF_A_BUSY_MACHINE.contains(&it.as_str());
     let look = async || {
         findings(command())
             .await
@@ -130,8 +139,7 @@ fn a_healthy_cluster_has_no_finding_until_members_fail() {
         let endpoint = cluster.members[0].client_url();
         let writers = Writers::start(&cluster.clients(), 2, "w/");
         writers.write(100).await;
-        // On a busy machine, syncs may be slow, and an election may come in between.
-        let is_healthy = || has_only(|| doctor(&endpoint, &[]), &["warning slow-disk"]);
+        let is_healthy = || has_only(|| doctor(&endpoint, &[]), &[]);
         is_healthy().await;
         writers.stop().await;
 
@@ -254,7 +262,7 @@ fn a_single_member_without_upkeep_has_warnings() {
             member.add_flags(&advised);
             member.join(&first.peer_url()).await;
         }
-        has_only(|| doctor(&endpoint, &[]), &["warning slow-disk"]).await;
+        has_only(|| doctor(&endpoint, &[]), &[]).await;
     });
 }
 

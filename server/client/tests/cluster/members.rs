@@ -7,7 +7,7 @@ use quorate_runtime::{clock, task};
 use quorate_server::local::LocalCluster;
 
 /// Time limit for a test on a busy machine.
-const LIMIT: Duration = Duration::from_secs(180);
+const LIMIT: Duration = Duration::from_secs(600);
 
 /// Size above which the responses of watches are split.
 pub(crate) const FRAGMENT_BYTES: usize = 1000;

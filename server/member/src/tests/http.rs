@@ -7,7 +7,7 @@ use quorate_waiting::{Observed as _, eventually};
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
-use super::support::{Member, SCENARIO_TIMEOUT, put};
+use super::support::{Member, WAIT_LIMIT, put};
 
 /// Requests a page and returns status, `Content-Type`, `Allow` and body.
 pub(super) async fn ask(
@@ -48,7 +48,7 @@ pub(super) async fn a_stalled_log_fails_the_checks_of_health_and_readiness(membe
             .await
             .such_that(|it| it.0 != StatusCode::OK)
     };
-    eventually("the disk is not ready", SCENARIO_TIMEOUT, is_not_ready).await;
+    eventually("the disk is not ready", WAIT_LIMIT, is_not_ready).await;
     let reason = "a write of the log has not completed for ";
     for (path, start) in [("/readyz", "[-]disk failed: "), ("/health", "DISK ERROR:")] {
         let (status, .., body) = get(path).await;

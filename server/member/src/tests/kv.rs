@@ -12,7 +12,7 @@ use quorate_proto::etcdserverpb::{
 use quorate_waiting::{Observed as _, eventually};
 use tonic::{Code, codec::CompressionEncoding};
 
-use super::support::{Member, SCENARIO_TIMEOUT, assert_refused, delete, get, put, revision};
+use super::support::{Member, WAIT_LIMIT, assert_refused, delete, get, put, revision};
 
 fn op(request: Op) -> RequestOp {
     RequestOp {
@@ -232,12 +232,7 @@ pub(super) async fn a_read_only_transaction_writes_nothing(member: Member) {
             && state.members().iter().all(|member| member.instance != 0)
     };
     let has_attributes = async || member.server.node().with_state(is_told).equal_to(true);
-    eventually(
-        "the attributes are written",
-        SCENARIO_TIMEOUT,
-        has_attributes,
-    )
-    .await;
+    eventually("the attributes are written", WAIT_LIMIT, has_attributes).await;
     let applied = member.server.node().status().applied_index;
     let reads = TxnRequest {
         compare: vec![version_is("a", 1)],

@@ -7,7 +7,7 @@ use quorate_runtime::clock;
 use quorate_waiting::{Observed as _, eventually};
 use tonic::Code;
 
-use super::support::{Member, SCENARIO_TIMEOUT, assert_refused, get, put, requests, revision};
+use super::support::{Member, WAIT_LIMIT, assert_refused, get, put, requests, revision};
 
 async fn grant(member: &Member, id: i64, ttl: i64) -> LeaseGrantResponse {
     let granted = member
@@ -176,7 +176,7 @@ pub(super) async fn a_lease_that_is_not_kept_alive_expires(member: Member) {
             .count
             .equal_to(0)
     };
-    eventually("the lease expires", SCENARIO_TIMEOUT, is_gone).await;
+    eventually("the lease expires", WAIT_LIMIT, is_gone).await;
     assert!(before.elapsed() >= Duration::from_secs(TTL_S.unsigned_abs()));
     assert_eq!(time_to_live(&member, 7).await.ttl, -1);
 }

@@ -9,7 +9,7 @@ use tonic::{Code, Request};
 
 use super::{
     http::ask,
-    support::{Member, SCENARIO_TIMEOUT, assert_refused, get, put},
+    support::{Member, WAIT_LIMIT, assert_refused, get, put},
 };
 
 fn requiring_leader<T>(message: T) -> Request<T> {
@@ -89,7 +89,7 @@ pub(super) async fn stopping_the_server_ends_waiting_reads(member: Member) {
         task::spawn(async move { node.read_barrier().await })
     };
     let reads: [_; READS] = std::array::from_fn(|_| read());
-    eventually("all reads wait", SCENARIO_TIMEOUT, async || {
+    eventually("all reads wait", WAIT_LIMIT, async || {
         waiting().such_that(|it| *it >= READS)
     })
     .await;

@@ -13,9 +13,7 @@ use quorate_runtime::task::{self, JoinHandle};
 use quorate_waiting::{Observed as _, eventually};
 use tonic::{Code, Status};
 
-use super::support::{
-    Member, SCENARIO_TIMEOUT, assert_refused, delete, get, put, with_early_headers,
-};
+use super::support::{Member, WAIT_LIMIT, assert_refused, delete, get, put, with_early_headers};
 
 fn locks(member: &Member) -> LockClient<Channel> {
     LockClient::new(member.channel())
@@ -57,7 +55,7 @@ async fn waiting<T: Send + 'static>(
     call: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {
     let waiting = task::spawn(call);
-    eventually("the key exists", SCENARIO_TIMEOUT, async || {
+    eventually("the key exists", WAIT_LIMIT, async || {
         exists(member, key).await.equal_to(true)
     })
     .await;
@@ -65,7 +63,7 @@ async fn waiting<T: Send + 'static>(
 }
 
 async fn gone(member: &Member, key: &'static str) {
-    eventually("the key is gone", SCENARIO_TIMEOUT, async || {
+    eventually("the key is gone", WAIT_LIMIT, async || {
         exists(member, key).await.equal_to(false)
     })
     .await;

@@ -4,7 +4,7 @@ use quorate_proto::etcdserverpb::{alarm_request::AlarmAction, *};
 use quorate_waiting::{Observed as _, eventually};
 use tonic::Code;
 
-use super::support::{Member, SCENARIO_TIMEOUT, assert_refused, put, revision};
+use super::support::{Member, WAIT_LIMIT, assert_refused, put, revision};
 
 pub(super) async fn reports_status_and_members(member: Member) {
     member.kv().put(put("a", "1")).await.expect("written");
@@ -32,7 +32,7 @@ pub(super) async fn reports_status_and_members(member: Member) {
             .into_inner()
     };
     let is_named = async || list().await.members.such_that(|it| !it[0].name.is_empty());
-    eventually("the member publishes its name", SCENARIO_TIMEOUT, is_named).await;
+    eventually("the member publishes its name", WAIT_LIMIT, is_named).await;
     let list = list().await;
     assert_eq!(revision(list.header.as_ref()), 0);
     let [only] = &list.members[..] else {

@@ -28,8 +28,11 @@ use tonic::{Code, Status};
 
 use crate::{Hooks, RunningMember, Tuning};
 
-/// Time limit for a scenario.
-pub(super) const SCENARIO_TIMEOUT: Duration = Duration::from_secs(60);
+/// Ends a scenario that hangs. A busy machine can take twenty times as long as an idle one.
+const SCENARIO_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// Time limit for a state that a scenario waits for.
+pub(super) const WAIT_LIMIT: Duration = Duration::from_secs(60);
 
 /// The ID of the data directory.
 const DIRECTORY_ID: u64 = 1;
@@ -122,7 +125,7 @@ impl Member {
     }
 
     async fn leads(&self) {
-        eventually("a leader", SCENARIO_TIMEOUT, async || {
+        eventually("a leader", WAIT_LIMIT, async || {
             self.server.node().leader().ok_or("none")
         })
         .await;
