@@ -10,7 +10,7 @@ on:
         description: The focus of the seed, as after --focus
         default: everything
       commit:
-        description: The commit that the failure names (by default that of a pasted plan, or else the newest one of the branch)
+        description: The commit that the failure names (by default the one that the plan names, or else the newest one of the branch)
 
 permissions:
   contents: read

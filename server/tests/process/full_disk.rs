@@ -221,19 +221,19 @@ fn checkpoint_is_retried_when_space_is_freed() {
         let mut acknowledged = put_until_refused(&client).await;
         alarm_is(&client, true).await;
         assert_all_there(&client, &acknowledged).await;
-        // A checkpoint is due but does not fit. It fails only after writing for some time.
-        let log = || cluster.members[0].log();
-        let refused = |line: &str| line.contains("checkpoint-") && line.contains("out of space");
-        eventually("a checkpoint fails for lack of space", LIMIT, async || {
-            log().such_that(|log| log.lines().any(refused))
-        })
-        .await;
+        // Usually a checkpoint is due already, but not if a slow one has just ended.
         let once = client.with(|it| (it.retries, it.timeout) = (false, LIMIT));
         let status = once.call(DefragmentRequest {}).await.expect_err("no space");
         assert!(
             status.message().contains("disk of this member is full"),
             "{status}"
         );
+        let log = || cluster.members[0].log();
+        let refused = |line: &str| line.contains("checkpoint-") && line.contains("out of space");
+        eventually("a checkpoint fails for lack of space", LIMIT, async || {
+            log().such_that(|log| log.lines().any(refused))
+        })
+        .await;
 
         mounted.resize(LOG_MIB + 200);
         cluster.members[0]

@@ -200,6 +200,12 @@ impl Case {
         format!("cargo sim {}", words.join(" "))
     }
 
+    /// Returns the text of a plan, with the commit and the command of this run as comments.
+    pub(super) fn with_comments(&self, plan: &Plan) -> String {
+        let command = self.command().replace('\n', "\n# ");
+        commit::above(format!("# replay: {command}\n{plan}"))
+    }
+
     /// Returns the arguments for a child process that writes files to `out`.
     pub(super) fn child_arguments(&self, out: &Path) -> Vec<String> {
         let mut arguments = self.arguments();
@@ -278,8 +284,7 @@ impl Case {
     ) -> Result<Report> {
         let path = self.path_in(out);
         let (title, command) = (self.title(), self.command());
-        let comment = command.replace('\n', "\n# ");
-        write(&path, commit::above(format!("# replay: {comment}\n{plan}")))?;
+        write(&path, self.with_comments(plan))?;
         let mut text = format!("{title}  FAILED  {reason}\n  plan:   {}\n", path.display());
         if let Some(history) = history {
             let (trace, hash) = (path.with_extension("trace"), history.trace_hash());

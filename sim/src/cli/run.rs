@@ -3,7 +3,7 @@
 use std::{
     io::{self, Write as _},
     ops::RangeInclusive,
-    path::PathBuf,
+    path::{Path, PathBuf},
     time::Instant,
 };
 
@@ -77,16 +77,8 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
         (None, seed) => of_seed(seed.expect("clap requires exactly one source")),
     };
     let plan = case.plan()?;
-    let saved_at = args
-        .source
-        .plan
-        .as_ref()
-        .and_then(|it| commit::comment(it, "commit"));
-    if let Some(saved_at) = saved_at.filter(|it| it != commit::current()) {
-        let _ = writeln!(
-            io::stderr(),
-            "note: the plan was saved on commit {saved_at}; on other code, its run can differ"
-        );
+    if let Some(path) = &args.source.plan {
+        note_differences(path, args.mutant);
     }
     let begin = Instant::now();
     let recording = Recording {
@@ -108,6 +100,22 @@ pub(super) fn run(args: &RunArgs) -> Result<bool> {
         say(coverage::line(&reached));
     }
     Ok(report.is_ok)
+}
+
+/// Says why a saved plan may not fail again: its comments name another commit, or a planted bug.
+pub(super) fn note_differences(plan: &Path, mutant: Option<Mutant>) {
+    let note = |text: String| drop(writeln!(io::stderr(), "note: {text}"));
+    if let Some(commit) = commit::comment(plan, "commit").filter(|it| it != commit::current()) {
+        note(format!(
+            "the plan was saved on commit {commit}; on other code, its run can differ"
+        ));
+    }
+    let command = commit::comment(plan, "replay").unwrap_or_default();
+    if let (Some((_, bug)), None) = (command.rsplit_once(" --mutant "), mutant) {
+        note(format!(
+            "the plan has failed with a planted bug; to repeat that, add --mutant {bug}"
+        ));
+    }
 }
 
 /// Runs all `cases`, and prints one line for each, more for those that fail. Returns whether all

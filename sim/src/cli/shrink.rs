@@ -15,7 +15,7 @@ use super::{
     Result, Settings, at_path,
     case::{Case, reports},
     children::Processes,
-    commit, read, say, write,
+    commit, read, run, say, write,
 };
 use crate::{
     mutants::Mutant,
@@ -65,6 +65,7 @@ pub(super) fn command(args: ShrinkArgs) -> Result<bool> {
     let out = args
         .out
         .unwrap_or_else(|| args.plan.with_extension("min.toml"));
+    run::note_differences(&args.plan, args.mutant);
     let result = in_file(&args.plan, args.mutant, args.minutes, &settings, &out);
     // Ignore errors: these are only temporary files.
     let _ = fs::remove_dir_all(settings.out);
@@ -86,7 +87,7 @@ pub(super) fn in_file(
     if let Some(mutant) = mutant {
         let name = mutant.name;
         text += &match Case::of_file(out, None).in_child(settings)?.cause() {
-            None => format!("\n  it is well without {name}"),
+            None => format!("\n  it passes without {name}"),
             Some(cause) => format!("\n  IT FAILS WITHOUT {name}, too: {cause}"),
         };
     }
@@ -135,10 +136,18 @@ pub(super) fn reduce(
         Err(None) => "out of time",
         Err(Some(error)) => return Err(error),
     };
-    write(out, commit::above(&small))?;
+    save(out, &small, mutant)?;
     let (runs, seconds) = (trials.runs, begin.elapsed().as_secs_f64());
     let sizes = describe(&original, &small);
     Ok(format!("{sizes} ({runs} runs, {seconds:.0} s, {end})"))
+}
+
+/// Writes a shrunk plan. Only that of a planted bug gets a command, because that of a user's test needs another one.
+fn save(path: &Path, plan: &Plan, mutant: Option<Mutant>) -> Result<()> {
+    match mutant {
+        Some(_) => write(path, Case::of_file(path, mutant).with_comments(plan)),
+        None => write(path, commit::above(plan)),
+    }
 }
 
 /// Runs candidates until the time is up.
@@ -184,7 +193,7 @@ impl Trials<'_> {
                 return Err(None);
             }
             if cause.as_ref() == Some(&self.cause) {
-                write(self.out, commit::above(&plans[at]))?;
+                save(self.out, &plans[at], self.mutant)?;
                 let sizes = describe(self.original, &plans[at]);
                 if self.said != sizes {
                     (self.say)(format!("  {sizes} ({} runs)", self.runs));

@@ -162,6 +162,8 @@ impl WatchedPort {
                 info!(port = self.port, "using changed certificate files");
                 report_hosts(self.port, &self.tls);
                 self.failure = None;
+                // The log names all certificates again, also one that had been in use earlier.
+                self.warnings.clear();
             }
             Err(reason) => self.report_failure(reason.to_string()),
         }
