@@ -1,8 +1,13 @@
 //! Tests of a member without a quorum: which requests fail, and which still succeed.
 
+#[cfg(madsim)]
+use std::time::Duration;
+
 use http::{Method, StatusCode};
 use quorate_node::NodeError;
 use quorate_proto::etcdserverpb::*;
+#[cfg(madsim)]
+use quorate_runtime::clock;
 use quorate_runtime::task;
 use quorate_waiting::{Observed as _, eventually};
 use tonic::{Code, Request};
