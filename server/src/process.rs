@@ -28,7 +28,7 @@ use quorate_runtime::{
 };
 use quorate_storage::ValueOptions;
 use quorate_tools::{
-    StopSignals, backup_store,
+    StopSignals,
     cli::GatewayCommand,
     generations, placement,
     tcp_proxy::{ProxyError, TcpProxy},
@@ -261,7 +261,7 @@ async fn run_member(
     };
     let config = &generations::with_own_paths(given);
     let backup = config.backup.as_ref();
-    let store = backup.map(|backup| backup_store::create(&backup.location));
+    let store = backup.map(|backup| quorate_stores::create(&backup.location));
     let store = store.transpose().map_err(StartError::BackupStore)?;
     // This may have to wait for another process or for other members.
     let start = start(given, config, tuning, hooks);

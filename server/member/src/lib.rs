@@ -1,19 +1,13 @@
 //! A running member: its start and shutdown, and everything that it serves beside etcd's gRPC services.
 
-mod discovery;
 mod http;
-pub mod import;
 mod metrics;
-mod pages;
 mod peer_service;
 mod port;
-mod redirect;
-pub mod registration;
 mod request_times;
 mod running;
 mod stage;
 mod start;
-pub mod stopped;
 #[cfg(test)]
 mod tests;
 mod traces;

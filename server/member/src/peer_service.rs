@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures_util::Stream;
-use quorate_admission::{Admission, NOT_JOINED, OTHER_CLUSTER, OTHER_ORIGIN};
+use quorate_admission::Admission;
 use quorate_core::{Version, kv::LeaseId, probe};
 use quorate_founding::{InitialData, OriginState, lineage::Relation};
 use quorate_ids::{ClusterId, MemberId};
@@ -16,9 +16,10 @@ use quorate_node::PeerCalls;
 use quorate_proto::{
     insight::{ReportRequest, ReportResponse},
     peer::{self, peer_server},
+    refusal::Refusal,
 };
 use quorate_replication::{
-    peers::{Claim, MEMBER_REMOVED, PEER_MESSAGE_BYTES_MAX},
+    peers::{Claim, PEER_MESSAGE_BYTES_MAX},
     raft::TracedService,
     values,
 };
@@ -96,7 +97,7 @@ impl PeerService {
     fn relation(&self, claim: Claim) -> Result<Relation, Status> {
         if claim.cluster_id != Some(self.cluster_id) {
             self.warn_of_mismatch(claim, CLUSTER_ID_MISMATCH);
-            return Err(Status::failed_precondition(OTHER_CLUSTER));
+            return Err(Refusal::OtherCluster.into());
         }
         let relation = self.admission.relation(self.stage.any_node(), claim);
         let may_be_removed = matches!(
@@ -104,17 +105,17 @@ impl PeerService {
             Relation::Same | Relation::Predecessor | Relation::Newcomer(InitialData::Empty)
         );
         if may_be_removed && self.is_removed(claim.member_id) {
-            return Err(Status::permission_denied(MEMBER_REMOVED));
+            return Err(Refusal::Removed.into());
         }
         match relation {
             Relation::Same | Relation::Newcomer(_) => Ok(relation),
-            Relation::Elder => Err(Status::unavailable(NOT_JOINED)),
+            Relation::Elder => Err(Refusal::NotJoined.into()),
             Relation::Predecessor | Relation::Stranger => {
                 let warning = claim
                     .origin_state
                     .map_or(EARLIER_RELEASE, |_| ORIGIN_MISMATCH);
                 self.warn_of_mismatch(claim, warning);
-                Err(Status::failed_precondition(OTHER_ORIGIN))
+                Err(Refusal::OtherOrigin.into())
             }
         }
     }
@@ -153,8 +154,11 @@ impl PeerService {
         if !self.is_removed(claim.callee_id) {
             self.warn_of_mismatch(claim, CALLEE_MISMATCH);
         }
-        let refusal = Status::unavailable("another member answers at this address");
-        Err(claim.refuse(own_id, refusal))
+        let refusal = match claim.member_id == Some(own_id) {
+            true => Refusal::OwnCall,
+            false => Refusal::Misdirected,
+        };
+        Err(claim.refuse(own_id, refusal.into()))
     }
 
     fn is_removed(&self, id: Option<MemberId>) -> bool {
@@ -184,7 +188,7 @@ impl PeerService {
     /// Like [`Self::raft`], for calls that only a leader makes.
     fn follower<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
         self.raft(request).inspect_err(|status| {
-            if status.message() == OTHER_ORIGIN
+            if Refusal::of(status) == Some(Refusal::OtherOrigin)
                 && let Some(node) = self.stage.any_node()
             {
                 self.admission.notice_other_leader(node);
@@ -195,7 +199,7 @@ impl PeerService {
     /// Returns the handler of Raft calls, after a check of the caller.
     fn raft<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
         self.check(request)?;
-        Ok(self.stage.node()?.consensus().service())
+        Ok(&self.stage.node()?.consensus().service)
     }
 
     /// Returns the handler of other calls, after a check of the caller.
@@ -398,7 +402,9 @@ impl peer_server::Peer for PeerService {
             .admission
             .answer(node, caller, request.into_inner())
             .await;
-        answer.map(Response::new)
+        // A forced start must be able to tell each answer from a failed connection.
+        let with_reason = |status| Refusal::of(&status).unwrap_or(Refusal::Other).mark(status);
+        answer.map(Response::new).map_err(with_reason)
     }
 
     async fn agree(

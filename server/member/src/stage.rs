@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use quorate_admission::NOT_JOINED;
 use quorate_node::Node;
+use quorate_proto::refusal::Refusal;
 use quorate_storage::Values;
 use tonic::Status;
 
@@ -21,8 +21,7 @@ pub(crate) enum Stage {
 
 impl Stage {
     pub(crate) fn node(&self) -> Result<&Arc<Node>, Status> {
-        self.any_node()
-            .ok_or_else(|| Status::unavailable(NOT_JOINED))
+        self.any_node().ok_or_else(|| Refusal::NotJoined.into())
     }
 
     pub(crate) fn any_node(&self) -> Option<&Arc<Node>> {
@@ -34,7 +33,7 @@ impl Stage {
 
     pub(crate) fn values(&self) -> Result<&Values, Status> {
         match self {
-            Self::Identified => Err(Status::unavailable(NOT_JOINED)),
+            Self::Identified => Err(Refusal::NotJoined.into()),
             Self::Open(values) => Ok(values),
             Self::TakingPart(node) => Ok(node.values()),
         }

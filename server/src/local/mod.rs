@@ -183,8 +183,10 @@ impl LocalCluster {
         for (attempt, pause_ms) in ELECTION_PAUSES_MS.into_iter().enumerate() {
             let _ = clock::timeout(Duration::from_millis(pause_ms), self.leader()).await;
             let candidate = nodes().nth(attempt % self.members.len());
-            match candidate.filter(|_| nodes().all(|it| it.consensus().leading_term().is_none())) {
-                Some(node) => node.consensus().elect().await,
+            match candidate
+                .filter(|_| nodes().all(|it| it.consensus().status.leading_term().is_none()))
+            {
+                Some(node) => node.consensus().leaders.elect().await,
                 None => return,
             }
         }

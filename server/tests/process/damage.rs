@@ -21,8 +21,8 @@ use quorate_core::{
     kv::{KeyRange, KeyValue},
     request::{DeleteRangeRequest, PutRequest, RangeRequest},
 };
-use quorate_member::stopped::{self, Losses, SalvageError};
 use quorate_node::Node;
+use quorate_offline::stopped::{self, Losses, SalvageError};
 use quorate_runtime::{disk::RealDisk, task};
 
 use crate::harness::{Observed as _, copy_directory, eventually, with_member};

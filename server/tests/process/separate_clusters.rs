@@ -48,3 +48,29 @@ fn an_empty_majority_is_a_separate_cluster() {
         assert!(kept.expect("a leader").is_some());
     });
 }
+
+#[test]
+fn no_member_is_forced_while_another_one_answers_at_the_address_of_a_third() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        cluster.wait_until_caught_up().await;
+        cluster.members.iter_mut().for_each(Member::kill);
+        let listens = |member: &Member| format!("--listen-peer-urls={}", member.peer_url());
+        let [first, second] = [0, 1].map(|at| listens(&cluster.members[at]));
+        cluster.members[2].add_flags(&[&second]);
+        cluster.members[2].start();
+        let third = &cluster.members[2];
+        eventually("a status", LIMIT, async || third.status().await).await;
+
+        cluster.members[0].add_flags(&["--force-new-cluster"]);
+        let refused = cluster.members[0].fails_to_start().await;
+        assert!(refused.contains("is running"), "{refused}");
+
+        // Its own answer at the address of another member does not count.
+        cluster.members[2].kill();
+        let both = format!("{first},{}", cluster.members[1].peer_url());
+        cluster.members[0].add_flags(&[&both]);
+        cluster.members[0].start();
+        cluster.members[0].serves().await;
+    });
+}

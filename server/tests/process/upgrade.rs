@@ -20,6 +20,9 @@ use crate::{
 /// Environment variable with the path of the newest release.
 pub(crate) const NEWEST: &str = "QUORATE_NEWEST";
 
+/// Environment variable with the path of the release before generations.
+pub(crate) const BEFORE_GENERATIONS: &str = "QUORATE_BEFORE_GENERATIONS";
+
 /// Environment variable with the path of the release before quotas of prefixes.
 pub(crate) const BEFORE_QUOTAS: &str = "QUORATE_BEFORE_QUOTAS";
 
@@ -95,6 +98,7 @@ pub(crate) fn origin(member: &Member) -> Option<String> {
 #[ignore = "needs an older server; ci/upgrade runs it"]
 fn leadership_moves_between_this_version_and_the_newest_release() {
     move_leadership(&program(NEWEST), true);
+    move_leadership(&program(BEFORE_GENERATIONS), true);
 }
 
 #[test]

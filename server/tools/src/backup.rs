@@ -11,7 +11,7 @@ use std::{
 
 use humantime::format_rfc3339_seconds as format_time;
 use quorate_backup::{Backup, BackupId, Catalog, Selection, Store, load_through};
-use quorate_member::import::Imported;
+use quorate_offline::import::Imported;
 use quorate_runtime::disk;
 
 use super::{
@@ -22,7 +22,6 @@ use super::{
     restore::{self, Input},
     say, snapshot_file,
 };
-use crate::backup_store;
 
 pub(crate) async fn run(command: BackupCommand) -> Result {
     match command {
@@ -33,14 +32,14 @@ pub(crate) async fn run(command: BackupCommand) -> Result {
 }
 
 pub(super) async fn open(location: &str) -> Result<(Arc<dyn Store>, Catalog)> {
-    let store = backup_store::open(location)?;
+    let store = quorate_stores::open(location)?;
     let catalog = Catalog::read(&*store).await?;
     // The backups here are usable even if that listing fails.
-    for number in backup_store::generations(location)
+    for number in quorate_stores::generations(location)
         .await
         .unwrap_or_default()
     {
-        let later = backup_store::of_generation(location, number);
+        let later = quorate_stores::of_generation(location, number);
         let _ = writeln!(
             io::stderr(),
             "note: the backups of generation {number} are in {later}"

@@ -10,10 +10,8 @@ use std::{
 
 use quorate_config::Config;
 use quorate_founding::InitialData;
-use quorate_member::{
-    RestoredMember,
-    import::{EtcdPaths, fingerprint},
-};
+use quorate_member::RestoredMember;
+use quorate_offline::import::{EtcdPaths, fingerprint};
 use quorate_runtime::disk::{Disk as _, RealDisk};
 use quorate_storage::{
     Directory, ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, LOCK_FILE, MEMBER_DIRECTORY,

@@ -2,7 +2,6 @@
 
 mod advice;
 mod backup;
-pub mod backup_store;
 pub mod cli;
 pub mod commands;
 mod compare;

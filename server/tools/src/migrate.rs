@@ -8,7 +8,8 @@ use std::{fs, time::Duration};
 
 use quorate_client::WatchError;
 use quorate_config::Config;
-use quorate_member::{RestoredMember, import::Imported};
+use quorate_member::RestoredMember;
+use quorate_offline::import::Imported;
 use quorate_proto::etcdserverpb::{AuthStatusRequest, HashKvRequest, alarm_request::AlarmAction};
 use quorate_runtime::{clock, disk::RealDisk, task};
 

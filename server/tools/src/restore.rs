@@ -3,7 +3,8 @@
 use std::{fs::File, mem, path::Path};
 
 use quorate_config::Config;
-use quorate_member::{RestoredMember, import::Imported};
+use quorate_member::RestoredMember;
+use quorate_offline::import::Imported;
 
 use super::{
     Result, at,

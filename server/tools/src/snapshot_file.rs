@@ -9,7 +9,7 @@ use std::{
 };
 
 use quorate_core::View;
-use quorate_member::import::Imported;
+use quorate_offline::import::Imported;
 use quorate_runtime::disk;
 use quorate_snapshot::{DigestCheck, Export, ReadValue, Snapshot};
 use quorate_storage::ValueOptions;

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, io::Write as _, path::Path, sync::Arc, time::Du
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use quorate_client::{CallOptions, Client, Credentials, Rpc, Watch, prefix_range};
 use quorate_core::{Import, kv::LeaseId};
-use quorate_member::import::{Imported, ImportedValues};
 use quorate_net::{ChannelOptions, Endpoint, url::Url};
+use quorate_offline::import::{Imported, ImportedValues};
 use quorate_proto::{
     core_responses,
     etcdserverpb::{

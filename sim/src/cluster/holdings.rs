@@ -7,7 +7,7 @@ use madsim::time::sleep;
 use quorate_core::StateMachine;
 use quorate_core::escape;
 use quorate_node::{Load, Node};
-use quorate_replication::raft::{Leadership, RaftState};
+use quorate_replication::{leadership::Leadership, raft::RaftState};
 
 use super::{options, values};
 use crate::{
@@ -60,7 +60,7 @@ pub(super) async fn tell(
 pub(super) async fn tell_terms(number: u64, node: Arc<Node>, recorder: Recorder) {
     let mut known = Leadership::default();
     loop {
-        known = node.consensus().next_leadership(known).await;
+        known = node.consensus().leaders.until(|now| now != known).await;
         if known.leader == Some(node.member_id()) {
             recorder.push(What::Leader {
                 member: number,
@@ -71,7 +71,7 @@ pub(super) async fn tell_terms(number: u64, node: Arc<Node>, recorder: Recorder)
 }
 
 pub(super) fn progress(node: &Node) -> Told {
-    let progress = node.consensus().progress();
+    let progress = node.consensus().log.progress();
     Told::Progress(Progress {
         term: progress.term.get(),
         last: progress

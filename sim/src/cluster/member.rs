@@ -160,7 +160,11 @@ impl Member {
     /// The term of which this member believes to be the leader.
     pub fn leading_term(&self) -> Option<u64> {
         // `Node::leader` is not used here: it reads the clock, and the caller's clock is not the member's.
-        self.server()?.consensus().leading_term().map(Term::get)
+        self.server()?
+            .consensus()
+            .status
+            .leading_term()
+            .map(Term::get)
     }
 
     /// Records [`Told::Progress`], if the member runs.

@@ -137,7 +137,7 @@ pub fn with_all_values(view: &View, values: &Values) -> StateMachine {
 /// Returns by how many bytes the value files of a member exceed their bound (`docs/operate/sizing.md`).
 pub(super) fn wasted_bytes(node: &Node, plan: &Plan) -> u64 {
     // The values of an interrupted transfer are kept for a while.
-    if node.consensus().is_sending_checkpoint() {
+    if node.consensus().checkpoints.is_sending() {
         return 0;
     }
     let (knobs, workload, usage) = (&plan.knobs, &plan.workload, node.values().usage());

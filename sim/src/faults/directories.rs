@@ -79,7 +79,7 @@ impl Directories {
         let Some(server) = member.server() else {
             return;
         };
-        let (copy, copied) = (member.disk().copy(), server.consensus().progress());
+        let (copy, copied) = (member.disk().copy(), server.consensus().log.progress());
         drop(server);
         self.recorder
             .harmless(format!("the directory of n{number} is copied"));
@@ -157,7 +157,7 @@ impl Directories {
         others.any(|(_, other)| {
             let server = other.server();
             server.is_some_and(|other| {
-                other.consensus().acknowledged_by(MemberId(member_id)) > copied
+                other.consensus().acknowledged.by(MemberId(member_id)) > copied
             })
         })
     }

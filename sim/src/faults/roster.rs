@@ -42,7 +42,7 @@ impl Roster {
             .cluster
             .current_members()
             .filter_map(|(number, member)| {
-                let term = member.server()?.consensus().leading_term()?;
+                let term = member.server()?.consensus().status.leading_term()?;
                 Some((term, number))
             });
         terms.max().map(|(_, number)| number)

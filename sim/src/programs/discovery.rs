@@ -14,8 +14,8 @@ use hickory_proto::{
 };
 use madsim::time::{Instant, timeout};
 use quorate_dns::{Health, Instance, Prefix};
-use quorate_member::registration::{HealthCell, IdScope, Progress, Registration};
 use quorate_net::dns::exchange_by_tcp;
+use quorate_registration::{HealthCell, IdScope, Progress, Registration};
 
 use super::{Code, Node, Result, consul};
 use crate::{cluster::dns_addr, history::NodeEvent, plan::Plan};

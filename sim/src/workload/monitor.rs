@@ -132,7 +132,7 @@ async fn poll(number: u64, member: &Member, watched: &Watched, recorder: &Record
     );
     loop {
         let indexes = member.server().map(|node| {
-            let last = node.consensus().progress().last;
+            let last = node.consensus().log.progress().last;
             (
                 node.replica().applied_index.get().get(),
                 last.map_or(0, |it| it.entry_index().get()),

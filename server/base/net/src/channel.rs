@@ -21,7 +21,7 @@ use http::{Request, Response, Uri, uri::Scheme};
 use http_body_util::BodyExt as _;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
-use quorate_runtime::{BoxFuture, Signal, clock, task};
+use quorate_runtime::{BoxFuture, Signal, backoff::Backoff, clock, task};
 use tonic::{Status, body::Body};
 use tower::Service;
 use tracing::{info, warn};
@@ -494,11 +494,11 @@ impl Dialing {
             Ok(connection) => Link::Up(connection),
             Err(error) => {
                 let failures = self.dial.failures.saturating_add(1);
-                let pause = backoff(failures, self.shared.options.backoff_max);
+                let pauses = Backoff::new(BACKOFF_MIN, self.shared.options.backoff_max);
                 Link::Down {
                     error,
                     failures,
-                    retry_at: clock::now() + pause,
+                    retry_at: clock::now() + pauses.after(failures - 1),
                 }
             }
         };
@@ -535,12 +535,6 @@ impl Drop for Dialing {
     }
 }
 
-/// Returns the pause after this number of consecutive failures.
-fn backoff(failures: u32, max: Duration) -> Duration {
-    let doublings = failures.saturating_sub(1).min(16);
-    (BACKOFF_MIN * (1 << doublings)).min(max)
-}
-
 impl Service<Request<Body>> for Channel {
     type Response = Response<Body>;
     type Error = Status;
@@ -554,17 +548,5 @@ impl Service<Request<Body>> for Channel {
         let timeout = deadline::timeout_of(request.headers());
         let call = Self::call(self.clone(), request);
         Box::pin(async move { deadline::within(timeout, call).await? })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn pauses_double_up_to_the_maximum() {
-        let max = Duration::from_secs(1);
-        let pauses = [1, 2, 3, 6, 7, u32::MAX].map(|failures| backoff(failures, max).as_millis());
-        assert_eq!(pauses, [20, 40, 80, 640, 1000, 1000]);
     }
 }

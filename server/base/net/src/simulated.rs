@@ -22,7 +22,7 @@ use madsim::{
     net::{NetSim, TcpListener, TcpStream},
     time::{Sleep, sleep},
 };
-use quorate_runtime::clock;
+use quorate_runtime::{backoff::Backoff, clock};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::{
@@ -37,9 +37,9 @@ pub(super) type Stream = SimStream;
 const PACKET_TIME: Duration = Duration::from_millis(1);
 /// Duration of a dial, which takes no time in madsim.
 const DIAL_TIME: Duration = Duration::from_millis(5);
-/// Shortest and longest pause between checks whether a cut link works again.
+/// Pauses between checks whether a cut link works again.
 const PROBE_PAUSE_MIN: Duration = Duration::from_millis(5);
-const PROBE_PAUSE_MAX: Duration = Duration::from_secs(1);
+const PROBE_PAUSES: Backoff = Backoff::new(PROBE_PAUSE_MIN, Duration::from_secs(1));
 
 /// The connections of a link with a bandwidth take turns.
 const TURNS_PER_S: u64 = 100;
@@ -147,7 +147,7 @@ pub(super) async fn connect(
 }
 
 async fn dial(host_and_port: &str) -> io::Result<Stream> {
-    let mut pause = PROBE_PAUSE_MIN;
+    let mut pauses = PROBE_PAUSES;
     loop {
         let mut dial = pin!(TcpStream::connect(host_and_port));
         let (connected, arrived) = std::future::poll_fn(|cx| {
@@ -156,8 +156,7 @@ async fn dial(host_and_port: &str) -> io::Result<Stream> {
         })
         .await;
         if connected.is_err() && !arrived {
-            sleep(pause).await;
-            pause = (pause * 2).min(PROBE_PAUSE_MAX);
+            sleep(pauses.advance()).await;
             continue;
         }
         let is_refused = match &connected {
@@ -339,7 +338,7 @@ impl Gate {
 
 /// Delays the end of the peer's stream until a packet can pass between the two nodes.
 struct HeldNews {
-    pause: Duration,
+    pauses: Backoff,
     waiting: Option<Pin<Box<Sleep>>>,
     told: bool,
 }
@@ -347,7 +346,7 @@ struct HeldNews {
 impl Default for HeldNews {
     fn default() -> Self {
         Self {
-            pause: PROBE_PAUSE_MIN,
+            pauses: PROBE_PAUSES,
             waiting: None,
             told: false,
         }
@@ -361,8 +360,7 @@ impl HeldNews {
                 ready!(waiting.as_mut().poll(cx));
             }
             (_, self.told) = watch_for_packet(|| Pin::new(&mut *io).poll_flush(cx));
-            self.waiting = Some(Box::pin(sleep(self.pause)));
-            self.pause = (self.pause * 2).min(PROBE_PAUSE_MAX);
+            self.waiting = Some(Box::pin(sleep(self.pauses.advance())));
         }
         Poll::Ready(())
     }

@@ -9,6 +9,7 @@ pub mod core_requests;
 pub mod core_responses;
 #[cfg(feature = "core")]
 pub mod pair;
+pub mod refusal;
 pub mod unary;
 
 pub use codec::MessageCodec;

@@ -5,6 +5,7 @@
 
 use std::{future::Future, pin::Pin};
 
+pub mod backoff;
 mod changes;
 pub mod clock;
 pub mod disk;

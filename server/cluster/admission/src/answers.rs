@@ -9,15 +9,12 @@ use quorate_founding::{
 };
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_node::Node;
-use quorate_proto::peer;
+use quorate_proto::{peer, refusal::Refusal};
 use quorate_runtime::clock;
 use quorate_storage::Progress;
 use tonic::Status;
 
 use super::{Admission, status::raft_state};
-
-/// The error that peers get from a member that has joined its cluster but has not started Raft yet.
-pub(super) const STARTING: &str = "this member is starting";
 
 /// Time limit for recording a directory ID in the replicated state.
 const NOTE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -59,21 +56,19 @@ impl Admission {
             has_etcd_data: request.has_etcd_data,
         };
         let acknowledged = node.map_or(Progress::default(), |node| {
-            node.consensus().acknowledged_by(member_id)
+            node.consensus().acknowledged.by(member_id)
         });
         let (is_founding, known) = match (own.reply(introduction), node) {
             (Reply::Starting, _) | (Reply::NoteInState, None) => {
-                return Err(Status::unavailable(STARTING));
+                return Err(Refusal::Starting.into());
             }
             (Reply::AsFounder(known), _) => (true, known),
             (Reply::AsCluster(known), _) => (false, known),
             (Reply::NoteInIdentity, _) => {
                 let mut directory = self.directory.lock().await;
                 let noted = directory.record_founder(member_id, directory_id).await;
-                (
-                    true,
-                    Some(noted.map_err(|error| Status::unavailable(error.to_string()))?),
-                )
+                let noted = noted.map_err(|error| Status::unavailable(error.to_string()));
+                (true, Some(noted?))
             }
             (Reply::NoteInState, Some(node)) => (false, note(node, request).await?),
         };

@@ -6,19 +6,21 @@ use futures_util::future::join_all;
 use quorate_core::members::Members;
 use quorate_founding::{
     Origin, OriginState,
-    application::{Application, Holding, Refusal, Step},
+    application::{self, Application, Holding, Step},
     introduction::Answer,
     start::Source,
 };
 use quorate_ids::MemberId;
-use quorate_proto::peer::{IntroduceRequest, StandingRequest};
-use quorate_runtime::clock;
+use quorate_proto::{
+    peer::{IntroduceRequest, StandingRequest},
+    refusal::Refusal,
+};
+use quorate_runtime::{backoff::with_jitter, clock};
 use tonic::Status;
 
 use super::{
-    ANSWER_TIMEOUT, Admission, AdmissionError, LastWarning, OTHER_CLUSTER, random_nonce,
-    runs_etcd_with_data,
-    status::{READING, status_from_wire},
+    ANSWER_TIMEOUT, Admission, AdmissionError, LastWarning, random_nonce, runs_etcd_with_data,
+    status::status_from_wire,
 };
 
 /// Pause between two rounds of requests to the peers.
@@ -146,9 +148,11 @@ impl Admission {
                 status_from_wire(status.into_inner(), self.member_id)?
                     .holding(self.cluster_id, &own.peer_urls)
             }
-            Err(error) if error.message() == READING => Some(Holding::OtherData),
+            Err(error) if Refusal::of(&error) == Some(Refusal::ReadingEtcd) => {
+                Some(Holding::OtherData)
+            }
             // A release without that call, whose list of members looks like that of etcd.
-            Err(_) if failure.message() == OTHER_CLUSTER => None,
+            Err(_) if Refusal::of(failure) == Some(Refusal::OtherCluster) => None,
             Err(_) => {
                 let has_data = runs_etcd_with_data(&peer).await.ok()?;
                 has_data.then_some(Holding::EtcdData)
@@ -156,11 +160,13 @@ impl Admission {
         }
     }
 
-    fn refused(&self, refusal: Refusal, members: &Members) -> AdmissionError {
+    fn refused(&self, refusal: application::Refusal, members: &Members) -> AdmissionError {
         let member_id = self.member_id;
         match refusal {
-            Refusal::Replaced(peer_id) => AdmissionError::Replaced { member_id, peer_id },
-            Refusal::Bootstrapped(peer_id) => {
+            application::Refusal::Replaced(peer_id) => {
+                AdmissionError::Replaced { member_id, peer_id }
+            }
+            application::Refusal::Bootstrapped(peer_id) => {
                 let peer_urls = members.get(peer_id.get()).map(|it| it.peer_urls.join(","));
                 let peer_urls = peer_urls.unwrap_or_default();
                 AdmissionError::Bootstrapped {
@@ -170,10 +176,4 @@ impl Admission {
             }
         }
     }
-}
-
-/// Returns a random time between half of `pause` and one and a half times it.
-pub fn with_jitter(pause: Duration) -> Duration {
-    let random = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
-    pause.mul_f64(0.5 + random)
 }

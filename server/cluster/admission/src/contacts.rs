@@ -4,24 +4,19 @@
 use std::{collections::BTreeMap, sync::Mutex};
 
 use quorate_ids::MemberId;
-
-/// Message of the error for callers of another cluster.
-pub const OTHER_CLUSTER: &str = "cluster ID mismatch";
-
-/// Message of the error for callers of another lineage.
-pub const OTHER_ORIGIN: &str = "origin mismatch";
+use quorate_proto::refusal::Refusal;
 
 /// Limits the memory for callers that invent member IDs.
 const PEERS_MAX: usize = 1024;
 
 /// The peers of one member. Only changes are logged.
-pub struct Contacts {
+pub struct ContactLog {
     member_id: MemberId,
     /// Whether each peer accepted this member at the last contact.
     accepted: Mutex<BTreeMap<MemberId, bool>>,
 }
 
-impl Contacts {
+impl ContactLog {
     /// `member_id` is this member's own.
     pub fn new(member_id: MemberId) -> Self {
         let accepted = Mutex::default();
@@ -43,13 +38,15 @@ impl Contacts {
     }
 
     /// A call has failed for this `reason`. etcd has no origins, so scripts know only one mismatch.
-    pub fn failed(&self, peer_id: MemberId, reason: &str) {
-        if [OTHER_CLUSTER, OTHER_ORIGIN].contains(&reason) && self.is_news(peer_id, false) {
+    pub fn failed(&self, peer_id: MemberId, reason: Option<Refusal>) {
+        if let Some(reason @ (Refusal::OtherCluster | Refusal::OtherOrigin)) = reason
+            && self.is_news(peer_id, false)
+        {
             tracing::warn!(
                 code = "ignored-by-peer",
                 "remote-peer-id" = format!("{peer_id:x}"),
-                error = OTHER_CLUSTER,
-                reason,
+                error = Refusal::OtherCluster.text(),
+                reason = reason.text(),
                 "request sent was ignored by a member of another cluster"
             );
         }

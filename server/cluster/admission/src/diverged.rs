@@ -16,7 +16,7 @@ impl Admission {
         node: Arc<Node>,
         on_fatal: Arc<dyn Fn(String) + Send + Sync>,
     ) {
-        let divergence = node.consensus().diverged().await;
+        let divergence = node.consensus().verdict.reached().await;
         on_fatal(self.record_divergence(divergence).await.to_string());
     }
 
@@ -26,14 +26,5 @@ impl Admission {
         let diverged = AdmissionError::Diverged { cause };
         self.remember(&diverged).await;
         diverged
-    }
-
-    /// Checks that the member has not stopped for this reason at an earlier start, unless it is to go on
-    /// alone.
-    pub(super) async fn check_not_diverged(&self, is_forced: bool) -> Result<(), AdmissionError> {
-        match self.directory.lock().await.identity().diverged.clone() {
-            Some(cause) if !is_forced => Err(AdmissionError::Diverged { cause }),
-            _ => Ok(()),
-        }
     }
 }

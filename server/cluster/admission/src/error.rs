@@ -3,7 +3,7 @@
 use std::fmt;
 
 use quorate_ids::MemberId;
-use quorate_replication::peers::MEMBER_REMOVED;
+use quorate_proto::refusal::MEMBER_REMOVED;
 use quorate_storage::Progress;
 
 /// The reason why a member must not take part with its data directory.
@@ -15,6 +15,12 @@ pub enum AdmissionError {
          another member was forced, it may have writes that the cluster lacks; `quorate export --salvage` saves them"
     )]
     Removed,
+    /// Another member has refused the directory at an earlier start.
+    #[error("{reason}")]
+    RefusedEarlier {
+        /// The recorded reason, with its remedy.
+        reason: String,
+    },
     /// TLS fails at the address of another member, so it cannot be asked whether it runs.
     #[error(
         "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag \

@@ -5,80 +5,64 @@ use std::io;
 use futures_util::future::join_all;
 use quorate_founding::{
     lineage,
-    start::{Refusal, Source, Start, Step},
+    start::{self, Bar, Force, Step},
 };
 use quorate_ids::MemberId;
+use quorate_proto::refusal::Refusal;
 use quorate_replication::peers::PeerClient;
 use quorate_storage::StorageError;
 
-use super::{
-    ANSWER_TIMEOUT, Admission, AdmissionError, OTHER_ORIGIN, answers::STARTING, random_nonce,
-};
+use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
 
 impl Admission {
-    async fn start(&self, has_flag: bool) -> Start {
-        let directory = self.directory.lock().await;
-        let identity = directory.identity();
-        Start {
-            has_flag,
-            was_forced: identity.was_forced,
-            is_forcing: identity.is_forcing,
-            is_displaced: identity.is_displaced,
-        }
-    }
-
-    /// Whether the flag has an effect at this start. A start without it gives it its effect back, even if
-    /// that start fails: the flag may be the remedy.
-    pub async fn is_forced(&self, has_flag: bool) -> bool {
-        let start = self.start(has_flag).await;
-        match (start.was_forced, has_flag) {
-            (false, _) => {}
-            (true, true) => tracing::warn!(
+    /// Decides whether the member may start with its directory. A start without the flag gives the flag its effect
+    /// back, even if that start fails: the flag may be the remedy.
+    ///
+    /// # Errors
+    /// The start is refused.
+    pub async fn may_start(&self, has_flag: bool) -> Result<Step, AdmissionError> {
+        let record = self.directory.lock().await.identity().record.clone();
+        match (record.force, has_flag) {
+            (Force::Used, true) => tracing::warn!(
                 code = "force-repeated",
                 "--force-new-cluster has no effect, because it was also set at the last start; remove \
                  the flag; after a start without it, even one that fails, it has an effect again"
             ),
             // If this fails, the end of the start tries again.
-            (true, false) => _ = self.record_forced(false).await,
+            (Force::Used, false) => _ = self.record_forced(false).await,
+            _ => {}
         }
-        start.is_forced()
+        let step = record.may_start(has_flag);
+        step.map_err(|it| AdmissionError::of_start(it, &self.introduction.name))
     }
 
-    /// Whether this member is to continue without the others.
+    /// Checks that no other member runs, before this one continues without them.
     ///
     /// # Errors
-    /// The start is refused, or another member answers.
-    pub async fn leaves_others(
-        &self,
-        has_flag: bool,
-        source: Source,
-    ) -> Result<bool, AdmissionError> {
-        let step = self.start(has_flag).await.next(source);
-        match step.map_err(|it| AdmissionError::of_start(it, &self.introduction.name))? {
-            Step::Stay => Ok(false),
-            Step::Leave => Ok(true),
-            Step::LeaveUnlessAnswered => {
-                let others = self.others();
-                let running = join_all(others.iter().map(|id| self.runs(*id))).await;
-                self.check_not_removed()?;
-                if let Some((&peer_id, _)) = others.iter().zip(running).find(|(_, runs)| *runs) {
-                    return Err(AdmissionError::OthersAreRunning { peer_id });
-                }
-                let refusal = others
-                    .into_iter()
-                    .find_map(|id| AdmissionError::of_tls(id, &self.peers.get(id)?));
-                refusal.map_or(Ok(true), Err)
-            }
+    /// Another member answers, or this one was removed.
+    pub async fn check_others_stopped(&self) -> Result<(), AdmissionError> {
+        let others = self.others();
+        let running = join_all(others.iter().map(|id| self.runs(*id))).await;
+        self.check_not_removed()?;
+        if let Some((&peer_id, _)) = others.iter().zip(running).find(|(_, runs)| *runs) {
+            return Err(AdmissionError::OthersAreRunning { peer_id });
         }
+        let refusal = others
+            .into_iter()
+            .find_map(|id| AdmissionError::of_tls(id, &self.peers.get(id)?));
+        refusal.map_or(Ok(()), Err)
     }
 
-    /// Whether a peer with data answers. One that is starting or has another origin counts: it may be forced, too.
+    /// Whether another member of this cluster answers at the address of a peer, and has joined. Any refusal counts, so
+    /// that a new kind of refusal cannot open this guard. A member with another origin may be forced, too.
     async fn runs(&self, peer_id: MemberId) -> bool {
+        use Refusal::{NotJoined, OtherCluster, OwnCall};
         let asked = self.introduce_to(peer_id, &self.introduction, ANSWER_TIMEOUT);
         match asked.await {
-            Some(Ok(_)) => true,
-            Some(Err(refusal)) => [STARTING, OTHER_ORIGIN].contains(&refusal.message()),
             None => false,
+            Some(Ok(_)) => true,
+            Some(Err(status)) => Refusal::of(&status)
+                .is_some_and(|it| !matches!(it, NotJoined | OtherCluster | OwnCall)),
         }
     }
 
@@ -88,7 +72,7 @@ impl Admission {
     /// The system provides no random numbers, or the directory cannot be written.
     pub async fn leave_lineage(&self, has_others: bool) -> io::Result<()> {
         let mut directory = self.directory.lock().await;
-        if !directory.identity().is_forcing {
+        if directory.identity().record.force != Force::Interrupted {
             let origin = lineage::forced(self.origin_state(), has_others, random_nonce()?);
             let stored = directory.begin_forcing(origin).await;
             stored.map_err(io::Error::other)?;
@@ -113,11 +97,15 @@ impl AdmissionError {
     }
 
     /// Returns the error for the member with this name.
-    pub fn of_start(refusal: Refusal, name: &str) -> Self {
+    pub fn of_start(refusal: start::Refusal, name: &str) -> Self {
+        use start::Refusal::{Barred, ForceInterrupted, NothingToForce};
         match refusal {
-            Refusal::ForceInterrupted => Self::ForceInterrupted,
-            Refusal::NothingToForce => Self::NothingToForce,
-            Refusal::Displaced => Self::Displaced {
+            ForceInterrupted => Self::ForceInterrupted,
+            NothingToForce => Self::NothingToForce,
+            Barred(Bar::Removed) => Self::Removed,
+            Barred(Bar::Refused(reason)) => Self::RefusedEarlier { reason },
+            Barred(Bar::Diverged(cause)) => Self::Diverged { cause },
+            Barred(Bar::Displaced) => Self::Displaced {
                 name: name.to_owned(),
             },
         }

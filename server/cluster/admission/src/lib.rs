@@ -28,11 +28,12 @@ use quorate_founding::{
     InitialData, Origin, OriginState,
     introduction::Answer,
     lineage::{self, Relation},
+    start::Bar,
     takeover::Mark,
 };
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_node::Node;
-use quorate_proto::peer;
+use quorate_proto::{peer, refusal::Refusal};
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::{Directory, LogPosition, Progress, StateFiles, StorageError, ValueOptions};
@@ -54,17 +55,13 @@ mod restart_check;
 mod status;
 mod waiting;
 
-pub use application::with_jitter;
-pub use contacts::{Contacts, OTHER_CLUSTER, OTHER_ORIGIN};
+pub use contacts::ContactLog;
 pub use error::AdmissionError;
 pub use etcd_peer::{QUORATE_HEADER, runs_etcd_with_data};
 pub use repair::{OpenError, Opening};
 pub use restart_check::PendingPeers;
-pub use status::{READING, status_from_wire, status_to_wire};
+pub use status::{status_from_wire, status_to_wire};
 pub use waiting::{LastWarning, with_errors};
-
-/// Message of the error for calls to a member that does not take part yet.
-pub const NOT_JOINED: &str = "this member has not joined the cluster yet";
 
 /// How often a member without an origin checks whether its cluster has got one.
 const UPGRADE_INTERVAL: Duration = Duration::from_millis(200);
@@ -85,7 +82,7 @@ pub struct Admission {
     /// The address that this member announces, once it may.
     address: OnceLock<IpAddr>,
     peers: Arc<Peers>,
-    contacts: Contacts,
+    contacts: ContactLog,
     /// Whether a call has arrived since this was last cleared.
     was_called: AtomicBool,
     /// Raised by the first call that is meant for this member.
@@ -125,7 +122,7 @@ impl Admission {
             },
             address: OnceLock::new(),
             peers,
-            contacts: Contacts::new(MemberId(attributes.member_id)),
+            contacts: ContactLog::new(MemberId(attributes.member_id)),
             was_called: AtomicBool::new(false),
             is_reached: Signal::new(),
             takes_part: Signal::new(),
@@ -149,6 +146,7 @@ impl Admission {
         on_fatal: Arc<dyn Fn(String) + Send + Sync>,
     ) {
         node.consensus()
+            .acknowledged
             .recall(self.directory.lock().await.acknowledged());
         self.takes_part.raise();
         task::spawn(self.clone().give_way(on_fatal.clone()));
@@ -270,9 +268,12 @@ impl Admission {
                 self.contacts.established(peer_id);
                 let response = response.into_inner();
                 self.note_address(peer_id, &response.address).await;
+                let Ok(origin_state) = response.origin.parse() else {
+                    return Some(Err(Refusal::Other.into()));
+                };
                 let answer = Answer {
                     peer_id,
-                    origin_state: response.origin.parse().ok()?,
+                    origin_state,
                     is_founding: response.is_founding,
                     known_directory: DirectoryId::unless_zero(response.known_instance),
                 };
@@ -280,7 +281,7 @@ impl Admission {
             }
             Err(status) => {
                 self.peers.failed(&status);
-                self.contacts.failed(peer_id, status.message());
+                self.contacts.failed(peer_id, Refusal::of(&status));
                 tracing::debug!(peer_id = peer_id.get(), %status, "cannot introduce this member to a peer");
                 Some(Err(status))
             }
@@ -315,14 +316,13 @@ impl Admission {
 
     /// Records in the data directory that the member must not take part with it.
     async fn remember(&self, refused: &AdmissionError) {
-        let mut directory = self.directory.lock().await;
-        let recorded = match refused {
-            AdmissionError::Removed => directory.retire().await,
-            AdmissionError::Displaced { .. } => directory.record_displaced().await,
-            AdmissionError::Diverged { cause } => directory.record_divergence(cause.clone()).await,
-            _ => directory.refuse(refused.to_string()).await,
+        let bar = match refused {
+            AdmissionError::Removed => Bar::Removed,
+            AdmissionError::Displaced { .. } => Bar::Displaced,
+            AdmissionError::Diverged { cause } => Bar::Diverged(cause.clone()),
+            _ => Bar::Refused(refused.to_string()),
         };
-        if let Err(error) = recorded {
+        if let Err(error) = self.directory.lock().await.bar(bar).await {
             tracing::error!(
                 code = "refusal-not-recorded",
                 %error,

@@ -24,7 +24,7 @@ use quorate_node::Node;
 use quorate_proto::peer;
 use quorate_replication::{
     peers::PeerClient,
-    raft::{Consensus, Fetched, Fetcher},
+    raft::{Fetched, Fetcher, stored},
 };
 use quorate_runtime::{clock, task};
 use quorate_storage::{
@@ -84,9 +84,6 @@ impl From<StorageError> for OpenError {
 impl Admission {
     /// Opens the data directory. Must be called after the member was admitted.
     pub async fn open(&self, opening: &Opening) -> Result<Storage, OpenError> {
-        self.check_not_diverged(opening.is_forced)
-            .await
-            .map_err(OpenError::Refused)?;
         let storage = match self.open_files(opening).await {
             Ok(storage) => match self.find_lost_end(opening, &storage).await? {
                 None => storage,
@@ -134,7 +131,7 @@ impl Admission {
         let is_recorded = self.directory.lock().await.has_lost_end();
         let is_lost = is_recorded
             || self.is_repairable(opening).await?
-                && (Consensus::has_lost_vote(storage)
+                && (stored::has_lost_vote(storage)
                     || self.has_cut_acknowledged(storage, opening).await);
         if !is_lost {
             return Ok(None);
@@ -155,8 +152,7 @@ impl Admission {
     /// After a power failure, damage to the last batch can look like an interrupted write. A peer may still
     /// have its acknowledgement.
     async fn has_cut_acknowledged(&self, storage: &Storage, opening: &Opening) -> bool {
-        let (Some(_), Ok(found)) = (&storage.recovered.cut, Consensus::stored_progress(storage))
-        else {
+        let (Some(_), Ok(found)) = (&storage.recovered.cut, stored::progress(storage)) else {
             return false;
         };
         let ask = |helper: PeerClient| async move {

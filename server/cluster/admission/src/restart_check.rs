@@ -92,7 +92,7 @@ impl Admission {
         while !unheard.0.is_empty() && !node.is_stopping() {
             clock::sleep(ASK_AGAIN_INTERVAL).await;
             let checked = self.check(&mut unheard, LATE_ANSWER_TIMEOUT, || {
-                node.consensus().progress()
+                node.consensus().log.progress()
             });
             match checked.await {
                 Ok(()) => {}
@@ -111,7 +111,7 @@ impl Admission {
         while !node.is_stopping() {
             clock::sleep(LEADERLESS_INTERVAL).await;
             let is_leaderless = node.leader().is_none();
-            let waits = is_leaderless || node.consensus().is_cut_off();
+            let waits = is_leaderless || node.consensus().leaders.status().is_cut_off;
             let is_answered = waits
                 && !self
                     .introduce(&self.others(), &self.introduction, LATE_ANSWER_TIMEOUT)
@@ -169,7 +169,7 @@ impl Admission {
 
     /// Saves what other members have acknowledged to this one.
     pub async fn save_acknowledged(&self, node: &Node) {
-        let acknowledged = node.consensus().acknowledged();
+        let acknowledged = node.consensus().acknowledged.all();
         let mut directory = self.directory.lock().await;
         if let Err(error) = directory.save_acknowledged(acknowledged).await {
             // Not critical, and repeated later. The log of the storage reports the problem with the

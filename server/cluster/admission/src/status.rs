@@ -13,9 +13,6 @@ use quorate_proto::peer::{self, StandingResponse, standing_response::Raft};
 
 use super::Admission;
 
-/// Message of the error of a member that has no status yet.
-pub const READING: &str = "this member is reading the data of etcd";
-
 impl Admission {
     /// Returns the status of this member. `log` is that of etcd, if the members choose one of their logs.
     pub async fn status(&self, node: Option<&Arc<Node>>, log: Option<EtcdLog>) -> Status {
@@ -53,7 +50,7 @@ impl Admission {
 pub(super) fn raft_state(node: Option<&Arc<Node>>) -> RaftState {
     match node.map(|node| (node, node.leader())) {
         None => RaftState::NotStarted,
-        Some((node, _)) if !node.consensus().has_had_leader() => RaftState::Founding,
+        Some((node, _)) if !node.consensus().log.has_had_leader() => RaftState::Founding,
         Some((_, None)) => RaftState::Leaderless,
         Some((node, Some(leader))) if leader == node.member_id() => RaftState::Leads,
         Some((_, Some(_))) => RaftState::Follows,

@@ -52,7 +52,7 @@ pub use self::{
     load::Load,
     metrics::NodeMetrics,
     reads::KnownUsers,
-    types::{NodeError, NodeOptions, RequestLimits, Status, Surroundings},
+    types::{NodeError, NodeOptions, RequestLimits, Retention, Status, Surroundings, Versions},
 };
 use self::{
     leases::{LeaseUpkeep, Leases},
@@ -276,17 +276,17 @@ impl Node {
 
     /// The current term.
     pub fn term(&self) -> Term {
-        self.consensus.leadership().term
+        self.consensus.leaders.current().term
     }
 
     /// Returns the current leader, if there is one.
     pub fn leader(&self) -> Option<MemberId> {
-        self.consensus.leadership().leader
+        self.consensus.leaders.current().leader
     }
 
-    /// See [`Consensus::has_just_heard_leader`].
+    /// Whether a leader has sent a message within the last election timeout. It may be gone or replaced.
     pub fn has_just_heard_leader(&self) -> bool {
-        self.consensus.has_just_heard_leader()
+        self.consensus.leaders.status().has_just_heard_leader
     }
 
     /// Waits until clients should be served: when this member has caught up with its leader, has
@@ -515,13 +515,13 @@ impl Node {
 
     /// Returns this member's status, without contacting other members.
     pub fn status(&self) -> Status {
-        let leadership = self.consensus.leadership();
+        let leadership = self.consensus.leaders.current();
         let (applied_index, db_size_bytes) =
             self.with_state(|state| (Index(state.applied_index()), state.size_bytes()));
         Status {
             leader: leadership.leader,
             term: leadership.term,
-            committed_index: self.consensus.committed_index().max(applied_index),
+            committed_index: self.consensus.status.committed_index().max(applied_index),
             applied_index,
             db_size_bytes,
             quota_bytes: self.options.quota_bytes,

@@ -56,7 +56,7 @@ impl Node {
         let due_bytes = growth
             .checkpoint_bytes()
             .max(self.options.checkpoint_log_bytes);
-        let due_bytes = match self.consensus.is_sending_checkpoint() {
+        let due_bytes = match self.consensus.checkpoints.is_sending() {
             true => due_bytes.saturating_mul(SENDING_LOG_FACTOR),
             false => due_bytes,
         };

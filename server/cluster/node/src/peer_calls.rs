@@ -5,7 +5,10 @@ use std::sync::Arc;
 use futures_util::{Stream, StreamExt as _};
 use quorate_core::{codec::decode_command, kv::LeaseId};
 use quorate_ids::{ClusterId, Index, MemberId, Term};
-use quorate_proto::peer::{self, KeepAliveRequest, KeepAliveResponse};
+use quorate_proto::{
+    peer::{self, KeepAliveRequest, KeepAliveResponse},
+    refusal::Refusal,
+};
 use quorate_replication::{
     raft::{Consensus, NotAccepted},
     replica::LeaseAnswer,
@@ -76,11 +79,12 @@ impl PeerCalls {
 
     /// Returns the index that a follower must have applied before a linearizable read.
     pub async fn read_index(&self, request: &peer::ReadIndexRequest) -> Result<Index, Status> {
-        if self.consensus.leadership().leader != Some(self.consensus.member_id()) {
+        if self.consensus.leaders.current().leader != Some(self.consensus.member_id()) {
             return Err(Status::failed_precondition("not leader"));
         }
         let confirmed = self
             .consensus
+            .reads
             .read_index_with(MemberId(request.member_id), Term(request.term));
         if let Some(index) = confirmed.await {
             return Ok(index);
@@ -125,7 +129,11 @@ impl PeerCalls {
     /// Returns the members of the cluster.
     pub async fn members(&self) -> Result<peer::MembersResponse, Status> {
         let members = self.reconfiguration.members(&self.reads).await;
-        let members = members.map_err(|error| Status::unavailable(error.to_string()))?;
+        let members = members.map_err(|error| match error {
+            crate::NodeError::NoLeader => Refusal::NoLeader.into(),
+            crate::NodeError::Timeout => Refusal::Timeout.into(),
+            other => Status::unavailable(other.to_string()),
+        })?;
         Ok(changes::to_wire(Some(self.cluster_id), &members))
     }
 

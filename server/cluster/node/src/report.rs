@@ -5,7 +5,6 @@ use std::{
     time::Duration,
 };
 
-use quorate_config::version::{COMMIT, QUORATE_VERSION};
 use quorate_core::{StateMachine, View, alarm::AlarmKind};
 use quorate_doctor::{Answer, NoReport};
 use quorate_ids::MemberId;
@@ -58,7 +57,7 @@ impl Node {
             size_bytes: status.db_size_bytes,
             quota_bytes: status.quota_bytes.unwrap_or(0),
             alarms: alarms.collect::<Vec<_>>(),
-            version: self.options.reported_version.server().to_owned(),
+            version: self.options.reported.etcd.to_owned(),
             details: Some(self.details(&view).await),
             hash: hash(view.clone(), hash_revision).await,
             is_etcd: false,
@@ -72,10 +71,11 @@ impl Node {
 
     async fn details(&self, view: &View) -> Details {
         let requests = &self.metrics.requests;
-        let election_ages = self.consensus.election_ages();
+        let leadership_status = self.consensus.leaders.status();
+        let election_ages = leadership_status.elections.iter().map(|at| at.elapsed());
         let mut details = Details {
-            version: QUORATE_VERSION.to_owned(),
-            commit: COMMIT.unwrap_or_default().to_owned(),
+            version: self.options.reported.quorate.to_owned(),
+            commit: self.options.reported.commit.unwrap_or_default().to_owned(),
             cluster_version: self.options.version.to_string(),
             now_s: i64::try_from(clock::wall().as_secs()).unwrap_or(i64::MAX),
             keys: view.live_keys() as u64,
@@ -90,13 +90,13 @@ impl Node {
                 .map(|it| self.values().unreadable(it).name())
                 .collect(),
 
-            election_ages_s: election_ages.iter().map(Duration::as_secs).collect(),
+            election_ages_s: election_ages.map(|age| age.as_secs()).collect(),
             backups: self.backups(),
             has_authentication: view.auth_enabled(),
             bounds_s: requests.reads.bounds(),
             reads: requests.reads.counts(),
             writes: requests.writes.counts(),
-            leader_priority: Some(self.consensus.priority()),
+            leader_priority: Some(self.consensus.leaders.status().priority),
             is_serving_learner: self.options.serves_as_learner && self.is_learner(),
             ..self.troubles()
         };

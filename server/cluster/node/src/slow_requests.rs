@@ -2,7 +2,6 @@
 
 use std::{sync::Mutex, time::Duration};
 
-use quorate_config::SlowRequestLimits;
 use quorate_net::{CallObserver, EndedCall};
 use quorate_proto::insight::SlowRequest;
 use quorate_runtime::clock::{self, Instant};
@@ -26,6 +25,15 @@ const PERIOD: Duration = Duration::from_secs(1);
 
 /// Maximum length of a key in the log, bytes.
 const KEY_BYTES_MAX: usize = 256;
+
+/// Durations from which requests are logged.
+#[derive(Clone, Copy, Debug)]
+pub struct SlowRequestLimits {
+    /// For applying a write, or reading a range.
+    pub apply: Duration,
+    /// For the whole request.
+    pub total: Duration,
+}
 
 /// Logs slow requests.
 pub struct SlowRequests {

@@ -6,13 +6,9 @@ use futures_util::future::join_all;
 use quorate_ids::MemberId;
 use quorate_proto::{
     insight::{ReportRequest, ReportResponse},
-    peer::{Neighbour, SurveyRequest},
+    peer::Neighbour,
 };
-use quorate_replication::{
-    peers::Peers,
-    raft::{Consensus, Links},
-    replica::Replica,
-};
+use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
 use tonic::Code;
 
@@ -74,27 +70,8 @@ impl Survey {
 
     /// The same for another member. `None` if its release cannot tell.
     pub(crate) async fn neighbours_of(&self, id: MemberId) -> Option<Vec<Neighbour>> {
-        let mut rpc = self.peers.get(id)?.rpc();
-        match clock::timeout(
-            self.consensus.election_timeout(),
-            rpc.survey(SurveyRequest {}),
-        )
-        .await
-        {
-            Ok(Ok(answer)) => Some(answer.into_inner().neighbours),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => None,
-            _ => Some(Vec::new()),
-        }
-    }
-
-    /// The same for all other voters.
-    pub(crate) async fn links(&self) -> Links {
-        let ask = async |id: MemberId| Some((id, self.neighbours_of(id).await?));
-        join_all(self.voters().0.into_iter().map(ask))
-            .await
-            .into_iter()
-            .flatten()
-            .collect()
+        let peer = self.peers.get(id)?;
+        peer.neighbours(self.consensus.election_timeout()).await
     }
 }
 

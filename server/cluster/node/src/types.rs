@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_config::{Retention, version::EtcdVersion};
 use quorate_core::Error;
 use quorate_ids::{ClusterId, Index, MemberId, Term};
 use quorate_runtime::clock::Instant;
@@ -96,7 +95,7 @@ pub struct NodeOptions {
     /// How often the leader compares the keys of all members. `None` disables this.
     pub corruption_check_interval: Option<Duration>,
     /// The version of etcd that clients see.
-    pub reported_version: EtcdVersion,
+    pub reported: Versions,
     /// Cluster id.
     pub cluster_id: ClusterId,
     /// Id of this member.
@@ -172,4 +171,28 @@ pub struct Status {
     pub db_size_bytes: u64,
     /// The quota, bytes.
     pub quota_bytes: Option<u64>,
+}
+
+/// The versions that a member reports to clients and operators.
+#[derive(Clone, Copy, Debug)]
+pub struct Versions {
+    /// The release of etcd that it stands for.
+    pub etcd: &'static str,
+    /// The version of a cluster of such members.
+    pub etcd_cluster: &'static str,
+    /// The version of their files, if that release reports one.
+    pub etcd_storage: Option<&'static str>,
+    /// The release of Quorate.
+    pub quorate: &'static str,
+    /// The commit that it was built from, if that is known.
+    pub commit: Option<&'static str>,
+}
+
+/// Which revisions an automatic compaction keeps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    /// Those of this time.
+    Time(Duration),
+    /// This number of revisions.
+    Revisions(i64),
 }

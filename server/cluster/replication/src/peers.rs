@@ -22,13 +22,17 @@ use quorate_core::members::Members;
 use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{Channel, ChannelOptions, Endpoint, Meter, url::Url};
-use quorate_proto::peer::{
-    generations_client::GenerationsClient, peer_client, takeover_client::TakeoverClient,
+use quorate_proto::{
+    peer::{
+        Neighbour, SurveyRequest, generations_client::GenerationsClient, peer_client,
+        takeover_client::TakeoverClient,
+    },
+    refusal::Refusal,
 };
-use quorate_runtime::{Signal, task};
+use quorate_runtime::{Signal, clock, task};
 use quorate_storage::Addresses;
 use quorate_tls::Tls;
-use tonic::{Status, service::interceptor::InterceptedService};
+use tonic::{Code, Status, service::interceptor::InterceptedService};
 
 pub use self::{
     caller::{Caller, Claim},
@@ -41,9 +45,6 @@ const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 /// Limit on the size of a message from a peer in bytes. Append requests contain up to 1 MiB of
 /// entries, or a single larger entry.
 pub const PEER_MESSAGE_BYTES_MAX: usize = 512 << 20;
-
-/// Message of the error for calls from a removed member, as in etcd.
-pub const MEMBER_REMOVED: &str = "the member has been permanently removed from the cluster";
 
 /// Maximum number of members whose announced addresses are kept.
 const ADDRESSES_MAX: usize = 32;
@@ -288,7 +289,7 @@ impl Peers {
 
     /// Handles an error of a peer, which may be that this member was removed.
     pub fn failed(&self, status: &Status) {
-        if status.message() == MEMBER_REMOVED {
+        if Refusal::of(status) == Some(Refusal::Removed) {
             self.removed.raise();
         }
     }
@@ -434,6 +435,16 @@ impl PeerClient {
     /// Whether the host of the peer refuses a new connection.
     pub(crate) async fn is_refused(&self) -> bool {
         self.channel.is_refused().await
+    }
+
+    /// Asks which other voters answer the peer. Returns `None` if its release cannot tell.
+    pub async fn neighbours(&self, timeout: Duration) -> Option<Vec<Neighbour>> {
+        let mut rpc = self.rpc();
+        match clock::timeout(timeout, rpc.survey(SurveyRequest {})).await {
+            Ok(Ok(answer)) => Some(answer.into_inner().neighbours),
+            Ok(Err(status)) if status.code() == Code::Unimplemented => None,
+            _ => Some(Vec::new()),
+        }
     }
 
     /// Whether this member has a connection to the peer.

@@ -4,6 +4,8 @@
 //! the configuration of a service. It must not remove members that were added later, so it has an effect only
 //! once, until the member was started without it.
 
+use std::collections::BTreeSet;
+
 use quorate_core::members::{MemberChange, Members};
 use quorate_ids::{DirectoryId, MemberId};
 
@@ -36,17 +38,38 @@ impl Source {
     }
 }
 
-/// The flag, and what the identity file says about earlier starts.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Start {
-    /// Whether `--force-new-cluster` is set.
-    pub has_flag: bool,
-    /// Whether it was set at the last start.
-    pub was_forced: bool,
-    /// Whether such a start has stored its origin, but has not finished.
-    pub is_forcing: bool,
-    /// Whether the member has [given way](lineage::gives_way) to another cluster.
-    pub is_displaced: bool,
+/// Why an earlier start or run has barred a data directory. If there are several reasons, the first one here counts.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Bar {
+    /// The member was removed from its cluster.
+    Removed,
+    /// Another member has refused the directory for this reason.
+    Refused(String),
+    /// The member has noticed in this way that it has diverged from its cluster.
+    Diverged(String),
+    /// The member has founded a second cluster, and has [given way](lineage::gives_way) to the first.
+    Displaced,
+}
+
+/// What `--force-new-cluster` has done at earlier starts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Force {
+    /// The last start was without the flag.
+    #[default]
+    Unused,
+    /// A start with the flag has stored its origin, but has not finished.
+    Interrupted,
+    /// The last start was with the flag.
+    Used,
+}
+
+/// What the identity file says about earlier starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Record {
+    /// The reasons against the directory.
+    pub bars: BTreeSet<Bar>,
+    /// The state of the flag.
+    pub force: Force,
 }
 
 /// What a member does before it starts Raft.
@@ -62,39 +85,51 @@ pub enum Step {
 }
 
 /// Why a member does not start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
     /// It has left its lineage, but may not have removed the other members yet.
     ForceInterrupted,
     /// `--force-new-cluster` is set, but the stored data does not list this member.
     NothingToForce,
-    /// It has founded a second cluster.
-    Displaced,
+    /// Its directory is barred.
+    Barred(Bar),
 }
 
-impl Start {
-    /// Whether the flag has an effect.
-    pub fn is_forced(self) -> bool {
-        self.has_flag && !self.was_forced
-    }
-
-    /// Decides for a member whose cluster comes from this `source`.
+impl Record {
+    /// Decides whether the directory may start, with or without `--force-new-cluster`.
     ///
     /// # Errors
     /// The member must stop.
-    pub fn next(self, source: Source) -> Result<Step, Refusal> {
-        // As in etcd, the flag does not keep an empty member from founding a cluster.
-        let may_leave = self.has_flag && source != Source::Founded;
-        if may_leave && self.is_forcing {
-            Ok(Step::Leave)
-        } else if may_leave && self.is_forced() {
-            Ok(Step::LeaveUnlessAnswered)
-        } else if self.is_forcing && !self.has_flag {
-            Err(Refusal::ForceInterrupted)
-        } else if self.is_displaced {
-            Err(Refusal::Displaced)
+    pub fn may_start(&self, has_flag: bool) -> Result<Step, Refusal> {
+        match (self.bars.first(), self.force, has_flag) {
+            (Some(bar @ (Bar::Removed | Bar::Refused(_))), ..) => Err(Refusal::Barred(bar.clone())),
+            (_, Force::Interrupted, true) => Ok(Step::Leave),
+            (_, Force::Unused, true) => Ok(Step::LeaveUnlessAnswered),
+            (None | Some(Bar::Displaced), Force::Interrupted, false) => {
+                Err(Refusal::ForceInterrupted)
+            }
+            (Some(bar), ..) => Err(Refusal::Barred(bar.clone())),
+            (None, ..) => Ok(Step::Stay),
+        }
+    }
+
+    /// How the member has noticed that it has diverged, if it has.
+    pub fn divergence(&self) -> Option<&str> {
+        self.bars.iter().find_map(|bar| match bar {
+            Bar::Diverged(cause) => Some(cause.as_str()),
+            _ => None,
+        })
+    }
+}
+
+impl Step {
+    /// As in etcd, the flag does not keep an empty member from founding a cluster.
+    #[must_use]
+    pub fn with_members_from(self, source: Source) -> Self {
+        if source == Source::Founded {
+            Self::Stay
         } else {
-            Ok(Step::Stay)
+            self
         }
     }
 }
@@ -176,27 +211,57 @@ pub fn objection<P: Ord>(
 mod tests {
     use super::*;
 
+    /// The outcome of a start, by the first of the directory's bars, the state of the flag, and whether it is set.
+    const STARTS: &str = "
+        bar        unused     unused,flag  used       used,flag  interrupted  interrupted,flag
+        none       stay       ask          stay       stay       interrupted  leave
+        displaced  displaced  ask          displaced  displaced  interrupted  leave
+        diverged   diverged   ask          diverged   diverged   diverged     leave
+        refused    refused    refused      refused    refused    refused      refused
+        removed    removed    removed      removed    removed    removed      removed";
+
+    fn bar(name: &str) -> Option<Bar> {
+        match name {
+            "displaced" => Some(Bar::Displaced),
+            "diverged" => Some(Bar::Diverged("cause".to_owned())),
+            "refused" => Some(Bar::Refused("reason".to_owned())),
+            "removed" => Some(Bar::Removed),
+            _ => None,
+        }
+    }
+
     #[test]
-    fn the_flag_acts_once_and_an_interrupted_start_needs_it_again() {
-        use Source::{Founded, Stored};
-        for (facts, source, expected) in [
-            ("", Stored, Ok(Step::Stay)),
-            ("flag", Stored, Ok(Step::LeaveUnlessAnswered)),
-            ("flag", Founded, Ok(Step::Stay)),
-            ("flag forced", Stored, Ok(Step::Stay)),
-            ("flag forcing", Stored, Ok(Step::Leave)),
-            ("forcing", Stored, Err(Refusal::ForceInterrupted)),
-            ("displaced", Stored, Err(Refusal::Displaced)),
-            ("flag displaced", Stored, Ok(Step::LeaveUnlessAnswered)),
-            ("flag forced displaced", Stored, Err(Refusal::Displaced)),
-        ] {
-            let start = Start {
-                has_flag: facts.contains("flag"),
-                was_forced: facts.contains("forced"),
-                is_forcing: facts.contains("forcing"),
-                is_displaced: facts.contains("displaced"),
-            };
-            assert_eq!(start.next(source), expected, "{facts}, {source:?}");
+    fn every_directory_starts_or_is_refused_as_in_the_table() {
+        let rows: Vec<Vec<&str>> = (STARTS.lines().skip(2))
+            .map(|row| row.split_whitespace().collect())
+            .collect();
+        let forces = [Force::Unused, Force::Used, Force::Interrupted];
+        let columns = forces.map(|force| [(force, false), (force, true)]).concat();
+        // Each subset of the four bars. The last row of a subset has its outcomes.
+        for subset in 0..16_usize {
+            let chosen =
+                (rows.iter().enumerate()).filter(|(at, _)| *at == 0 || subset >> (at - 1) & 1 == 1);
+            let chosen: Vec<_> = chosen.map(|(_, row)| row).collect();
+            let bars: BTreeSet<Bar> = chosen.iter().filter_map(|row| bar(row[0])).collect();
+            for (&(force, has_flag), outcome) in columns.iter().zip(&chosen[chosen.len() - 1][1..])
+            {
+                let expected = match *outcome {
+                    "stay" => Ok(Step::Stay),
+                    "ask" => Ok(Step::LeaveUnlessAnswered),
+                    "leave" => Ok(Step::Leave),
+                    "interrupted" => Err(Refusal::ForceInterrupted),
+                    name => Err(Refusal::Barred(bar(name).unwrap())),
+                };
+                let record = Record {
+                    bars: bars.clone(),
+                    force,
+                };
+                assert_eq!(
+                    record.may_start(has_flag),
+                    expected,
+                    "{record:?}, flag: {has_flag}"
+                );
+            }
         }
     }
 

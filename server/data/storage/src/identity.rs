@@ -3,7 +3,11 @@
 use std::{collections::BTreeMap, fmt};
 
 use bytes::Bytes;
-use quorate_founding::{InitialData, OriginState, agreement::Acceptor};
+use quorate_founding::{
+    InitialData, OriginState,
+    agreement::Acceptor,
+    start::{Bar, Force, Record, Refusal},
+};
 use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_runtime::disk::Disk;
 
@@ -76,22 +80,12 @@ pub struct Identity {
     /// Instance numbers of the directories of members that founded the cluster together with this
     /// one. The replicated state may not contain them yet.
     pub founders: BTreeMap<MemberId, DirectoryId>,
-    /// Why another member refused this directory. If set, the member must never use it again.
-    pub refused: Option<String>,
-    /// Whether the member was removed from its cluster.
-    pub is_retired: bool,
-    /// Whether the member was last started with `--force-new-cluster`.
-    pub was_forced: bool,
-    /// Whether such a start has stored its origin, but has not finished.
-    pub is_forcing: bool,
+    /// What decides whether the member may start with this directory.
+    pub record: Record,
     /// The `origin` line; see [`Self::origin_state`].
     pub(super) origin: Option<OriginState>,
     /// What the member has promised to other founders, until it has an origin.
     pub acceptor: Acceptor,
-    /// Whether the member has founded a second cluster, and has stopped for that reason.
-    pub is_displaced: bool,
-    /// How the member has noticed that it has diverged from its cluster. It has stopped for that reason.
-    pub diverged: Option<String>,
     /// The peer URLs of each other member, so that a repair can reach them. Empty until the member
     /// keeps a second copy of its Raft vote.
     pub peers: BTreeMap<MemberId, Vec<String>>,
@@ -176,30 +170,23 @@ impl Identity {
             directory_id,
             is_member: false,
             founders: BTreeMap::new(),
-            refused: None,
-            is_retired: false,
-            was_forced: false,
-            is_forcing: false,
+            record: Record::default(),
             origin: None,
             acceptor: Acceptor::default(),
-            is_displaced: false,
-            diverged: None,
             peers: BTreeMap::new(),
             repair: None,
         }
     }
 
+    /// Fails if not even `--force-new-cluster` would let the directory start. It is then not opened at all.
     fn check_not_refused(self, disk: &dyn Disk) -> Result<Self, StorageError> {
-        if self.is_retired {
-            let directory = disk.path("");
-            return Err(StorageError::Retired { directory });
-        }
-        match self.refused {
-            None => Ok(self),
-            Some(reason) => Err(StorageError::Refused {
-                directory: disk.path(""),
-                reason,
-            }),
+        let directory = disk.path("");
+        match self.record.may_start(true) {
+            Err(Refusal::Barred(Bar::Removed)) => Err(StorageError::Retired { directory }),
+            Err(Refusal::Barred(Bar::Refused(reason))) => {
+                Err(StorageError::Refused { directory, reason })
+            }
+            _ => Ok(self),
         }
     }
 
@@ -275,12 +262,13 @@ impl<'a> Lines<'a> {
                 DirectoryId(directory_id),
             )
         };
+        let Record { bars, force } = &mut identity.record;
         for line in self.0 {
             match line.split_once(' ').unwrap_or((line, "")) {
-                (RETIRED, "") => identity.is_retired = true,
-                (FORCED, "") => identity.was_forced = true,
-                (FORCING, "") => identity.is_forcing = true,
-                (DISPLACED, "") => identity.is_displaced = true,
+                (RETIRED, "") => _ = bars.insert(Bar::Removed),
+                (FORCED, "") => *force = Force::Used,
+                (FORCING, "") => *force = Force::Interrupted,
+                (DISPLACED, "") => _ = bars.insert(Bar::Displaced),
                 (DAMAGED, "") => identity.repair = Some(Repair::Needed),
                 (REPAIRING, "") => identity.repair = Some(Repair::Fetched),
                 ("peer", peer) => {
@@ -292,8 +280,8 @@ impl<'a> Lines<'a> {
                         .or_default()
                         .insert(0, url.to_owned());
                 }
-                ("diverged", cause) => identity.diverged = Some(cause.to_owned()),
-                ("refused", reason) => identity.refused = Some(reason.to_owned()),
+                ("diverged", cause) => _ = bars.insert(Bar::Diverged(cause.to_owned())),
+                ("refused", reason) => _ = bars.insert(Bar::Refused(reason.to_owned())),
                 ("origin", origin) => identity.origin = Some(origin.parse().ok()?),
                 ("pledge", acceptor) => identity.acceptor = acceptor.parse().ok()?,
                 ("founder", founder) => {
@@ -314,7 +302,7 @@ impl fmt::Display for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{TITLE}")?;
         let has_acceptor = self.acceptor != Acceptor::default();
-        let format = if self.diverged.is_some() {
+        let format = if self.record.divergence().is_some() {
             FORMAT
         } else if !self.peers.is_empty() || self.repair.is_some() {
             FORMAT_WITHOUT_DIVERGENCE
@@ -355,25 +343,17 @@ impl fmt::Display for Identity {
             Some(Repair::Fetched) => writeln!(out, "{REPAIRING}")?,
             None => {}
         }
-        if self.is_retired {
-            writeln!(out, "{RETIRED}")?;
+        match self.record.force {
+            Force::Unused => {}
+            Force::Interrupted => writeln!(out, "{FORCING}")?,
+            Force::Used => writeln!(out, "{FORCED}")?,
         }
-        if self.was_forced {
-            writeln!(out, "{FORCED}")?;
-        }
-        if self.is_forcing {
-            writeln!(out, "{FORCING}")?;
-        }
-        if self.is_displaced {
-            writeln!(out, "{DISPLACED}")?;
-        }
-        if let Some(cause) = &self.diverged {
-            writeln!(out, "diverged {}", cause.replace('\n', " "))?;
-        }
-        match &self.refused {
-            Some(reason) => writeln!(out, "refused {}", reason.replace('\n', " ")),
-            None => Ok(()),
-        }
+        self.record.bars.iter().try_for_each(|bar| match bar {
+            Bar::Removed => writeln!(out, "{RETIRED}"),
+            Bar::Refused(reason) => writeln!(out, "refused {}", reason.replace('\n', " ")),
+            Bar::Diverged(cause) => writeln!(out, "diverged {}", cause.replace('\n', " ")),
+            Bar::Displaced => writeln!(out, "{DISPLACED}"),
+        })
     }
 }
 

@@ -7,9 +7,14 @@
 //! [`Layout`] finds the files, and [`Directory`] opens them. No function blocks the calling thread: the log and the
 //! checkpoints have their own threads.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 
-use quorate_founding::{OriginState, agreement::Acceptor, takeover::Mark};
+use quorate_founding::{
+    OriginState,
+    agreement::Acceptor,
+    start::{Bar, Force, Record},
+    takeover::Mark,
+};
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_runtime::{
     BoxFuture,
@@ -158,24 +163,13 @@ impl Directory {
         })
     }
 
-    /// Records that the member must never use this directory again, and why. Later attempts to
-    /// claim the directory fail. Durable on return.
-    pub fn refuse(&mut self, reason: String) -> BoxFuture<'_, Result<(), StorageError>> {
-        Box::pin(async move {
-            let mut identity = self.identity.clone();
-            identity.refused = Some(reason);
-            self.write(identity).await
-        })
-    }
-
-    /// Records that the member was removed from its cluster. Later attempts to open or claim the
-    /// directory fail. Durable on return.
-    pub fn retire(&mut self) -> BoxFuture<'_, Result<(), StorageError>> {
-        Box::pin(async move {
-            let mut identity = self.identity.clone();
-            identity.is_retired = true;
-            self.write(identity).await
-        })
+    /// Records a reason why the member must not start with this directory. Durable on return.
+    pub fn bar(&mut self, bar: Bar) -> BoxFuture<'_, Result<(), StorageError>> {
+        let mut identity = self.identity.clone();
+        let bars = &mut identity.record.bars;
+        bars.retain(|earlier| discriminant(earlier) != discriminant(&bar));
+        bars.insert(bar);
+        Box::pin(self.write(identity))
     }
 
     /// Records the origin that `--force-new-cluster` has made, which ends a displacement or a divergence.
@@ -184,12 +178,15 @@ impl Directory {
         &mut self,
         origin: OriginState,
     ) -> BoxFuture<'_, Result<(), StorageError>> {
+        let mut bars = self.identity.record.bars.clone();
+        bars.retain(|bar| !matches!(bar, Bar::Displaced | Bar::Diverged(_)));
         Box::pin(self.write(Identity {
             origin: Some(origin),
             acceptor: Acceptor::default(),
-            is_forcing: true,
-            is_displaced: false,
-            diverged: None,
+            record: Record {
+                bars,
+                force: Force::Interrupted,
+            },
             peers: BTreeMap::new(),
             ..self.identity.clone()
         }))
@@ -200,7 +197,11 @@ impl Directory {
     pub fn record_forced(&mut self, was_forced: bool) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(async move {
             let mut identity = self.identity.clone();
-            (identity.was_forced, identity.is_forcing) = (was_forced, false);
+            identity.record.force = if was_forced {
+                Force::Used
+            } else {
+                Force::Unused
+            };
             identity.repair = identity.repair.filter(|_| !was_forced);
             self.write(identity).await
         })
@@ -226,22 +227,6 @@ impl Directory {
     ) -> BoxFuture<'_, Result<(), StorageError>> {
         Box::pin(self.write(Identity {
             acceptor,
-            ..self.identity.clone()
-        }))
-    }
-
-    /// Records that the member has founded a second cluster. Durable on return.
-    pub fn record_displaced(&mut self) -> BoxFuture<'_, Result<(), StorageError>> {
-        Box::pin(self.write(Identity {
-            is_displaced: true,
-            ..self.identity.clone()
-        }))
-    }
-
-    /// Records that the member has diverged from its cluster, and how it has noticed. Durable on return.
-    pub fn record_divergence(&mut self, cause: String) -> BoxFuture<'_, Result<(), StorageError>> {
-        Box::pin(self.write(Identity {
-            diverged: Some(cause),
             ..self.identity.clone()
         }))
     }

@@ -9,8 +9,7 @@ use axum::{
 };
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use quorate_config::AccessConfig;
-
-use crate::pages::{refuse_host, text_error};
+use quorate_pages::{refuse_host, text_error};
 
 const ALLOWED: [(HeaderName, &str); 2] = [
     (

@@ -24,17 +24,14 @@ use quorate_config::Config;
 use quorate_gateway::Gateway;
 use quorate_net::{CommonName, Origin, PortSignals};
 use quorate_node::Node;
+use quorate_pages::{TEXT, redirect, text_error, text_headers};
 use quorate_runtime::clock;
 
 pub(crate) use self::{
     peer_port::peer_pages,
     starting::{Activity, starting_pages},
 };
-use crate::{
-    metrics::Metrics,
-    pages::{TEXT, text_error, text_headers},
-    redirect,
-};
+use crate::metrics::Metrics;
 
 /// The part of `--memory-limit` that the gateway may use, besides it, for large messages of streams (1/16).
 const CHUNKS_DIVISOR: u64 = 16;

@@ -1,9 +1,8 @@
 //! Metrics of the name server, and of Consul's API.
 
+use quorate_discovery::{Servers, consul, dns};
 use quorate_dns::Code;
 use quorate_runtime::metrics::{Kind, Page, label};
-
-use crate::discovery::{Servers, consul, dns};
 
 pub(super) fn add(page: &mut Page, servers: &Servers) {
     if let Some(server) = &servers.dns {

@@ -18,13 +18,14 @@ mod unused;
 use std::sync::Arc;
 
 use quorate_config::{Config, cli::FeatureGates};
+use quorate_discovery::Servers;
 use quorate_net::GrpcServices;
 use quorate_node::Node;
 use quorate_runtime::metrics::{Counter, Kind, Page, label};
 use quorate_storage::{Checkpoints, Log, Storage};
 use quorate_tls::Tls;
 
-use crate::{discovery::Servers, request_times::RequestTimes};
+use crate::request_times::RequestTimes;
 
 /// Everything that is measured.
 pub struct Metrics {

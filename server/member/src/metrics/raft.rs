@@ -32,7 +32,7 @@ pub(super) fn add(page: &mut Page, node: &Node) {
     page.counter(
         "etcd_server_leader_changes_seen_total",
         "Number of times that this member has seen a new leader.",
-        node.consensus().leader_changes(),
+        node.consensus().leaders.status().leader_changes,
     );
     page.gauge(
         "etcd_server_proposals_committed_total",
@@ -100,14 +100,14 @@ pub(super) fn add_feature_gates(page: &mut Page, gates: &FeatureGates) {
 }
 
 fn add_versions(page: &mut Page, node: &Node) {
-    let reported = node.options().reported_version;
+    let reported = node.options().reported;
     let mut one = |name, help, labels: String| {
         page.family(name, Kind::Gauge, help).sample(&labels, 1);
     };
     one(
         "etcd_server_version",
         "The etcd version with which this member is compatible.",
-        label("server_version", reported.server()),
+        label("server_version", reported.etcd),
     );
     one(
         "quorate_version",
@@ -135,7 +135,10 @@ fn add_versions(page: &mut Page, node: &Node) {
         one(
             "etcd_cluster_version",
             "The version that all members support.",
-            label("cluster_version", reported.cluster().trim_end_matches(".0")),
+            label(
+                "cluster_version",
+                reported.etcd_cluster.trim_end_matches(".0"),
+            ),
         );
     }
 }

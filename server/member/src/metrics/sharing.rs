@@ -14,7 +14,7 @@ pub(super) fn add(page: &mut Page, node: &Node, has_names: bool) {
     page.gauge(
         "quorate_leader_priority",
         "The value of --leader-priority.",
-        node.consensus().priority(),
+        node.consensus().leaders.status().priority,
     );
     let quotas = node.with_state(|state| quotas_to_wire(state));
     let mut add = |name, help, value: fn(&Quota) -> u64| {

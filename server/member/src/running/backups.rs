@@ -66,7 +66,7 @@ async fn run(node: Arc<Node>, config: BackupConfig, store: Arc<dyn Store>) {
 fn leadership(node: &Node) -> Option<Leadership> {
     let state = node.peers().origin_state();
     Some(Leadership {
-        term: node.consensus().leading_term()?.get(),
+        term: node.consensus().status.leading_term()?.get(),
         cluster_id: node.cluster_id().get(),
         origin: match state {
             OriginState::Known(origin) => Some(origin.nonce),

@@ -88,10 +88,17 @@ impl RunningMember {
     }
 
     async fn stop_member(mut self) {
-        self.node.consensus().withdraw_candidacy();
+        self.node.consensus().leaders.withdraw_candidacy();
         self.hand_over_leadership().await;
         self.finish_calls().await;
-        if self.node.consensus().disk_trouble().is_none() {
+        if self
+            .node
+            .consensus()
+            .leaders
+            .status()
+            .disk_trouble
+            .is_none()
+        {
             let _ = clock::timeout(PREPARE_TIMEOUT, self.node.prepare_next_start()).await;
         }
         // The next leader may have failed in the meantime.
@@ -143,7 +150,7 @@ impl RunningMember {
         if self.node.leader() != Some(here) {
             return;
         }
-        if let Some(successor) = self.node.consensus().best_transferee() {
+        if let Some(successor) = self.node.consensus().leaders.fresh_status().await.successor {
             let handed = self.node.transfer_leader(successor);
             let _ = clock::timeout(HAND_OVER_TIMEOUT, handed).await;
         }

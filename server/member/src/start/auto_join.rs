@@ -3,9 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::future::join_all;
-use quorate_admission::{
-    LastWarning, runs_etcd_with_data, status_from_wire, with_errors, with_jitter,
-};
+use quorate_admission::{LastWarning, runs_etcd_with_data, status_from_wire, with_errors};
 use quorate_config::{InitialCluster, InitialMember, cli::ClusterState};
 use quorate_core::probe;
 use quorate_founding::{
@@ -16,7 +14,7 @@ use quorate_founding::{
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_proto::peer::StandingRequest;
 use quorate_replication::peers::{Dialer, Outgoing, PeerClient};
-use quorate_runtime::clock;
+use quorate_runtime::{backoff::with_jitter, clock};
 
 use super::{
     joining::{self, Joined},

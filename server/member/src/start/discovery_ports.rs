@@ -3,19 +3,17 @@
 use std::{num::NonZeroUsize, sync::Arc, time::Duration};
 
 use quorate_config::Config;
+use quorate_discovery::{
+    Servers,
+    consul::{self, ConsulServer},
+    dns::NameServer,
+};
 use quorate_net::{PortSignals, ServeOptions, Services, dns};
 use quorate_node::Node;
 use quorate_runtime::task::{self, Workers};
 
 use super::{StartError, options::Tuning};
-use crate::{
-    discovery::{
-        Servers,
-        consul::{self, ConsulServer},
-        dns::NameServer,
-    },
-    port::{Gate, Listeners},
-};
+use crate::port::{Gate, Listeners};
 
 /// Maximum number of requests on one HTTP/2 connection to Consul's API. Clients open another one for more.
 const CONSUL_STREAMS_MAX: u32 = 100;

@@ -86,9 +86,6 @@ pub enum StartError {
     /// The password of root cannot be read.
     #[error(transparent)]
     RootPassword(#[from] RootPasswordError),
-    /// A directory that should have data has none.
-    #[error("{} has no data of a member of Quorate", .0.display())]
-    NoData(PathBuf),
     /// The stored data is inconsistent.
     #[error("cannot restore this member's state: {0}; {REPLACE_REMEDY}")]
     Restore(io::Error),

@@ -8,10 +8,9 @@ use std::{
 
 use quorate_core::Version;
 use quorate_node::Node;
+use quorate_offline::import::absolute_wal_dir;
 use quorate_runtime::clock;
 use quorate_storage::{Layout, StorageError};
-
-use crate::import::absolute_wal_dir;
 
 /// How often the state is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);

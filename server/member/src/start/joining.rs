@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use quorate_admission::NOT_JOINED;
 use quorate_config::{InitialCluster, InitialMember, JoinConfig, ids};
 use quorate_core::members::{Member, MemberChange, Members, Rules};
 use quorate_founding::{
@@ -13,7 +12,7 @@ use quorate_founding::{
 use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_net::url::Url;
 use quorate_node::{Changed, NodeError, member_request, member_result, members_from_wire};
-use quorate_proto::peer::MembersRequest;
+use quorate_proto::{peer::MembersRequest, refusal::Refusal};
 use quorate_replication::peers::{Dialer, Outgoing};
 use quorate_runtime::clock;
 use tonic::{Code, Status};
@@ -351,8 +350,8 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
 
 /// Whether a running member has answered that it cannot tell its cluster now.
 fn is_without_leader(status: &Status) -> bool {
-    let errors = [NodeError::Timeout, NodeError::NoLeader];
-    status.message() == NOT_JOINED || errors.iter().any(|it| it.to_string() == status.message())
+    use Refusal::{NoLeader, NotJoined, Timeout};
+    matches!(Refusal::of(status), Some(NotJoined | NoLeader | Timeout))
 }
 
 fn mismatch_error(mismatch: Mismatch<'_>, members: &Members) -> JoinError {

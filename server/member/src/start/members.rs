@@ -12,12 +12,12 @@ use quorate_core::{
 };
 use quorate_founding::{
     OriginState,
-    start::{self, Source},
+    start::{self, Source, Step},
 };
 use quorate_ids::DirectoryId;
 use quorate_replication::{
     peers::{Outgoing, Peers},
-    raft::Consensus,
+    raft::stored,
 };
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, Identity, Owner, Storage};
@@ -64,12 +64,16 @@ impl KnownCluster {
     pub(super) async fn connect(
         mut self,
         config: &Config,
+        step: Step,
         peers: &Peers,
         admission: &Admission,
     ) -> Result<Self, StartError> {
         peers.follow(&self.members);
-        let has_flag = config.force_new_cluster;
-        if admission.leaves_others(has_flag, self.source).await? {
+        let step = step.with_members_from(self.source);
+        if step == Step::LeaveUnlessAnswered {
+            admission.check_others_stopped().await?;
+        }
+        if step != Step::Stay {
             self.force(config, peers, admission).await?;
         }
         if !peers.origin_state().has_lineage() {
@@ -221,7 +225,7 @@ pub(super) async fn recover(
     initial: Option<KnownCluster>,
     outgoing: Outgoing,
 ) -> Result<KnownCluster, StartError> {
-    let members = Consensus::stored_members(storage, state).await;
+    let members = stored::members(storage, state).await;
     let members = members.map_err(StartError::Restore)?;
     if !members.is_empty() {
         let source = Source::Stored;

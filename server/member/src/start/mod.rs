@@ -28,15 +28,16 @@ use quorate_core::command::MemberAttributes;
 use quorate_founding::generation::Notice;
 use quorate_net::{PortSignals, url::ListenAddr};
 use quorate_node::Node;
-use quorate_replication::raft::Consensus;
+use quorate_replication::raft::stored;
 use quorate_runtime::{BoxFuture, Signal, disk::Disk, task};
 use quorate_storage::Storage;
 use tokio::sync::Notify;
 
 pub use error::StartError;
 pub use notices::Notices;
+#[cfg(test)]
+pub(crate) use options::versions;
 pub use options::{Hooks, Tuning};
-pub(crate) use recovery::restore as restore_checkpoint;
 pub use restore::{RestoreError, RestoredMember};
 pub use root_password::{RootPassword, RootPasswordError};
 pub use takeover::{Preview, TakeoverError, load_credentials, preview};
@@ -288,7 +289,7 @@ async fn check_return(
     admission: &Admission,
     storage: &Storage,
 ) -> Result<PendingPeers, StartError> {
-    let progress = Consensus::stored_progress(storage).map_err(StartError::Restore)?;
+    let progress = stored::progress(storage).map_err(StartError::Restore)?;
     let patience = config.election_timeout.mul_f64(RETURN_CHECK_ELECTIONS);
     Ok(admission.check_return(patience, progress).await?)
 }

@@ -5,14 +5,18 @@ use std::sync::Arc;
 use quorate_admission::{Admission, Opening};
 use quorate_config::Config;
 use quorate_core::StateMachine;
-use quorate_replication::peers::{Outgoing, Peers};
+use quorate_founding::start::Step;
+use quorate_replication::{
+    peers::{Outgoing, Peers},
+    raft::stored,
+};
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Identity, Layout, Storage, StorageError};
 
 use super::{
     Hooks, StartError, Tuning,
     members::{self, KnownCluster, attributes},
-    own_urls, recovery,
+    own_urls,
     serving::{Gates, PeerServices},
     takeover::{self, FirstElection, Takeover},
 };
@@ -79,7 +83,8 @@ pub(super) async fn open(
     } else if let Some(initial) = &initial {
         initial.admit(&peers, &admission).await?;
     }
-    let storage = open_storage(config, tuning, hooks, &admission).await?;
+    let step = admission.may_start(config.force_new_cluster).await?;
+    let storage = open_storage(config, tuning, hooks, &admission, step).await?;
     let open = Stage::Open(storage.values.clone());
     gates.peers.serve_meanwhile(peer_services.at(open));
     let (state, election) = match founded {
@@ -88,11 +93,17 @@ pub(super) async fn open(
             debug_assert!(missing.is_empty(), "the values were just stored");
             (state, Some(election))
         }
-        None => (recovery::restore(&storage).await?, None),
+        None => {
+            let state = stored::checkpoint(&storage).await?;
+            (state.map_err(StartError::Restore)?, None)
+        }
     };
     peers.check_removal(state.members());
     let cluster = members::recover(config, &identity, &storage, &state, initial, outgoing);
-    let cluster = cluster.await?.connect(config, &peers, &admission).await?;
+    let cluster = cluster
+        .await?
+        .connect(config, step, &peers, &admission)
+        .await?;
     own_urls::check(config, &cluster.members, &admission, gates).await?;
     Ok(Opened {
         layout,
@@ -112,6 +123,7 @@ async fn open_storage(
     tuning: &Tuning,
     hooks: &Hooks,
     admission: &Admission,
+    step: Step,
 ) -> Result<Storage, StartError> {
     let on_fatal = hooks.on_fatal.clone();
     let opening = Opening {
@@ -119,7 +131,7 @@ async fn open_storage(
         values: tuning.values,
         on_fatal: Arc::new(move |error: &StorageError| on_fatal(error.to_string())),
         election_timeout: config.election_timeout,
-        is_forced: admission.is_forced(config.force_new_cluster).await,
+        is_forced: step != Step::Stay,
     };
     Ok(admission.open(&opening).await?)
 }

@@ -4,6 +4,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use quorate_auth::audit::AuditLog;
 use quorate_config::Config;
+use quorate_config::version::{COMMIT, EtcdVersion, QUORATE_VERSION};
 use quorate_core::{
     Version,
     limits::{
@@ -13,7 +14,7 @@ use quorate_core::{
 };
 use quorate_ids::Index;
 use quorate_net::ConnectionLimit;
-use quorate_node::{NodeOptions, RequestLimits};
+use quorate_node::{NodeOptions, RequestLimits, Retention, Versions};
 use quorate_replication::{
     peers::Routes,
     raft::{Audit, Traffic},
@@ -151,7 +152,7 @@ pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> N
         state_peak_bytes_max: (tuning.state_peak_bytes_max).unwrap_or(state_bytes_max / 3 * 4),
         value_files_from_index: tuning.value_files_from_index,
         version: tuning.version,
-        reported_version: config.reported_version,
+        reported: versions(config.reported_version),
         cluster_id: owner.cluster_id,
         member_id: owner.member_id,
         limits: RequestLimits {
@@ -169,8 +170,21 @@ pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> N
         memory_limit_bytes: config.memory_limit_bytes,
         compact_step_keys: tuning.compact_step_keys,
         lease_batch_max: tuning.lease_batch_max,
-        retention: config.retention,
+        retention: config.retention.map(|retention| match retention {
+            quorate_config::Retention::Time(time) => Retention::Time(time),
+            quorate_config::Retention::Revisions(count) => Retention::Revisions(count),
+        }),
         corruption_check_interval: config.corruption_check.interval,
         progress_interval: config.progress.interval,
+    }
+}
+
+pub(crate) fn versions(etcd: EtcdVersion) -> Versions {
+    Versions {
+        etcd: etcd.server(),
+        etcd_cluster: etcd.cluster(),
+        etcd_storage: etcd.storage(),
+        quorate: QUORATE_VERSION,
+        commit: COMMIT,
     }
 }

@@ -79,7 +79,7 @@ pub(super) async fn watch_for_failure(
 ) {
     while !node.is_stopping() {
         clock::sleep(FAILURE_TICK).await;
-        if let Some(reason) = node.consensus().failure()
+        if let Some(reason) = node.consensus().status.failure()
             && !node.is_stopping()
         {
             on_fatal(format!("consensus has stopped: {reason}"));

@@ -1,4 +1,4 @@
-//! Restores the state from the data directory, and starts the node with it.
+//! Starts the node with the state from the data directory.
 
 use std::{io, sync::Arc};
 
@@ -17,20 +17,7 @@ use quorate_runtime::clock;
 use quorate_storage::{LogPosition, Storage};
 use quorate_tls::Tls;
 
-use super::{Hooks, StartError, Tuning, members::KnownCluster, random_id};
-
-/// Restores the state from the newest checkpoint.
-pub(crate) async fn restore(storage: &Storage) -> Result<StateMachine, StartError> {
-    let Some(checkpoint) = storage.checkpoints.latest() else {
-        return Ok(StateMachine::with_threshold(
-            storage.values.options().threshold,
-        ));
-    };
-    let reader = storage.checkpoints.read(checkpoint).await?;
-    raft::restore(reader, storage.values.clone())
-        .await
-        .map_err(StartError::Restore)
-}
+use super::{Hooks, Tuning, members::KnownCluster, random_id};
 
 /// What a node is created from.
 pub(super) struct Recovered {
@@ -108,7 +95,7 @@ pub(super) async fn start_node(
         surroundings(config, storage, certificates),
         users,
     );
-    node.consensus().elect_if_sole_voter().await;
+    node.consensus().leaders.elect_if_sole_voter().await;
     Ok(node)
 }
 
@@ -148,8 +135,10 @@ async fn known_users(
     if !has_directory_id {
         return Ok(KnownUsers::NotReceived);
     }
-    Ok(match consensus.may_change_auth(applied_index).await? {
-        true => KnownUsers::InLog,
-        false => KnownUsers::Applied,
-    })
+    Ok(
+        match raft::stored::may_change_auth(&consensus.log, applied_index).await? {
+            true => KnownUsers::InLog,
+            false => KnownUsers::Applied,
+        },
+    )
 }

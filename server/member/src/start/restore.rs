@@ -6,13 +6,13 @@ use quorate_config::{ClusterError, Config};
 use quorate_core::{StateMachine, View, codec::DecodeError, values::NotLoaded};
 use quorate_founding::{InitialData, OriginState};
 use quorate_ids::{ClusterId, DirectoryId};
+use quorate_offline::import::Imported;
 use quorate_replication::raft::{self, FOUNDING_TERM};
 use quorate_runtime::{BoxFuture, disk::Disk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{Directory, Layout, LogOptions, Owner, StorageError, ValueOptions};
 
 use super::{members::founded, random_id};
-use crate::import::Imported;
 
 /// Why data was not restored.
 #[derive(Debug, thiserror::Error)]

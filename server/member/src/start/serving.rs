@@ -8,7 +8,10 @@ use quorate_core::Version;
 use quorate_founding::takeover::EtcdLog;
 use quorate_ids::ClusterId;
 use quorate_net::{ConnectionLimit, GrpcServices, Meter, PortSignals, ServeOptions, Services};
-use quorate_node::{Node, slow_requests::SlowRequests};
+use quorate_node::{
+    Node,
+    slow_requests::{SlowRequestLimits, SlowRequests},
+};
 use quorate_runtime::{
     Signal, clock,
     task::{self, Workers},
@@ -157,7 +160,9 @@ pub(super) fn client_calls(
     let metrics = node.metrics().clone();
     let calls = calls.with_observer(times);
     let keep = move |request| metrics.requests.add_slow(request);
-    let calls = calls.with_observer(Arc::new(SlowRequests::new(config.slow_requests, keep)));
+    let quorate_config::SlowRequestLimits { apply, total } = config.slow_requests;
+    let slow_requests = SlowRequests::new(SlowRequestLimits { apply, total }, keep);
+    let calls = calls.with_observer(Arc::new(slow_requests));
     match &config.traces {
         Some(traces) => calls.with_observer(Arc::new(Traces::start(traces))),
         None => calls,

@@ -35,13 +35,12 @@ pub(super) async fn answer(
             Some(parse(&request.version).ok_or(ApiError::BadDowngradeVersion)?)
         }
     };
-    let reported = context.node.options().reported_version;
-    match (reported, target) {
-        (EtcdVersion::V3_5, _) | (_, None) => {}
-        (EtcdVersion::V3_7, Some(BEFORE_3_7)) => return Err(ApiError::NoDowngrade),
-        (EtcdVersion::V3_7, Some(_)) => {
-            return Err(Error::from(DowngradeError::InvalidTarget).into());
-        }
+    let reported = context.node.options().reported;
+    let reports_3_5 = reported.etcd == EtcdVersion::V3_5.server();
+    match target.filter(|_| !reports_3_5) {
+        None => {}
+        Some(BEFORE_3_7) => return Err(ApiError::NoDowngrade),
+        Some(_) => return Err(Error::from(DowngradeError::InvalidTarget).into()),
     }
     context.node.read_barrier().await?;
     let check = |state: &quorate_core::StateMachine| {
@@ -61,7 +60,7 @@ pub(super) async fn answer(
         let command = Command::Downgrade { target };
         context.propose(caller, command).await?;
     }
-    Ok(reported.cluster().to_owned())
+    Ok(reported.etcd_cluster.to_owned())
 }
 
 /// Returns the downgrade that is in progress.

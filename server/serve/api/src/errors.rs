@@ -6,6 +6,7 @@ use quorate_core::{
     version::DowngradeError,
 };
 use quorate_node::NodeError;
+use quorate_proto::refusal::{PREFIX_KEY, Refusal};
 use quorate_storage::Unreadable;
 use tonic::{Code, Status};
 
@@ -115,8 +116,11 @@ impl From<ApiError> for Status {
                 Self::new(code, format!("{text}; it is {value}; {LOST_VALUE_REMEDY}"))
             }
             ApiError::Node(NodeError::PrefixFull(prefix)) => {
-                let prefix = escape(&prefix);
-                Self::new(code, format!("{text}: {prefix}; {FULL_PREFIX_REMEDY}"))
+                let text = format!("{text}: {}; {FULL_PREFIX_REMEDY}", escape(&prefix));
+                let mut status = Refusal::PrefixFull.mark(Self::new(code, text));
+                let prefix = tonic::metadata::MetadataValue::from_bytes(&prefix);
+                status.metadata_mut().insert_bin(PREFIX_KEY, prefix);
+                status
             }
             ApiError::Node(NodeError::TooManyDeletions { keys_max }) => {
                 let remedy = format!(
@@ -242,10 +246,7 @@ fn of_core(error: Error) -> (Code, &'static str) {
 }
 
 /// Not part of etcd's API, like the errors below.
-const FULL_PREFIX: (Code, &str) = (
-    Code::ResourceExhausted,
-    "quorate: a prefix has reached its quota",
-);
+const FULL_PREFIX: (Code, &str) = (Code::ResourceExhausted, Refusal::PrefixFull.text());
 
 fn of_quota(error: QuotaError) -> (Code, &'static str) {
     match error {

@@ -35,7 +35,7 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<StatusResponse>, Status> {
         let caller = metadata::check_at_learner(&self.0, &request)?;
         permission::anyone(&self.0, &caller).await?;
-        let (status, reported) = (self.0.node.status(), self.0.node.options().reported_version);
+        let (status, reported) = (self.0.node.status(), self.0.node.options().reported);
         let mut errors = match status.leader {
             Some(_) => Vec::new(),
             None => vec![
@@ -47,7 +47,7 @@ impl Maintenance for MaintenanceService {
         errors.extend(self.0.node.with_state(|state| alarm::names(state)));
         Ok(Response::new(StatusResponse {
             header: Some(self.0.header_now()),
-            version: reported.server().to_owned(),
+            version: reported.etcd.to_owned(),
             db_size: signed(shown_size(status.db_size_bytes)),
             leader: MemberId::or_zero(status.leader),
             raft_index: status.committed_index.get(),
@@ -57,7 +57,7 @@ impl Maintenance for MaintenanceService {
             // Free space in files is reclaimed by itself, and does not count.
             db_size_in_use: signed(shown_size(status.db_size_bytes)),
             is_learner: self.0.node.is_learner(),
-            storage_version: reported.storage().unwrap_or_default().to_owned(),
+            storage_version: reported.etcd_storage.unwrap_or_default().to_owned(),
             db_size_quota: status.quota_bytes.map_or(NO_QUOTA, signed),
             downgrade_info: Some(downgrade::info(&self.0.node)),
         }))

@@ -16,7 +16,7 @@ use quorate_proto::etcdserverpb::{
     ResponseHeader, WatchRequest, WatchResponse, watch_request::RequestUnion, watch_server::Watch,
 };
 use quorate_replication::replica::WatchStream;
-use quorate_runtime::clock;
+use quorate_runtime::{backoff::jitter, clock};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{
@@ -323,9 +323,8 @@ impl Requests {
 }
 
 fn progress_timer(context: &Context) -> Pin<Box<clock::Sleep>> {
-    // Without random numbers there is no jitter, which is harmless.
-    let random = f64::from(getrandom::u32().unwrap_or(0)) / f64::from(u32::MAX);
     let interval = context.node.options().progress_interval;
-    let jitter = interval.mul_f64(random * PROGRESS_JITTER);
-    Box::pin(clock::sleep(interval + jitter))
+    Box::pin(clock::sleep(
+        interval + jitter(interval.mul_f64(PROGRESS_JITTER)),
+    ))
 }

@@ -5,13 +5,13 @@ use std::path::Path;
 use super::{Etcd, assert_all_kept};
 use crate::{
     harness::{Cluster, FAST, QUORATE, Writers, run},
-    upgrade::{BEFORE_QUOTAS, NEWEST, program},
+    upgrade::{BEFORE_GENERATIONS, BEFORE_QUOTAS, NEWEST, program},
 };
 
 /// Calls `test` with the programs of each mixture: `o` is the release, and `n` this version. The first two are a
 /// majority, and the third comes late.
 fn with_each(mixtures: &[&str], test: impl AsyncFn(&Path, Vec<&Path>)) {
-    for release in [NEWEST, BEFORE_QUOTAS].map(program) {
+    for release in [NEWEST, BEFORE_GENERATIONS, BEFORE_QUOTAS].map(program) {
         let program = |letter| match letter {
             'o' => release.as_path(),
             _ => Path::new(QUORATE),

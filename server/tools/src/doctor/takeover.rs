@@ -11,9 +11,8 @@ use futures_util::future::join_all;
 use quorate_config::Config;
 use quorate_core::members::{Member, majority};
 use quorate_doctor::units::{bytes, counted};
-use quorate_member::{
-    Preview, StartError, TakeoverError, Tuning, import::ReadError, runs_etcd_with_data,
-};
+use quorate_member::{Preview, StartError, TakeoverError, Tuning, runs_etcd_with_data};
+use quorate_offline::import::ReadError;
 use quorate_proto::insight::{Finding, finding::Severity};
 use quorate_replication::peers::Dialer;
 use quorate_runtime::disk::RealDisk;

@@ -4,7 +4,7 @@
 use std::{io, process::ExitCode, sync::Arc};
 
 use quorate_doctor::units::counted;
-use quorate_member::stopped::{self, Losses, Salvaged};
+use quorate_offline::stopped::{self, Losses, Salvaged};
 
 use crate::{
     Result, cli::ExportCommand, progress::Step, say, snapshot_file, stopped::StoppedDirectory,

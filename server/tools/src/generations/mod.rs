@@ -12,7 +12,7 @@ use quorate_runtime::{BoxFuture, clock, task};
 
 pub use self::volume::superseded;
 use self::{sources::Restore, volume::Volume};
-use crate::{Result, backup_store};
+use crate::Result;
 
 /// Pause between two rounds of questions: before the start, and after it.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
@@ -27,7 +27,7 @@ pub fn with_own_paths(given: &Config) -> Config {
     if let Some(number) = given.generation.as_ref().map(|it| it.generation.number) {
         config.data_dir = Volume::of(given).directory(number);
         if let Some(backup) = &mut config.backup {
-            backup.location = backup_store::of_generation(&backup.location, number);
+            backup.location = quorate_stores::of_generation(&backup.location, number);
         }
     }
     config

@@ -9,13 +9,14 @@ use std::{
 use quorate_backup::{BackupError, Catalog, Selection, Store};
 use quorate_config::{Config, GenerationConfig, GenerationSource};
 use quorate_core::{Import, StateMachine};
-use quorate_member::{RestoredMember, import::Imported, stopped::AnyValues};
+use quorate_member::RestoredMember;
+use quorate_offline::{import::Imported, stopped::AnyValues};
 use quorate_snapshot::Export;
 
 use super::volume::Volume;
 use crate::{
-    Result, advice::word, at, backup, backup_store, cli::DEFAULT_BUMP_REVISION, data_dir,
-    snapshot_file, stopped::StoppedDirectory,
+    Result, advice::word, at, backup, cli::DEFAULT_BUMP_REVISION, data_dir, snapshot_file,
+    stopped::StoppedDirectory,
 };
 
 /// Each generation begins at a multiple of this revision, or later. So one that goes back to old data does not repeat
@@ -45,14 +46,14 @@ struct Backups {
 /// Returns the generations that have backups, newest first.
 async fn list(location: &str) -> Result<Vec<Backups>> {
     let mut all = Vec::new();
-    for number in backup_store::generations(location)
+    for number in quorate_stores::generations(location)
         .await?
         .into_iter()
         .rev()
         .chain([1])
     {
-        let location = backup_store::of_generation(location, number);
-        let store = backup_store::open(&location)?;
+        let location = quorate_stores::of_generation(location, number);
+        let store = quorate_stores::open(&location)?;
         let catalog = Catalog::read(&*store).await?;
         if !catalog.backups().is_empty() {
             all.push(Backups {

@@ -12,7 +12,7 @@ use quorate_core::{
 };
 use quorate_doctor::units::{bytes, counted};
 use quorate_ids::Index;
-use quorate_replication::raft::Consensus;
+use quorate_replication::raft::stored;
 use quorate_storage::LogPosition;
 
 use super::{
@@ -46,7 +46,7 @@ pub(super) async fn print(source: &Source, from: Option<u64>, limit: u64) -> Res
         ));
         ControlFlow::Continue(())
     };
-    Consensus::visit_stored(
+    stored::visit(
         &storage,
         Index(from.unwrap_or((last + 1).saturating_sub(limit))),
         &mut visit,

@@ -9,7 +9,7 @@ use std::{
 use humantime::format_rfc3339_seconds as format_time;
 use quorate_backup::{BackupId, Selection};
 use quorate_core::{StateMachine, members::Member};
-use quorate_member::import::Imported;
+use quorate_offline::import::Imported;
 use quorate_snapshot::ReadValue;
 use quorate_storage::MEMBER_DIRECTORY;
 

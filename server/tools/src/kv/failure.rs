@@ -1,13 +1,16 @@
 //! Says why keys were not changed, how far the work has got, and how to go on without losing anything.
 
-use quorate_proto::insight::ListQuotasRequest;
+use quorate_proto::{
+    insight::ListQuotasRequest,
+    refusal::{PREFIX_KEY, Refusal},
+};
 use tonic::{Code, Status};
 
 use super::{Kv, change::Change, explain, plan::Plan, store::Selection};
 use crate::{
     advice::{AS_ROOT, quoted},
     examination::is_silence,
-    text::{escape, unescape},
+    text::escape,
 };
 
 /// A suggested quota has this much room for each change, besides its key and value. That is more than it counts.
@@ -71,7 +74,7 @@ impl Kv {
     pub(super) async fn failed(&self, plan: &Plan, failure: Failure, progress: Progress) -> String {
         let (state, revision) = (state(progress), plan.restored);
         match &failure {
-            Failure::Call(status) if status.message().contains("has reached its quota") => format!(
+            Failure::Call(status) if Refusal::of(status) == Some(Refusal::PrefixFull) => format!(
                 "a prefix has reached its quota; {state}; a compaction would destroy the way back to revision \
                  {revision}, so raise the quota as root with {}, and run this again",
                 self.raise_quotas(plan)
@@ -127,9 +130,8 @@ impl Kv {
 /// Returns the command for the prefix that a refusal names.
 fn raise_as_root(refusal: &Status) -> String {
     let prefix = || {
-        let (_, rest) = refusal.message().split_once("its quota: ")?;
         Some(quoted(
-            &unescape(rest.rsplit_once("; raise it")?.0.as_ref()).ok()?,
+            &refusal.metadata().get_bin(PREFIX_KEY)?.to_bytes().ok()?,
         ))
     };
     format!(

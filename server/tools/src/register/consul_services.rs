@@ -8,7 +8,7 @@ use std::{
 
 use quorate_config::default_address;
 use quorate_dns::{Address, DEFAULT_WEIGHT, Instance};
-use quorate_member::registration::IdScope;
+use quorate_registration::IdScope;
 use serde_json::Value;
 
 use super::{consul_checks, consul_fields::Fields, definition::Definition};

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use quorate_dns::{Instance, Label};
-use quorate_member::registration::IdScope;
+use quorate_registration::IdScope;
 
 use super::health::Monitor;
 use crate::{Result, cli::ServiceFlags, text::escape};

@@ -4,7 +4,7 @@ use std::{cell::RefCell, convert::Infallible, future::pending, mem, time::Durati
 
 use futures_util::future::join_all;
 use quorate_dns::Health;
-use quorate_member::registration::HealthCell;
+use quorate_registration::HealthCell;
 use quorate_runtime::clock::{self, Instant};
 
 use super::check::{Check, Outcome};

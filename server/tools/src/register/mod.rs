@@ -20,7 +20,7 @@ use std::{
 use futures_util::future::{join_all, select_all};
 use quorate_client::Client;
 use quorate_dns::{Health, Prefix};
-use quorate_member::registration::{HealthCell, Progress, Registration};
+use quorate_registration::{HealthCell, Progress, Registration};
 use quorate_runtime::clock;
 use rustix::process::Signal;
 

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use quorate_core::members::Member;
-use quorate_member::import::{EtcdDirectory, EtcdPaths, Imported};
+use quorate_offline::import::{EtcdDirectory, EtcdPaths, Imported};
 use quorate_runtime::disk::RealDisk;
 use quorate_storage::{EtcdFiles, ValueOptions};
 

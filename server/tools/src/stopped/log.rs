@@ -15,10 +15,7 @@ use quorate_founding::{
     takeover::{EtcdLog, Mark},
 };
 use quorate_ids::{ClusterId, MemberId};
-use quorate_member::{
-    StartError,
-    stopped::{AnyValues, Survivor, is_same_lineage, stored_state},
-};
+use quorate_offline::stopped::{AnyValues, StoppedError, Survivor, is_same_lineage, stored_state};
 use quorate_runtime::disk::{DirectoryError, Overlay, RealDisk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{
@@ -165,7 +162,7 @@ pub(super) async fn read(
             };
             Ok((found.member_id, member, (state, Arc::new(values.reader()))))
         }
-        Ok(_) | Err(StartError::NoData(_)) => {
+        Ok(_) | Err(StoppedError::NoData(_)) => {
             let found = etcd::find(directory).await?.ok_or_else(no_data)?;
             if found.is_corrupt {
                 let corrupt = "etcd has the alarm CORRUPT, so its data may be damaged, or outdated after \
@@ -185,12 +182,12 @@ pub(super) async fn read(
             let member = stopped(name, ClusterId(found.owner.cluster_id), None, found.log);
             Ok((MemberId(found.owner.member_id), member, state))
         }
-        Err(StartError::Storage(error)) if error.is_damage() => Err(format!(
+        Err(StoppedError::Storage(error)) if error.is_damage() => Err(format!(
             "{}; {salvage}, with all directories: this one may have the only copy of some writes",
             error.finding()
         )
         .into()),
-        Err(StartError::Restore(error)) => Err(at(directory)(with_remedy(error, salvage)).into()),
+        Err(StoppedError::Restore(error)) => Err(at(directory)(with_remedy(error, salvage)).into()),
         Err(error) => Err(error.into()),
     }
 }

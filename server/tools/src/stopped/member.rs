@@ -10,7 +10,7 @@ use std::{
 
 use quorate_core::StateMachine;
 use quorate_member::AdmissionError;
-use quorate_replication::raft::{self, Consensus};
+use quorate_replication::raft::{self, stored};
 use quorate_runtime::disk::{Disk, Overlay, RealDisk};
 use quorate_storage::{
     Directory, Layout, LogOptions, Space, StateFiles, Storage, StorageError, ValueOptions,
@@ -60,7 +60,13 @@ impl StoppedMember {
 
     /// Says so if the member has stopped because it has diverged from its cluster.
     pub(crate) fn warn_of_divergence(&self) {
-        if let Some(cause) = self.directory.identity().diverged.clone() {
+        if let Some(cause) = self
+            .directory
+            .identity()
+            .record
+            .divergence()
+            .map(str::to_owned)
+        {
             let error = AdmissionError::Diverged { cause };
             let _ = writeln!(io::stderr(), "warning: {error}");
         }
@@ -86,7 +92,7 @@ pub(crate) async fn state(files: &StateFiles, storage: Option<&Storage>) -> Resu
         None => StateMachine::with_threshold(files.values.options().threshold),
     };
     match storage {
-        Some(storage) => Ok(Consensus::replay(storage, state, &[]).await?),
+        Some(storage) => Ok(stored::replay(storage, state, &[]).await?),
         None => Ok(state),
     }
 }

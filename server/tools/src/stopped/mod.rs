@@ -13,7 +13,7 @@ use std::{
 };
 
 use quorate_ids::MemberId;
-use quorate_member::{
+use quorate_offline::{
     import::{EtcdDirectory, Imported},
     stopped::AnyValues,
 };

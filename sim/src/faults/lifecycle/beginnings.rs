@@ -11,7 +11,8 @@ use quorate_core::{
     Import, StateMachine, View,
     members::{Members, Role},
 };
-use quorate_member::{RestoredMember, stopped};
+use quorate_member::RestoredMember;
+use quorate_offline::stopped;
 use quorate_snapshot::{Export, Snapshot};
 
 use super::machines::Machines;

@@ -193,7 +193,7 @@ impl Joins {
             |urls: &[String]| member_number(urls).is_some_and(|it| self.roster.is_dead(it));
         let mut dead = members.iter().filter(|member| is_dead(&member.peer_urls));
         leader.server().is_some_and(|server| {
-            let silences = server.consensus().silences();
+            let silences = server.consensus().status.silences();
             dead.all(|it| {
                 silences
                     .get(&MemberId(it.id))

@@ -5,7 +5,7 @@ use std::{io, mem, path::PathBuf, sync::Arc, time::Duration};
 
 use madsim::time::{TimeHandle, sleep};
 use quorate_core::{StateMachine, alarm::AlarmKind, members::Members};
-use quorate_member::stopped::{self, Losses, SalvageError, Salvaged};
+use quorate_offline::stopped::{self, Losses, SalvageError, Salvaged};
 use quorate_runtime::disk::Disk;
 use quorate_snapshot::Export;
 

@@ -7,18 +7,20 @@ impl Node {
     /// Returns the condition of this member, without contacting other members.
     pub fn condition(&self) -> Condition {
         let (consensus, values) = (&self.consensus, self.values());
+        let status = consensus.leaders.status();
         Condition::of(Facts {
             election_timeout: self.election_timeout(),
             has_leader: self.leader().is_some(),
-            is_cut_off: consensus.is_cut_off(),
+            is_cut_off: status.is_cut_off,
             unreachability: self.peers.unreachability(),
-            stalls: consensus.stalls(),
-            is_behind_new_leader: consensus.is_behind_new_leader(),
+            stalls: status.stalls,
+            is_behind_new_leader: status.is_behind_new_leader,
             unapplied: consensus
+                .status
                 .committed_index()
                 .get()
                 .saturating_sub(self.replica.applied_index.get().get()),
-            disk: consensus.disk_trouble(),
+            disk: status.disk_trouble,
             space: self.space.disk(),
             missing_values: values.lacks_much().then(|| values.usage().damaged),
             outgrows_memory: self.space.outgrows_memory(),

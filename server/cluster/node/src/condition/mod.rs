@@ -7,7 +7,7 @@ mod tests;
 
 use std::time::Duration;
 
-use quorate_replication::raft::{DiskTrouble, Reason, Stalls, stall_limit};
+use quorate_replication::leadership::{DiskTrouble, Fitness, Reason, Stalls, stall_limit};
 
 use crate::space::DiskSpace;
 
@@ -214,6 +214,13 @@ impl Condition {
 
     pub(crate) fn has(&self, trouble: &Trouble) -> bool {
         self.troubles.contains(trouble)
+    }
+
+    pub(crate) fn fitness(&self) -> Fitness {
+        Fitness {
+            is_fit: self.is_fit(),
+            reasons_to_hand_over: self.reasons_to_hand_over(),
+        }
     }
 
     /// Whether nothing speaks against it as the leader.

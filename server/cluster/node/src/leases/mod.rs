@@ -87,7 +87,7 @@ impl Leases {
             let mut is_newest = false;
             loop {
                 let replicated = self.replica.leases.replicated();
-                let Some(term) = self.consensus.leading_term() else {
+                let Some(term) = self.consensus.status.leading_term() else {
                     return LeaseAnswer::Unavailable;
                 };
                 match self.replica.leases.keep_alive(term, id) {
@@ -137,7 +137,7 @@ impl Leases {
             // Only a member that has applied all committed entries can tell that a lease does not
             // exist.
             self.reads.barrier().await.ok()?;
-            let term = self.consensus.leading_term()?;
+            let term = self.consensus.status.leading_term()?;
             Some(self.replica.leases.time_to_live(term, id))
         };
         let answer = clock::timeout(self.consensus.election_timeout(), ask).await;
@@ -154,8 +154,8 @@ impl Leases {
                 if self.stopping.is_raised() {
                     return Err(NodeError::Stopped);
                 }
-                let Some(leader) = self.consensus.leadership().leader else {
-                    let found = self.consensus.wait_for_leader();
+                let Some(leader) = self.consensus.leaders.current().leader else {
+                    let found = self.consensus.leaders.wait_for_leader();
                     Box::pin(self.stopping.unless_raised(found)).await;
                     continue;
                 };
@@ -165,7 +165,7 @@ impl Leases {
                     Ok(LeaseAnswer::Unavailable | LeaseAnswer::Replicate) | Err(_) => {}
                 }
                 let pause = clock::sleep(RETRY_INTERVAL);
-                Box::pin(self.consensus.while_led_by(leader, pause)).await;
+                Box::pin(self.consensus.leaders.while_led_by(leader, pause)).await;
             }
         };
         clock::timeout(self.request_timeout, attempts)

@@ -69,7 +69,7 @@ impl LeaseUpkeep {
     async fn update_leadership(&self) -> Option<Term> {
         let leases = &self.replica.leases;
         loop {
-            let Some(term) = self.consensus.leading_term() else {
+            let Some(term) = self.consensus.status.leading_term() else {
                 leases.forget();
                 return None;
             };
@@ -118,7 +118,7 @@ impl LeaseUpkeep {
     pub(crate) async fn propose_renewals(&self, term: Term) {
         // Refused renewals are queued again. Without the check of the term, this loop would not end
         // after a loss of leadership.
-        while self.consensus.leading_term() == Some(term)
+        while self.consensus.status.leading_term() == Some(term)
             && let Some(batch) = self.replica.leases.renewals(term, self.batch_max)
         {
             debug_assert!(
@@ -134,7 +134,7 @@ impl LeaseUpkeep {
 
     /// See [`Node::flush_lease_renewals`](crate::Node::flush_lease_renewals).
     pub(crate) async fn flush_renewals(&self) {
-        let Some(term) = self.consensus.leading_term() else {
+        let Some(term) = self.consensus.status.leading_term() else {
             return;
         };
         let settle = async {

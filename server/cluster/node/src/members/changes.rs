@@ -36,10 +36,10 @@ impl Node {
         let request = request(change, rules);
         let changed = async {
             loop {
-                let leader = self.consensus.leadership().leader;
+                let leader = self.consensus.leaders.current().leader;
                 let changed = match leader {
                     None => {
-                        self.consensus.wait_for_leader().await;
+                        self.consensus.leaders.wait_for_leader().await;
                         continue;
                     }
                     Some(id) if id == self.member_id() => {

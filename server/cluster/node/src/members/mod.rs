@@ -1,7 +1,6 @@
 //! The members of the cluster, and the attributes that they publish.
 
 pub(super) mod changes;
-mod contacts;
 mod reconfiguration;
 mod transfer;
 

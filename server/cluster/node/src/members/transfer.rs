@@ -4,23 +4,24 @@ use std::{mem, sync::Arc, time::Duration};
 
 use quorate_core::probe;
 use quorate_ids::MemberId;
-use quorate_replication::raft::{Links, Reason};
+use quorate_replication::leadership::{HandOver, Reason};
 use quorate_runtime::clock;
 
 use crate::{Aspect, Node, NodeError};
 
-/// How often a leader checks whether another member would lead better.
+/// How often the condition of this member is examined.
 const FITNESS_TICK: Duration = Duration::from_millis(200);
 
-/// Pause after the links between the voters have prevented a hand-over.
-const SURVEY_PAUSE: Duration = Duration::from_secs(1);
-
 impl Node {
-    /// Transfers leadership whenever another member would lead better, and logs stalls. Runs until the server stops.
+    /// Reports the condition of this member to the rules of leadership, carries out their hand-overs, and logs stalls.
+    /// Runs until the server stops.
     pub(crate) async fn avoid_leading_badly(self: Arc<Self>) {
-        let mut was_stalled = false;
+        let (leaders, mut was_stalled) = (&self.consensus.leaders, false);
         while !self.is_stopping() {
-            clock::sleep(FITNESS_TICK).await;
+            if let Ok(hand_over) = clock::timeout(FITNESS_TICK, leaders.next_hand_over()).await {
+                leaders.hand_over_ended(!self.hand_over(hand_over).await);
+                continue;
+            }
             let condition = self.condition();
             let stall = condition.trouble_with(Aspect::Progress);
             match (mem::replace(&mut was_stalled, stall.is_some()), stall) {
@@ -38,50 +39,30 @@ impl Node {
                 (true, None) => tracing::info!("this member no longer counts as stalled"),
                 _ => {}
             }
-            self.consensus.examine_candidates(condition.is_fit());
-            if let Some((reason, to)) = self.find_successor().await {
-                self.hand_over(reason, to).await;
-            }
+            leaders.examined(condition.fitness());
         }
     }
 
-    /// The voters are asked for their links only if the result depends on them.
-    async fn find_successor(&self) -> Option<(Reason, MemberId)> {
-        let choose = |links: &Links| {
-            self.consensus
-                .successor(&self.condition().reasons_to_hand_over(), links)
-        };
-        let likely = choose(&Links::new())?;
-        if !matches!(likely.0, Reason::Priority | Reason::NoCommit) {
-            return Some(likely);
-        }
-        if likely.0 == Reason::Priority && !self.consensus.catches_up(likely.1).await {
-            return None;
-        }
-        let chosen = choose(&self.survey.links().await);
-        if chosen.is_none() {
-            clock::sleep(SURVEY_PAUSE.min(self.election_timeout())).await;
-        }
-        chosen
-    }
-
-    async fn hand_over(&self, reason: Reason, to: MemberId) {
+    /// Returns whether the successor has taken over, as far as this member can tell.
+    async fn hand_over(&self, HandOver { reason, to }: HandOver) -> bool {
         let better = match reason {
-            Reason::Unreachable => return self.give_way(to).await,
+            Reason::Unreachable => {
+                self.give_way(to).await;
+                return true;
+            }
             Reason::Priority => "a higher priority",
             Reason::NoCommit => "better links",
             Reason::NoApply | Reason::Disk | Reason::Leaving => "a better disk",
         };
-        probe!(PreferredTakesOver if reason == Reason::Priority);
-        let successor = format!("{to:x}");
-        match self.transfer_leader(to).await {
+        let (successor, transferred) = (format!("{to:x}"), self.transfer_leader(to).await);
+        match &transferred {
             Ok(()) => tracing::info!(successor, "a member with {better} has taken over"),
             Err(error) if reason == Reason::Priority => {
                 tracing::info!(successor, %error, "a member with {better} has not taken over");
-                self.consensus.note_failed_successor(to);
             }
             Err(error) => tracing::debug!(successor, %error, "cannot transfer leadership"),
         }
+        transferred.is_ok()
     }
 
     async fn give_way(&self, to: MemberId) {
@@ -90,10 +71,9 @@ impl Node {
             "the other members cannot reach the peer port of this one, so it hands its \
              leadership over; check its peer URL, and any proxy or firewall in front of it"
         );
-        self.consensus.note_unreachable();
         // The new leader cannot reach this member either, so there is nothing to wait for.
         self.flush_lease_renewals().await;
-        self.consensus.transfer_leader(to).await;
+        self.consensus.leaders.transfer(to).await;
     }
 
     /// Like [`Self::transfer_leader`], for the operator, whose choice then outweighs priorities for a while.
@@ -102,7 +82,7 @@ impl Node {
     /// As [`Self::transfer_leader`].
     pub async fn move_leader(&self, to: MemberId) -> Result<(), NodeError> {
         self.check_transfer(to)?;
-        self.consensus.rest_priorities();
+        self.consensus.leaders.rest_priorities();
         self.transfer_leader(to).await
     }
 
@@ -127,10 +107,10 @@ impl Node {
             return Ok(());
         }
         self.flush_lease_renewals().await;
-        self.consensus.transfer_leader(to).await;
+        self.consensus.leaders.transfer(to).await;
         clock::timeout(
             self.limits().request_timeout,
-            self.consensus.wait_until_led_by(to),
+            self.consensus.leaders.wait_until_led_by(to),
         )
         .await
         .map_err(|_| NodeError::LeaderTransferTimeout)

@@ -11,7 +11,8 @@ use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
 use quorate_proto::peer;
 use quorate_replication::{
-    raft::{Leadership, NotAccepted},
+    leadership::Leadership,
+    raft::NotAccepted,
     replica::{Lost, Requester, WaitResult},
 };
 use quorate_runtime::{
@@ -125,7 +126,7 @@ impl Proposer {
     /// Returns a function that tells why a queued attempt must not be sent any more.
     fn obstacle(&self) -> impl Fn(&Attempt) -> Option<Lost> + use<> {
         let (now, is_stopping) = (clock::now(), self.stopping.is_raised());
-        let Leadership { term, leader } = self.consensus.leadership();
+        let Leadership { term, leader } = self.consensus.leaders.current();
         move |it| {
             if is_stopping || leader != Some(it.leader) || term != Term(it.proposal.term) {
                 return Some(Lost::NotProposed);

@@ -42,7 +42,7 @@ impl LeaderLog {
         command: Bytes,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
-        if self.consensus.leading_term() != Some(term) {
+        if self.consensus.status.leading_term() != Some(term) {
             probe!(ProposalRefused);
             refused(NotAccepted::NotLeader);
             return;

@@ -20,10 +20,11 @@ use quorate_core::{
 use quorate_ids::{MemberId, Term};
 use quorate_proto::{insight::Flow, peer};
 use quorate_replication::{
-    raft::{Consensus, Leadership},
+    leadership::Leadership,
+    raft::Consensus,
     replica::{Lost, Outcome, Replica},
 };
-use quorate_runtime::{Signal, clock, stages, turns::ConnectionId};
+use quorate_runtime::{Signal, backoff::Backoff, clock, stages, turns::ConnectionId};
 
 pub use self::value_reads::within_value_limit;
 use self::{
@@ -180,7 +181,7 @@ impl Proposer {
         command: Bytes,
     ) -> Result<Outcome, NodeError> {
         let deadline = clock::now() + self.request_timeout;
-        let mut pause = SAME_LEADER_PAUSE_MIN;
+        let mut pauses = Backoff::new(SAME_LEADER_PAUSE_MIN, SAME_LEADER_PAUSE_MAX);
         loop {
             if self.stopping.is_raised() {
                 return Err(NodeError::Stopped);
@@ -191,12 +192,12 @@ impl Proposer {
             let Leadership {
                 term,
                 leader: Some(leader),
-            } = self.consensus.leadership()
+            } = self.consensus.leaders.current()
             else {
                 stages::begin("waiting for a leader");
                 let found = self
                     .stopping
-                    .unless_raised(self.consensus.wait_for_leader());
+                    .unless_raised(self.consensus.leaders.wait_for_leader());
                 let _ = Box::pin(clock::timeout_at(deadline, found)).await;
                 continue;
             };
@@ -223,8 +224,8 @@ impl Proposer {
                         let applied_term = self.replica.with_state(|state| state.applied_term());
                         probe::proposal(request_id, ProposalStep::Retried { applied_term });
                     }
-                    Box::pin(self.consensus.while_led_by(leader, clock::sleep(pause))).await;
-                    pause = SAME_LEADER_PAUSE_MAX.min(2 * pause);
+                    let pause = clock::sleep(pauses.advance());
+                    Box::pin(self.consensus.leaders.while_led_by(leader, pause)).await;
                     continue;
                 }
                 Ok(Err(Lost::Superseded)) => {

@@ -67,7 +67,7 @@ impl CatchUp {
     pub(crate) async fn ready(&self) {
         let found = || {
             self.stopping
-                .unless_raised(self.consensus.wait_for_leader())
+                .unless_raised(self.consensus.leaders.wait_for_leader())
         };
         loop {
             match clock::timeout(READY_TIMEOUT, found()).await {

@@ -114,24 +114,24 @@ impl Reads {
     /// Returns the index that must be applied before a linearizable read that began before this
     /// call.
     pub(super) async fn index(&self) -> Result<Index, NodeError> {
-        let audited = self.consensus.begin_audit();
+        let audited = self.consensus.auditor.begin();
         let Round { index, basis } = self.next_round().await?;
-        self.consensus.end_audit(audited, basis);
+        self.consensus.auditor.end(audited, basis);
         Ok(index)
     }
 
     /// Returns the term in which this member leads. A majority has confirmed this after the call
     /// began.
     pub(super) async fn confirm_leadership(&self) -> Option<Term> {
-        let audited = self.consensus.begin_audit();
-        let basis = match self.consensus.sole_voter_term() {
+        let audited = self.consensus.auditor.begin();
+        let basis = match self.consensus.status.sole_voter_term() {
             Some(term) => Basis::leads(term),
             None => self.next_round().await.ok()?.basis,
         };
         let Basis::Leads { term, .. } = basis else {
             return None;
         };
-        self.consensus.end_audit(audited, basis);
+        self.consensus.auditor.end(audited, basis);
         Some(Term(term))
     }
 
@@ -155,8 +155,8 @@ impl Reads {
     /// See [`Node::read_barrier`](super::Node::read_barrier).
     pub(super) async fn barrier(&self) -> Result<(), NodeError> {
         if self.is_newest() && !self.stopping.is_raised() {
-            let audited = self.consensus.begin_audit();
-            self.consensus.end_audit(audited, Basis::Alone);
+            let audited = self.consensus.auditor.begin();
+            self.consensus.auditor.end(audited, Basis::Alone);
             return Ok(());
         }
         let begun = clock::now();
@@ -169,7 +169,7 @@ impl Reads {
             let reached = Box::pin(clock::timeout_at(begun + self.request_timeout, reached));
             reached.await.map_err(|_| NodeError::Timeout)?;
         }
-        match self.stopping.is_raised() || self.consensus.has_diverged() {
+        match self.stopping.is_raised() || self.consensus.verdict.is_reached() {
             true => Err(NodeError::Stopped),
             false => {
                 debug_assert!(
@@ -186,7 +186,7 @@ impl Reads {
     /// first entry of its term, which comes after everything acknowledged before its start. If there
     /// are learners, they may apply entries and acknowledge them earlier than the leader.
     fn is_newest(&self) -> bool {
-        let Some((term, members_changed)) = self.consensus.sole_member_term() else {
+        let Some((term, members_changed)) = self.consensus.status.sole_member_term() else {
             return false;
         };
         self.replica.with_state(|state| {
@@ -234,36 +234,37 @@ impl Reads {
 
     /// Waits until another round may succeed.
     async fn pause(&self) {
-        match self.consensus.leadership().leader {
+        match self.consensus.leaders.current().leader {
             Some(leader) => {
                 let pause = clock::sleep(RETRY_INTERVAL);
-                self.consensus.while_led_by(leader, pause).await;
+                self.consensus.leaders.while_led_by(leader, pause).await;
             }
             None => {
-                let _ = clock::timeout(CLEAN_INTERVAL, self.consensus.wait_for_leader()).await;
+                let _ =
+                    clock::timeout(CLEAN_INTERVAL, self.consensus.leaders.wait_for_leader()).await;
             }
         }
     }
 
     /// Gets one confirmation, from this member or from its leader.
     async fn round(&self) -> Option<Round> {
-        let leader = self.consensus.leadership().leader?;
+        let leader = self.consensus.leaders.current().leader?;
         let limit = self.consensus.election_timeout() * ROUND_ELECTIONS;
         if leader == self.consensus.member_id() {
             // Raft does not answer at all while it waits for its disk.
-            let confirmed = clock::timeout(limit, self.consensus.read_index()).await;
+            let confirmed = clock::timeout(limit, self.consensus.reads.read_index()).await;
             let ReadIndex { term, index } = confirmed.ok()?.ok()?;
             let basis = Basis::leads(term);
             return Some(Round { index, basis });
         }
         let mut rpc = self.peers.get(leader)?.rpc();
-        let sent = self.consensus.moment();
+        let sent = self.consensus.auditor.moment();
         let request = ReadIndexRequest {
             member_id: self.consensus.member_id().get(),
-            term: self.consensus.saved_term().get(),
+            term: self.consensus.log.saved_term().get(),
         };
         let answer = clock::timeout(limit, rpc.read_index(request));
-        let response = self.consensus.while_led_by(leader, answer).await?;
+        let response = self.consensus.leaders.while_led_by(leader, answer).await?;
         Some(Round {
             index: Index(response.ok()?.ok()?.into_inner().index),
             basis: Basis::Asked { sent },

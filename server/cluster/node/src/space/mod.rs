@@ -138,7 +138,7 @@ impl SpaceGuard {
                 room = self.set_own_alarm(action, room).await;
             }
             self.warn_as_learner(&mut lacked_memory);
-            if self.consensus.leading_term().is_some() {
+            if self.consensus.status.leading_term().is_some() {
                 self.clear_alarm_of_removed().await;
             }
             absent = self.clear_alarm_of_absent(room, absent).await;
@@ -211,7 +211,7 @@ impl SpaceGuard {
 
     /// Changes the alarm of this member through a leader that it knows only from a report.
     fn tell_unknown_leader(&self, reported: Option<&ReportedLeader>, action: AlarmAction) {
-        let known = self.consensus.leadership().leader;
+        let known = self.consensus.leaders.current().leader;
         if let Some(&ReportedLeader { id, term, .. }) = reported.filter(|it| Some(it.id) != known) {
             let alarm = self.alarm;
             (self.proposer).send_unanswered(id, term, &Command::Alarm { action, alarm });
@@ -239,10 +239,13 @@ impl SpaceGuard {
         before: Option<(u64, u32)>,
     ) -> Option<(u64, u32)> {
         self.consensus
+            .status
             .leading_term()
             .filter(|_| matches!(room, Room::Enough { .. }))?;
-        let is_absent =
-            |id: &u64| *id != self.alarm.member_id && !self.consensus.is_reached_by(MemberId(*id));
+        let is_absent = |id: &u64| {
+            *id != self.alarm.member_id
+                && !self.consensus.leaders.status().is_reached_by(MemberId(*id))
+        };
         let member_id = self.automatic_alarms().into_iter().find(is_absent)?;
         let ticks = before
             .filter(|it| it.0 == member_id)

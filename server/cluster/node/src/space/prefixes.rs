@@ -64,7 +64,7 @@ impl PrefixQuotas {
     pub(crate) async fn run(self) {
         while !self.stopping.is_raised() {
             let is_counting = self.replica.count_step(self.step_versions);
-            let term = self.consensus.leading_term();
+            let term = self.consensus.status.leading_term();
             if let Some(term) = term {
                 self.mark(term).await;
             }

@@ -3,12 +3,11 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use quorate_config::Retention;
 use quorate_core::{Command, probe};
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{clock, task};
 
-use crate::{Setup, proposals::LeaderLog};
+use crate::{Retention, Setup, proposals::LeaderLog};
 
 /// Maximum time between two compactions by time.
 const PERIOD_MAX: Duration = Duration::from_secs(3600);
@@ -56,7 +55,7 @@ impl AutoCompaction {
             clock::sleep(schedule.tick).await;
             let compacted = self.replica.with_state(|state| state.compact_revision());
             let due = schedule.due(started.elapsed(), revision(), compacted);
-            let Some((revision, term)) = due.zip(self.consensus.leading_term()) else {
+            let Some((revision, term)) = due.zip(self.consensus.status.leading_term()) else {
                 continue;
             };
             probe!(CompactionAutomatic);

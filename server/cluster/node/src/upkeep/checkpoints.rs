@@ -104,7 +104,7 @@ impl Checkpoints {
                 raised_bytes: bytes_max.max(room_bytes / RAISED_DISK_DIVISOR),
             },
         };
-        self.consensus.purge_log(budget).await;
+        self.consensus.checkpoints.purge_log(budget).await;
         let applied_index = self.replica.applied_index.get();
         let entries = applied_index.since(growth.checkpoint_index());
         let is_small = self.replica.size_bytes() < COUNTED_STATE_BYTES_MAX;
@@ -116,22 +116,22 @@ impl Checkpoints {
             || many
             || self.has_read_values()
             || self.frees_log(room_bytes);
-        let damaged = self.consensus.take_damaged_checkpoint();
+        let damaged = self.consensus.checkpoints.take_damaged();
         // A new checkpoint trims the log. But a peer that is receiving the last one then continues
         // with the entries after it, so it is better to keep the log for a while. If its link outruns
         // the writes, these entries are smaller than the state.
-        let in_use = self.consensus.is_sending_checkpoint()
+        let in_use = self.consensus.checkpoints.is_sending()
             && growth.bytes() / SENDING_LOG_FACTOR < bytes_max
             && growth.bytes().saturating_sub(self.replica.size_bytes()) < bytes_max
             && entries_max.is_none_or(|max| entries / SENDING_LOG_FACTOR < max);
-        let frees_space = !self.consensus.is_sending_checkpoint() && self.holds_space();
+        let frees_space = !self.consensus.checkpoints.is_sending() && self.holds_space();
         if frees_space && growth.written_index() >= applied_index {
-            self.consensus.retire_older_checkpoint().await;
+            self.consensus.checkpoints.retire_older().await;
         } else if frees_space || damaged || is_due && !in_use {
             probe!(CheckpointForLogSize if growth.bytes() >= bytes_max);
             growth.restart(applied_index);
             (self.started_s).store(self.created.elapsed().as_secs(), Relaxed);
-            self.consensus.checkpoint().await;
+            self.consensus.checkpoints.start().await;
         }
     }
 
@@ -145,7 +145,7 @@ impl Checkpoints {
     /// further ones would take. The log does not grow then, so nothing else would start a checkpoint.
     fn frees_log(&self, room_bytes: u64) -> bool {
         let written_index = self.replica.log_growth().written_index();
-        let oldest_index = || Some(self.consensus.oldest_checkpoint()?.position.index);
+        let oldest_index = || Some(self.consensus.checkpoints.oldest()?.position.index);
         self.replica.values.space().is_out()
             && written_index < self.replica.applied_index.get()
             && self.log.size_bytes() + self.next_bytes() < room_bytes
@@ -181,7 +181,8 @@ impl Checkpoints {
         let values = &self.replica.values;
         let Some(oldest) = self
             .consensus
-            .oldest_checkpoint()
+            .checkpoints
+            .oldest()
             .filter(|_| values.uses_files())
         else {
             return false;
@@ -204,7 +205,7 @@ impl Checkpoints {
         let (growth, applied_index) = (self.replica.log_growth(), self.replica.applied_index.get());
         if growth.written_index() < index && index <= applied_index {
             growth.restart(applied_index);
-            self.consensus.checkpoint().await;
+            self.consensus.checkpoints.start().await;
         }
     }
 
@@ -225,12 +226,12 @@ impl Checkpoints {
             }
             // While a checkpoint is sent to a peer, the log must keep the entries after it. The
             // request has no effect while another checkpoint is being written, so it is repeated.
-            if !self.consensus.is_sending_checkpoint() {
+            if !self.consensus.checkpoints.is_sending() {
                 if !began {
                     growth.restart(self.replica.applied_index.get());
                     began = true;
                 }
-                self.consensus.checkpoint().await;
+                self.consensus.checkpoints.start().await;
             }
             clock::sleep(POLL).await;
         }

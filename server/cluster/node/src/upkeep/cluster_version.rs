@@ -46,7 +46,7 @@ impl ClusterVersion {
     /// If this member leads, sets the version that all members support. Asks them only if it would be
     /// higher than now.
     pub(crate) async fn update(&self) {
-        let Some(term) = self.consensus.leading_term() else {
+        let Some(term) = self.consensus.status.leading_term() else {
             return;
         };
         let _updating = self.updating.lock().await;

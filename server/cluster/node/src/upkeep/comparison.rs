@@ -80,7 +80,10 @@ impl Comparison {
             match self.ask_voters(own).await {
                 Verdict::Wrong(majority) => {
                     probe!(HashOutvoted);
-                    return self.consensus.diverge(Divergence::Hash { own, majority });
+                    return self
+                        .consensus
+                        .verdict
+                        .reach(Divergence::Hash { own, majority });
                 }
                 Verdict::Undecided => undecided += 1,
                 Verdict::Right => undecided = 0,

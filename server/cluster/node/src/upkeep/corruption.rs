@@ -58,7 +58,7 @@ impl CorruptionCheck {
     async fn run(self: Arc<Self>, interval: Duration) {
         while !self.stopping.is_raised() {
             clock::sleep(interval).await;
-            if self.consensus.leading_term().is_some() {
+            if self.consensus.status.leading_term().is_some() {
                 self.compare_all().await;
             }
         }

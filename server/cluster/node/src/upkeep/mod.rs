@@ -11,7 +11,7 @@ mod value_files;
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_replication::raft::{Consensus, Leadership};
+use quorate_replication::{leadership::Leadership, raft::Consensus};
 use quorate_runtime::{clock, task};
 
 pub(super) use self::{
@@ -58,14 +58,14 @@ impl Upkeep {
                 task::spawn(quotas.run());
             }
             self.checkpoints.start_if_due().await;
-            self.consensus.remove_partial_snapshot().await;
+            self.consensus.checkpoints.remove_partial_snapshot().await;
             self.cluster_version.update().await;
         }
     }
 
     /// Logs when the leader has changed since the last check.
     fn report_leadership(&self, known: &mut Leadership) {
-        let now = self.consensus.leadership();
+        let now = self.consensus.leaders.current();
         let term = now.term;
         match now.leader {
             _ if now == *known => {}

@@ -138,7 +138,7 @@ impl ValueFiles {
     async fn sweep(&mut self, values: &Values) -> Result<(), StorageError> {
         let oldest_checkpoint = match self.must_free_early(values) {
             true => u64::MAX,
-            false => self.consensus.oldest_checkpoint_in_use().get(),
+            false => self.consensus.checkpoints.oldest_index().get(),
         };
         let state_bytes = self.replica.with_state(|state| state.stored_value_bytes());
         let began = clock::now();
@@ -146,7 +146,7 @@ impl ValueFiles {
             && values.needs_sweep(state_bytes, oldest_checkpoint)
             && let Some(view) = self.replica.try_view()
         {
-            probe!(ValuesFreedEarly if oldest_checkpoint > self.consensus.oldest_checkpoint_in_use().get());
+            probe!(ValuesFreedEarly if oldest_checkpoint > self.consensus.checkpoints.oldest_index().get());
             values.sweep(view, oldest_checkpoint).await?;
             self.next_sweep = clock::now() + began.elapsed() * SWEEP_REST_FACTOR;
         }

@@ -6,11 +6,16 @@ use openraft::{Config, SnapshotPolicy};
 use quorate_core::{Version, members::Member};
 use quorate_ids::MemberId;
 
+use super::convert::millis;
+
 /// Maximum time for the transfer and installation of a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// How long the answer to a heartbeat may take, in election timeouts. The next heartbeat waits for it.
-const HEARTBEAT_PATIENCE_ELECTIONS: f64 = 0.4;
+///
+/// openraft uses its heartbeat interval as this limit. On links between continents, a round trip takes longer than the
+/// default `--heartbeat-interval`, and etcd works there. So openraft's interval serves only as the limit.
+const HEARTBEAT_TIMEOUT_ELECTIONS: f64 = 0.4;
 
 /// Options of [`Consensus`](super::Consensus).
 #[derive(Clone, Debug)]
@@ -49,14 +54,14 @@ pub struct ConsensusOptions {
 /// The intervals do not match.
 pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
     let timeout = options.election_timeout;
-    let heartbeat_patience = timeout.mul_f64(HEARTBEAT_PATIENCE_ELECTIONS);
+    let heartbeat_timeout = timeout.mul_f64(HEARTBEAT_TIMEOUT_ELECTIONS);
     Config {
         cluster_name: "quorate".to_owned(),
-        // The modules `heartbeat` and `election` have these timers.
+        // The leadership machine has these timers.
         enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
-        heartbeat_interval: millis(heartbeat_patience) - 1,
+        heartbeat_interval: millis(heartbeat_timeout) - 1,
         // How long a candidate waits for a vote.
         election_timeout_min: millis(timeout) - 1,
         // How long a member gives no vote after a message of its leader, as in etcd, and how long a leader
@@ -69,9 +74,9 @@ pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
         // sends the missing entries. Without this option, the leader would panic or stop
         // replicating to this follower.
         allow_log_reversion: Some(true),
-        // `Node` starts checkpoints depending on the size of the log; see `Consensus::checkpoint`.
+        // `Node` starts checkpoints depending on the size of the log; see `Checkpointing::start`.
         snapshot_policy: SnapshotPolicy::Never,
-        // `Consensus::purge_log` decides this. openraft's own rule would take back a larger purge
+        // `Checkpointing::purge_log` decides this. openraft's own rule would take back a larger purge
         // that still waits for a follower, and fail one of its assertions.
         max_in_snapshot_log_to_keep: u64::MAX,
         // A follower gets a checkpoint only if the entries it needs are purged.
@@ -84,10 +89,6 @@ pub(super) fn config(options: &ConsensusOptions) -> std::io::Result<Config> {
     }
     .validate()
     .map_err(std::io::Error::other)
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(all(test, not(madsim)))]
@@ -123,7 +124,7 @@ mod tests {
             assert!(config.heartbeat_interval >= heartbeat_ms, "{config:?}");
             assert_eq!(config.election_timeout_max, election_ms, "{config:?}");
             assert!(
-                crate::raft::stall_limit(options.election_timeout)
+                crate::leadership::stall_limit(options.election_timeout)
                     >= Duration::from_millis(config.heartbeat_interval)
             );
         }

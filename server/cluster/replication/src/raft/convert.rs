@@ -5,6 +5,8 @@
 //! contains the proposal. Otherwise it is an encoded proposal, whose first byte is the version of
 //! its format, which never equals this tag.
 
+use std::time::Duration;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -316,6 +318,14 @@ pub(super) fn appended_from_wire(
             Wire::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(Some(vote))?)),
         },
     )
+}
+
+pub(super) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+pub(super) fn micros(time: Duration) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
 }
 
 pub(super) fn vote_request_to_wire(request: &VoteRequest<TypeConfig>) -> peer::VoteRequest {

@@ -13,7 +13,6 @@ use quorate_storage::LogPosition;
 use tonic::Status;
 
 use super::{
-    consensus::Consensus,
     convert,
     log_store::LogStore,
     types::{LogId, Vote},
@@ -98,18 +97,25 @@ pub enum Divergence {
 
 /// The first divergence that this member has noticed. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Verdict {
+pub struct Verdict {
     divergence: Arc<OnceLock<Divergence>>,
     reached: Signal,
 }
 
 impl Verdict {
-    pub(super) fn reach(&self, divergence: Divergence) {
+    /// Ends the part of this member in its cluster.
+    pub fn reach(&self, divergence: Divergence) {
         self.divergence.get_or_init(|| divergence);
         self.reached.raise();
     }
 
-    pub(super) async fn reached(&self) -> Divergence {
+    /// Whether this member knows that it has diverged.
+    pub fn is_reached(&self) -> bool {
+        self.divergence.get().is_some()
+    }
+
+    /// Waits until it does.
+    pub async fn reached(&self) -> Divergence {
         self.reached.raised().await;
         let divergence = self.divergence.get();
         *divergence.expect("it is set before the signal is raised")
@@ -174,23 +180,6 @@ impl Verdict {
 pub(super) fn contradicts(one: LogPosition, other: LogPosition) -> bool {
     one.index <= other.index && one.term > other.term
         || one.index >= other.index && one.term < other.term
-}
-
-impl Consensus {
-    /// Ends the part of this member in its cluster.
-    pub fn diverge(&self, divergence: Divergence) {
-        self.verdict.reach(divergence);
-    }
-
-    /// Whether this member knows that it has diverged from its cluster.
-    pub fn has_diverged(&self) -> bool {
-        self.verdict.divergence.get().is_some()
-    }
-
-    /// Waits until it does.
-    pub async fn diverged(&self) -> Divergence {
-        self.verdict.reached().await
-    }
 }
 
 #[cfg(test)]

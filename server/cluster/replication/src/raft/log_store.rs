@@ -22,13 +22,13 @@ use tokio::sync::oneshot;
 
 use super::{
     convert,
-    election::Voting,
     types::{Entry, LogId, TypeConfig, Vote},
+    voting::Voting,
 };
 
 #[cfg(test)]
 #[cfg(not(madsim))]
-mod tests;
+pub(super) mod tests;
 
 /// Maximum size of the entries in one append request to a follower, and in one step of a replay. A
 /// larger entry is sent or replayed alone.
@@ -36,9 +36,9 @@ pub(super) const READ_BYTES_MAX: usize = 1 << 20;
 
 /// The log as Raft writes and reads it. Clones share everything.
 #[derive(Clone)]
-pub(super) struct LogStore {
+pub struct LogStore {
     log: Log,
-    checkpoints: Checkpoints,
+    pub(super) checkpoints: Checkpoints,
     state: Arc<Mutex<State>>,
     voting: Voting,
 }
@@ -101,8 +101,9 @@ impl LogStore {
         f(&mut self.state.lock().expect("no holder of this lock panics"))
     }
 
-    /// Returns the term of the saved vote and the last log position, which may not be durable yet.
-    pub(super) fn progress(&self) -> Progress {
+    /// Returns the term of the saved vote and the last log position, which may not be durable yet. That is never less
+    /// than what this member has acknowledged, unless its data directory was reset to an earlier state.
+    pub fn progress(&self) -> Progress {
         let (vote, last) = self.with_state(|state| (state.vote, state.last));
         // A snapshot is durable before it replaces the log.
         let checkpoint = self.checkpoints.latest().map(|latest| latest.position);
@@ -150,6 +151,19 @@ impl LogStore {
 
     pub(super) fn voting(&self) -> &Voting {
         &self.voting
+    }
+
+    /// Returns the term of the durable vote. This member has not helped to elect a leader of a later
+    /// term, nor acknowledged its entries.
+    pub fn saved_term(&self) -> Term {
+        let vote = self.saved_vote();
+        vote.as_ref().map_or(Term(0), convert::term_of_vote)
+    }
+
+    /// Whether this member has ever had a leader or been one. If not, its log contains at most the
+    /// initial entry of a founding member.
+    pub fn has_had_leader(&self) -> bool {
+        self.progress().last.is_some_and(|last| last.index > 0)
     }
 
     /// Returns the durable vote.

@@ -7,31 +7,29 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     io,
-    time::Duration,
 };
 
 use openraft::{
-    async_runtime::watch::WatchReceiver as _,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
     raft::Precondition,
 };
 use quorate_core::{
     command::Proposal,
-    members::{Member, Members, Role},
+    members::{Member, Members, Role, majority},
 };
 use quorate_ids::{Index, MemberId, Term};
 use quorate_runtime::BoxFuture;
 
 use super::{
-    consensus::Consensus,
+    applier::Raft,
     convert,
-    runtime::Instant,
+    status::RaftStatus,
     types::{EncodedProposal, LogId, Membership, Payload},
 };
 
 /// The last change of the members that is in the log.
 #[derive(Clone, Copy, Debug)]
-pub struct LastChange(Option<LogId>);
+pub struct LastChange(pub(super) Option<LogId>);
 
 impl LastChange {
     /// Log index of the change.
@@ -52,17 +50,18 @@ pub enum NotChanged {
     UnknownOutcome,
 }
 
-impl Consensus {
-    /// Returns the last change of the members. It may not be committed yet.
-    pub fn last_member_change(&self) -> LastChange {
-        let metrics = self.leaders.server_metrics.borrow_watched();
-        LastChange(*metrics.membership_config.log_id())
-    }
+/// Appends changes of the members.
+#[derive(Clone)]
+pub struct MemberChanges {
+    pub(super) raft: Raft,
+    pub(super) status: RaftStatus,
+}
 
+impl MemberChanges {
     /// Changes the members if this member leads in `term`. `proposal` contains the command, and
     /// `members` is its result, computed from a state that includes `last`. Returns the log index of
     /// the change after this member has applied it.
-    pub fn change_members(
+    pub fn append(
         &self,
         term: Term,
         last: LastChange,
@@ -70,7 +69,7 @@ impl Consensus {
         members: Members,
     ) -> BoxFuture<'_, Result<Index, NotChanged>> {
         Box::pin(async move {
-            if self.leaders.is_stopped() {
+            if self.status.is_stopped() {
                 return Err(NotChanged::NotLeader);
             }
             let configuration = configuration(members.iter()).map_err(|_| NotChanged::Busy)?;
@@ -112,30 +111,6 @@ impl Consensus {
             }
         })
     }
-
-    /// If this member leads, returns the log index up to which a member has stored the log; 0 if it is
-    /// unknown.
-    pub fn replicated(&self, member_id: MemberId) -> Index {
-        let metrics = self.leaders.data_metrics.borrow_watched();
-        let known = metrics
-            .replication
-            .as_ref()
-            .and_then(|all| all.get(&member_id));
-        known
-            .and_then(Option::as_ref)
-            .map_or(Index(0), convert::entry_index)
-    }
-
-    /// If this member leads, returns for each other member the age of the newest request that it has answered.
-    pub fn silences(&self) -> BTreeMap<MemberId, Duration> {
-        let metrics = self.leaders.data_metrics.borrow_watched();
-        let now = <Instant as openraft_rt::Instant>::now();
-        let heard = metrics.heartbeat.iter().flatten();
-        let others = heard.filter(|(id, _)| **id != self.member_id());
-        others
-            .filter_map(|(id, at)| Some((*id, now - **at.as_ref()?)))
-            .collect()
-    }
 }
 
 /// Returns Raft's configuration for these members.
@@ -150,4 +125,26 @@ pub(super) fn configuration<'a>(
         }
     }
     Membership::new(vec![voters], all).map_err(io::Error::other)
+}
+
+/// Whether the members that count are a majority of the voters. Learners never count.
+pub(super) fn is_majority(members: &Membership, counts: impl Fn(MemberId) -> bool) -> bool {
+    members.get_joint_config().iter().all(|voters| {
+        let votes = voters.iter().filter(|id| counts(**id)).count();
+        votes >= majority(voters.len())
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn learners_neither_make_nor_prevent_a_majority() {
+        let voters = vec![(1..=3).map(MemberId).collect()];
+        let members = Membership::new_with_defaults(voters, (1..=5).map(MemberId));
+        let counts = |ids: &[u64]| is_majority(&members, |id| ids.contains(&id.get()));
+        assert!(counts(&[2, 3]));
+        assert!(!counts(&[3, 4, 5]));
+    }
 }

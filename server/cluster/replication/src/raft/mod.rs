@@ -4,78 +4,70 @@
 //! to append proposals to the log, to get an index for linearizable reads, and to find the leader.
 //! Committed entries are applied to the [`Replica`](crate::replica::Replica).
 //!
-//! * `types`: openraft's type parameters.
+//! * `types`: openraft's type parameters. `config`: its configuration. `status`: what it reports.
 //! * `runtime`: the async runtime of openraft, in production and in the simulator.
 //! * `log_store`, `applier`: openraft's storage traits, implemented with [`quorate_storage`] and the
 //!   replica. `decoded`: prepares entries for the applier. `checkpoint_builder`: writes checkpoints.
 //! * `snapshot`: checkpoints as Raft snapshots, and their transfer.
-//! * `leadership`: the current leader. `contact`: the time of the last contact with it.
-//!   `transfer`: makes another member the leader. `failover`: replaces one whose process is gone.
-//!   `disks`: finds out whether the disk of this member is too slow for a leader. `reach`: replaces a leader
-//!   that its followers cannot answer or call. `election`: when this member stands. `priorities`: which
-//!   member should lead.
-//! * `ranking`: to whom the leader hands over. `stalls`: whether entries make progress.
-//! * `purge`, `retries`: what a slow follower may cost in log and in transfers.
+//! * `checkpointing`, `purge`: when checkpoints and entries are removed.
+//! * `driver`: connects the [rules of leadership](crate::leadership) to Raft. `leaders`: their handles.
+//!   `probes`: their questions for other members. `voting`: the votes that they wait for.
+//! * `workarounds`: what these rules need, and openraft has no call for.
 //! * `read_index`: what must be applied before a linearizable read.
 //! * `divergence`: stops a member whose committed entries are not those of its leader.
 //! * `committed`: compares committed entries with a peer's log before fetching its checkpoint.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
-//! * `heartbeat`: sends heartbeats. `config`: openraft's configuration.
 //! * `network`, `service`, `convert`: client and server of the peer protocol, and its messages.
 //! * `traffic`: traces these messages.
-//! * `state`: Raft's current state, for tests. `unapplied`: entries that are not applied yet.
+//! * `state`: Raft's current state, for tests. [`stored`]: the vote and the log, without Raft.
 
 mod applier;
 mod checkpoint_builder;
+mod checkpointing;
 mod committed;
 mod config;
 mod consensus;
-mod contact;
 mod convert;
 mod decoded;
-mod disks;
 mod divergence;
-mod election;
-mod failover;
+mod driver;
 mod founding;
-mod heartbeat;
-mod leadership;
+mod leaders;
 mod log_store;
 mod members;
 mod network;
-mod priorities;
+mod probes;
 mod progress;
 mod purge;
-mod ranking;
-mod reach;
 mod read_index;
-mod retries;
 mod runtime;
 mod service;
 mod snapshot;
-mod stalls;
 mod state;
+mod status;
+pub mod stored;
 mod traffic;
-mod transfer;
 mod types;
-mod unapplied;
+mod voting;
+mod workarounds;
 
+pub use checkpointing::Checkpointing;
 pub use config::ConsensusOptions;
 pub use consensus::{Consensus, NotAccepted};
-pub use disks::DiskTrouble;
-pub use divergence::Divergence;
+pub use divergence::{Divergence, Verdict};
 pub use founding::{FOUNDING_TERM, found_with, restore};
-pub use leadership::Leadership;
-pub use members::{LastChange, NotChanged};
+pub use leaders::Leaders;
+pub use log_store::LogStore;
+pub use members::{LastChange, MemberChanges, NotChanged};
+pub use progress::Acknowledged;
 pub use purge::LogBudget;
-pub use ranking::{Links, Reason};
-pub use read_index::{ReadIndex, ReadIndexError};
+pub use read_index::{ReadIndex, ReadIndexError, ReadIndexes};
 pub use snapshot::{Fetched, Fetcher};
-pub use stalls::{Stalls, stall_limit};
 pub use state::RaftState;
+pub use status::RaftStatus;
 pub use traffic::{
-    Audit, Audited, Basis, Confirmation, Message, Moment, Tap, TracedService, Traffic,
+    Audit, Audited, Auditor, Basis, Confirmation, Message, Moment, Tap, TracedService, Traffic,
 };
 
 /// Target of openraft's log messages.

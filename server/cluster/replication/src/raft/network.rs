@@ -12,27 +12,27 @@ use openraft::{
     },
 };
 use quorate_ids::MemberId;
-use quorate_runtime::clock;
+use quorate_runtime::{backoff::jitter, clock};
+use quorate_storage::Storage;
 use tonic::Status;
 
 use super::{
+    config::ConsensusOptions,
     convert,
-    disks::Disks,
+    leaders::SharedMachine,
     log_store::LogStore,
-    priorities::Priorities,
     progress::Acknowledged,
     purge::Purges,
-    reach::Reach,
-    retries::Retries,
     snapshot::{
         StoredSnapshot,
         send::{self, Broken, Transfers},
     },
-    stalls::StallWatch,
     traffic::{Tap, TracedPeer},
     types::{TypeConfig, Vote},
+    workarounds::deposing,
 };
 use crate::{
+    leadership::{Event, Machine, Options},
     peers::{PeerMetrics, Peers},
     replica::Replica,
 };
@@ -43,32 +43,63 @@ mod lent;
 /// Pause between two attempts to reach a peer.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Creates a [`Link`] to each peer.
-#[derive(Clone)]
+/// What both ends of the calls between members need. It exists before Raft does.
 pub(super) struct Network {
     pub(super) peers: Arc<Peers>,
     pub(super) replica: Arc<Replica>,
-    pub(super) transfers: Transfers,
-    pub(super) tap: Tap,
-    pub(super) acknowledged: Acknowledged,
-    pub(super) disks: Disks,
-    pub(super) reach: Reach,
-    pub(super) priorities: Priorities,
     pub(super) log_store: LogStore,
+    pub(super) machine: Arc<SharedMachine>,
+    pub(super) acknowledged: Acknowledged,
+    pub(super) transfers: Transfers,
     pub(super) purges: Purges,
-    pub(super) retries: Retries,
-    pub(super) stalls: StallWatch,
+    pub(super) tap: Tap,
+    pub(super) election_timeout: Duration,
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
+impl Network {
+    pub(super) fn new(
+        options: &ConsensusOptions,
+        storage: &Storage,
+        log_store: LogStore,
+        replica: Arc<Replica>,
+        peers: Arc<Peers>,
+        tap: Tap,
+    ) -> Arc<Self> {
+        let rules = Options {
+            member_id: options.member_id,
+            heartbeat_interval: options.heartbeat_interval,
+            election_timeout: options.election_timeout,
+            priority: options.leader_priority,
+            probation: options.leader_probation,
+            jitter,
+        };
+        Arc::new(Self {
+            peers,
+            replica,
+            machine: SharedMachine::new(Machine::new(rules, clock::now())),
+            acknowledged: Acknowledged::shown_by(log_store.saved_vote()),
+            log_store,
+            transfers: Transfers::new(storage.state_files()),
+            purges: Purges::default(),
+            tap,
+            election_timeout: options.election_timeout,
+        })
+    }
+}
+
+/// Creates a [`Link`] to each peer.
+pub(super) struct LinkFactory(pub(super) Arc<Network>);
+
+impl RaftNetworkFactory<TypeConfig> for LinkFactory {
     type Network = Link;
 
     async fn new_client(&mut self, target: MemberId, _node: &()) -> Link {
+        let network = self.0.clone();
         Link {
-            network: Arc::new(self.clone()),
             peer_id: target,
-            metrics: self.peers.metrics().of(target),
-            peer: TracedPeer::new(self.peers.clone(), target, self.tap.clone()),
+            metrics: network.peers.metrics().of(target),
+            peer: TracedPeer::new(network.peers.clone(), target, network.tap.clone()),
+            network,
             heartbeats: None,
         }
     }
@@ -130,18 +161,6 @@ async fn within<T>(
 
 fn malformed(error: convert::Malformed) -> RpcError {
     unreachable(&error.into())
-}
-
-/// Returns the vote that a leader adopts when a peer refuses it with the vote of a later term.
-///
-/// That vote can be for the leader itself, if its directory was set back. openraft would adopt it, and go on
-/// leading the earlier term. A vote for the peer deposes the leader, and elects nobody: in that term, the peer
-/// has voted for another member.
-fn deposing(higher: Vote, member_id: MemberId, peer_id: MemberId) -> Vote {
-    match higher.leader_id.voted_for == member_id {
-        true => Vote::new(higher.leader_id.term, peer_id),
-        false => higher,
-    }
 }
 
 /// After a timeout, the transfer may continue immediately. Other errors need a pause.
@@ -216,7 +235,8 @@ impl NetSnapshot<TypeConfig> for Link {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _option: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        if !self.network.retries.may_send_snapshot(self.peer_id) {
+        let machine = &self.network.machine;
+        if !machine.lock().may_send_snapshot(self.peer_id, clock::now()) {
             // openraft asks again, with the checkpoint that is the newest by then.
             return Err(RpcError::Unreachable(Unreachable::from_string("snapshots pause")).into());
         }
@@ -233,7 +253,7 @@ impl NetSnapshot<TypeConfig> for Link {
             sent = self.peer.audited(send) => sent,
         };
         if !answer.as_ref().is_err_and(Broken::is_interruption) {
-            self.network.retries.sent_snapshot(self.peer_id);
+            machine.record(Event::SnapshotSent(self.peer_id));
         }
         let mut answer = answer.map_err(broken)?;
         if answer.leader_id.term > vote.leader_id.term {

@@ -31,7 +31,7 @@ use super::types::Vote;
 
 /// Progress that other members have acknowledged to this one. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Acknowledged(Arc<Mutex<Acknowledgements>>);
+pub struct Acknowledged(Arc<Mutex<Acknowledgements>>);
 
 impl Acknowledged {
     /// Begins with what the vote of this member shows.
@@ -55,11 +55,20 @@ impl Acknowledged {
         self.note(member_id, Progress { term, last: None });
     }
 
-    pub(super) fn by(&self, member_id: MemberId) -> Progress {
+    /// Adds the progress that others have acknowledged to earlier processes of this member.
+    pub fn recall(&self, earlier: &Acknowledgements) {
+        for (&member_id, &progress) in earlier {
+            self.note(member_id, progress);
+        }
+    }
+
+    /// Returns the progress of one member.
+    pub fn by(&self, member_id: MemberId) -> Progress {
         self.members().get(&member_id).copied().unwrap_or_default()
     }
 
-    pub(super) fn all(&self) -> Acknowledgements {
+    /// Returns that of all.
+    pub fn all(&self) -> Acknowledgements {
         self.members().clone()
     }
 

@@ -10,14 +10,15 @@
 //!   together are a majority, as in a cluster of three.
 
 use openraft::{ReadPolicy, errors::RaftError};
-use quorate_core::members::majority;
 use quorate_ids::{Index, MemberId, Term};
 use quorate_runtime::BoxFuture;
 
 use super::{
-    consensus::Consensus,
+    applier::Raft,
     convert,
-    traffic::Basis,
+    members::is_majority,
+    status::RaftStatus,
+    traffic::{Auditor, Basis},
     types::{LogId, Membership},
 };
 
@@ -39,12 +40,20 @@ pub enum ReadIndexError {
     Stopped,
 }
 
-impl Consensus {
+/// Finds read indexes on the leader.
+#[derive(Clone)]
+pub struct ReadIndexes {
+    pub(super) raft: Raft,
+    pub(super) status: RaftStatus,
+    pub(super) auditor: Auditor,
+}
+
+impl ReadIndexes {
     /// Returns the index that must be applied before a linearizable read. After this call began, a
     /// majority has confirmed that this member leads.
     pub fn read_index(&self) -> BoxFuture<'_, Result<ReadIndex, ReadIndexError>> {
         Box::pin(async move {
-            if self.leaders.is_stopped() {
+            if self.status.is_stopped() {
                 return Err(ReadIndexError::Stopped);
             }
             // This sends the heartbeats.
@@ -61,22 +70,15 @@ impl Consensus {
         })
     }
 
-    /// Returns the term of the durable vote. This member has not helped to elect a leader of a later
-    /// term, nor acknowledged its entries.
-    pub fn saved_term(&self) -> Term {
-        let vote = self.log_store.saved_vote();
-        vote.as_ref().map_or(Term(0), convert::term_of_vote)
-    }
-
     /// Returns the index for the reads of a follower, if no other member has to be asked. `term` must
-    /// be its [`Self::saved_term`] at some time after these reads began.
+    /// be its [saved term](super::LogStore::saved_term) at some time after these reads began.
     pub fn read_index_with(&self, follower: MemberId, term: Term) -> BoxFuture<'_, Option<Index>> {
-        let both = [self.member_id(), follower];
+        let both = [self.status.member_id, follower];
         Box::pin(async move {
-            if self.leaders.is_stopped() {
+            if self.status.is_stopped() {
                 return None;
             }
-            let audited = self.begin_audit();
+            let audited = self.auditor.begin();
             let confirmed = self.raft.with_raft_state(move |state| {
                 let leads = state.server_state.is_leader();
                 let leader = Leader {
@@ -92,18 +94,10 @@ impl Consensus {
                 term: led_term.get(),
                 asker: Some((follower.get(), term.get())),
             };
-            self.end_audit(audited, basis);
+            self.auditor.end(audited, basis);
             Some(index)
         })
     }
-}
-
-/// Whether the members that count are a majority of the voters.
-fn is_majority(members: &Membership, counts: impl Fn(MemberId) -> bool) -> bool {
-    members.get_joint_config().iter().all(|voters| {
-        let votes = voters.iter().filter(|id| counts(**id)).count();
-        votes >= majority(voters.len())
-    })
 }
 
 /// The state of a leader at one moment.

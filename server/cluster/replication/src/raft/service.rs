@@ -3,6 +3,7 @@
 use std::{
     future,
     sync::{Arc, OnceLock},
+    time::Duration,
 };
 
 use futures_util::{
@@ -11,51 +12,32 @@ use futures_util::{
 };
 use openraft::raft::AppendError;
 use quorate_ids::{Index, Term};
-use quorate_net::Meter;
 use quorate_proto::peer::{self, snapshot_request::Part};
+use quorate_runtime::clock;
 use quorate_storage::Progress;
 use tonic::Status;
 
 use super::{
     applier::Raft,
-    contact::LeaderContact,
     convert,
-    disks::Disks,
     divergence::Verdict,
-    failover,
-    log_store::LogStore,
     network::Network,
-    priorities::Priorities,
-    progress::Acknowledged,
-    reach::Reach,
-    snapshot::{
-        receive::{self, Receiver},
-        send::Transfers,
-    },
-    stalls::StallWatch,
-    transfer,
+    snapshot::receive::{self, Receiver},
+    workarounds,
 };
 use crate::{
+    leadership::{Event, LeaderNote, LeaderRequest, PreVoteRequest},
     peers::PeersMetrics,
-    replica::{HashMark, Replica},
+    replica::HashMark,
 };
 
 /// Handles Raft calls from other members.
 #[derive(Clone)]
 pub(super) struct RaftService {
     pub(super) raft: Raft,
-    pub(super) replica: Arc<Replica>,
+    pub(super) network: Arc<Network>,
     pub(super) snapshots: Receiver,
-    pub(super) transfers: Transfers,
-    pub(super) contact: LeaderContact,
-    pub(super) acknowledged: Acknowledged,
-    pub(super) disks: Disks,
-    pub(super) reach: Reach,
-    priorities: Priorities,
-    pub(super) log_store: LogStore,
     pub(super) verdict: Verdict,
-    pub(super) stalls: StallWatch,
-    inflow: Meter,
 }
 
 fn stopped(error: impl std::fmt::Display) -> Status {
@@ -63,31 +45,6 @@ fn stopped(error: impl std::fmt::Display) -> Status {
 }
 
 impl RaftService {
-    /// It shares what it knows of the other members with `network`.
-    pub(super) fn new(
-        raft: Raft,
-        network: Network,
-        snapshots: Receiver,
-        contact: LeaderContact,
-        verdict: Verdict,
-    ) -> Self {
-        Self {
-            raft,
-            replica: network.replica,
-            snapshots,
-            transfers: network.transfers,
-            contact,
-            acknowledged: network.acknowledged,
-            disks: network.disks,
-            reach: network.reach,
-            priorities: network.priorities,
-            log_store: network.log_store,
-            verdict,
-            stalls: network.stalls,
-            inflow: network.peers.inflow().clone(),
-        }
-    }
-
     /// Appends the entries of each request, and answers in order. A broken or malformed request
     /// stream ends the answers, and so does one that contradicts committed entries.
     ///
@@ -103,54 +60,58 @@ impl RaftService {
             let (mut requests, service, higher_vote, open) = parts;
             let request = requests.next().await?.ok()?;
             let durable = request.leader_durable.map(convert::log_id_from_wire);
-            service.disks.set_majority_us(request.majority_sync_us);
+            let network = &service.network;
             let mut applied = Index(0);
             if let Some(mark) = request.applied.map(HashMark::from) {
-                service.replica.running_hash.compare(mark);
+                network.replica.running_hash.compare(mark);
                 applied = mark.index;
             }
-            let commit_stall_ms = request.commit_stall_ms;
+            let note = LeaderNote {
+                majority_sync: Duration::from_micros(request.majority_sync_us),
+                commit_stall: Duration::from_millis(request.commit_stall_ms),
+            };
             let request = convert::append_from_wire(request).ok()?;
             let entries = request.entries.iter().map(|entry| entry.log_id);
             let others = [request.prev_log_id, request.leader_commit, durable];
             let ids = entries.chain(others.into_iter().flatten());
-            let (verdict, log) = (&service.verdict, &service.log_store);
+            let (verdict, log) = (&service.verdict, &network.log_store);
             verdict.check_leader(log, &request.vote, ids).ok()?;
             let leader = request.vote.leader_id;
             let term = convert::term_of_vote(&request.vote);
-            let open = open.unwrap_or_else(|| service.contact.open(term));
-            service.contact.heard(term);
+            let open = open.unwrap_or_else(|| network.machine.open_stream(term));
             let progress = Progress {
                 term,
                 last: durable.as_ref().map(convert::log_position),
             };
-            service.acknowledged.note(leader.voted_for, progress);
-            if let Some(own) = log.saved_vote()
-                && convert::term_of_vote(&own) > term
-            {
+            network.acknowledged.note(leader.voted_for, progress);
+            let later_vote = (log.saved_vote()).filter(|own| convert::term_of_vote(own) > term);
+            let committed = request.leader_commit.as_ref();
+            network.machine.record(Event::Heard(LeaderRequest {
+                term,
+                is_from_replaced_leader: later_vote.is_some(),
+                committed: committed.map_or(Index(0), convert::entry_index),
+                applied,
+                note,
+            }));
+            if let Some(own) = later_vote {
                 higher_vote.get_or_init(|| own);
                 return None;
             }
-            let committed = request
-                .leader_commit
-                .as_ref()
-                .map_or(Index(0), convert::entry_index);
-            service.stalls.heard(committed, applied, commit_stall_ms);
             Some((request, (requests, service, higher_vote, Some(open))))
         });
         let refusal = stream::once(async move { higher_vote.get().copied() })
             .filter_map(future::ready)
             .map(|own| Ok(Err(AppendError::HigherVote(own))));
         let answers = self.raft.stream_append(Box::pin(requests)).chain(refusal);
-        let (disks, reach) = (self.disks.clone(), self.reach.clone());
-        let (priorities, stalls) = (self.priorities.clone(), self.stalls.clone());
+        let machine = self.network.machine.clone();
         let to_wire = move |answer: Result<_, _>| {
+            let report = machine.lock().report(clock::now());
             Ok(peer::AppendResponse {
-                sync_us: disks.own_us(),
-                received_bytes: stalls.received_bytes(),
-                cannot_store: stalls.cannot_store(),
-                is_cut_off: reach.is_cut_off(),
-                candidacy: Some(priorities.candidacy()),
+                sync_us: convert::micros(report.sync),
+                received_bytes: report.received_bytes,
+                cannot_store: report.cannot_store,
+                is_cut_off: report.is_cut_off,
+                candidacy: report.candidacy,
                 ..convert::appended_to_wire(answer.map_err(stopped)?)
             })
         };
@@ -166,10 +127,11 @@ impl RaftService {
         let is_transfer = request.leadership_transfer;
         let request = convert::vote_request_from_wire(request)?;
         let candidate = request.vote.leader_id;
-        self.acknowledged
+        self.network
+            .acknowledged
             .note_term(candidate.voted_for, Term(candidate.term));
         let answer = match is_transfer {
-            true => transfer::vote_despite_leader(&self.raft, request).await,
+            true => workarounds::vote_despite_leader(&self.raft, request).await,
             false => self.raft.vote(request).await,
         };
         Ok(convert::vote_response_to_wire(&answer.map_err(stopped)?))
@@ -183,17 +145,22 @@ impl RaftService {
         let is_early = request.leader_is_gone;
         let request = convert::vote_request_from_wire(request)?;
         let answer = self.raft.pre_vote(request.clone()).await;
-        let mut answer = answer.map_err(stopped)?;
-        // After `Consensus::forget_leader`, openraft grants pre-votes for the rest of the term.
-        let silence = self.contact.silence(convert::term_of_vote(&answer.vote));
-        answer.vote_granted &= silence.is_none_or(|it| it >= self.contact.silence_max());
-        if is_early {
-            answer.vote_granted = failover::grants_early(&self.contact, &request, &answer);
-        } else if request.last_log_id < answer.last_log_id {
-            self.disks.note_shorter_candidate();
+        let answer = answer.map_err(stopped)?;
+        let request = PreVoteRequest {
+            term: convert::term_of_vote(&request.vote),
+            own_term: convert::term_of_vote(&answer.vote),
+            is_early,
+            has_shorter_log: request.last_log_id < answer.last_log_id,
+            is_granted_by_raft: answer.vote_granted,
+        };
+        let machine = &self.network.machine;
+        if request.has_shorter_log && !is_early {
+            machine.record(Event::ShorterCandidate);
         }
+        let machine = machine.lock();
         Ok(peer::VoteResponse {
-            has_slow_disk: self.disks.is_slow() || self.priorities.is_last_resort(),
+            granted: machine.grants_pre_vote(clock::now(), &request),
+            has_slow_disk: machine.is_last_resort(),
             ..convert::vote_response_to_wire(&answer)
         })
     }
@@ -226,17 +193,23 @@ impl RaftService {
     where
         S: Stream<Item = Result<peer::SnapshotRequest, Status>> + Unpin + Send + 'static,
     {
-        let (verdict, log) = (self.verdict.clone(), self.log_store.clone());
-        let parts = receive::while_flowing(parts, self.inflow.clone()).map(move |request| {
-            let request = request?;
-            if let Some(Part::Head(head)) = &request.part {
-                let last = head.last_log_id.map(convert::log_id_from_wire);
-                verdict.check_leader(&log, &convert::vote_from_wire(head.vote)?, last)?;
-            }
-            Ok(request)
-        });
-        let mut answers =
-            (self.snapshots).serve(self.raft.clone(), self.log_store.clone(), peers, parts);
+        let (verdict, log) = (self.verdict.clone(), self.network.log_store.clone());
+        let parts = receive::while_flowing(parts, self.network.peers.inflow().clone()).map(
+            move |request| {
+                let request = request?;
+                if let Some(Part::Head(head)) = &request.part {
+                    let last = head.last_log_id.map(convert::log_id_from_wire);
+                    verdict.check_leader(&log, &convert::vote_from_wire(head.vote)?, last)?;
+                }
+                Ok(request)
+            },
+        );
+        let mut answers = (self.snapshots).serve(
+            self.raft.clone(),
+            self.network.log_store.clone(),
+            peers,
+            parts,
+        );
         stream::poll_fn(move |cx| answers.poll_recv(cx))
     }
 }

@@ -1,12 +1,12 @@
 //! The current state of Raft, for consistency checks in tests.
 
 use openraft::{alias::LogIdListOf, async_runtime::watch::WatchReceiver as _};
-use quorate_runtime::BoxFuture;
 
 use super::{
-    consensus::Consensus,
+    applier::Raft,
     convert,
     log_store::LogStore,
+    status::RaftStatus,
     types::{LogId, TypeConfig},
 };
 
@@ -35,30 +35,26 @@ fn entry_index(log_id: &LogId) -> u64 {
     convert::entry_index(log_id).get()
 }
 
-impl Consensus {
-    /// Returns the current state of Raft, or `None` if Raft has stopped.
-    pub fn state(&self) -> BoxFuture<'_, Option<RaftState>> {
-        Box::pin(async move {
-            if self.leaders.is_stopped() {
-                return None;
-            }
-            let (log_store, data) = (self.log_store.clone(), self.leaders.data_metrics.clone());
-            let looked_at = self.raft.with_raft_state(move |state| {
-                let (purged, log) = log(&state.log_ids);
-                let data = data.borrow_watched();
-                let index = |log_id: &Option<_>| log_id.as_ref().map_or(0, entry_index);
-                RaftState {
-                    purged,
-                    log,
-                    leads: state.server_state.is_leader() && state.vote_ref().committed,
-                    committed: index(&data.local_committed),
-                    applied: index(&data.last_applied),
-                    ..vote(&log_store)
-                }
-            });
-            looked_at.await.ok()
-        })
+/// Returns `None` if Raft has stopped.
+pub(super) async fn of(raft: &Raft, status: &RaftStatus, store: &LogStore) -> Option<RaftState> {
+    if status.is_stopped() {
+        return None;
     }
+    let (store, data) = (store.clone(), status.data.clone());
+    let looked_at = raft.with_raft_state(move |state| {
+        let (purged, log) = log(&state.log_ids);
+        let data = data.borrow_watched();
+        let index = |log_id: &Option<_>| log_id.as_ref().map_or(0, entry_index);
+        RaftState {
+            purged,
+            log,
+            leads: state.server_state.is_leader() && state.vote_ref().committed,
+            committed: index(&data.local_committed),
+            applied: index(&data.last_applied),
+            ..vote(&store)
+        }
+    });
+    looked_at.await.ok()
 }
 
 fn vote(log_store: &LogStore) -> RaftState {

@@ -18,7 +18,7 @@ async fn join(disk: &dyn Disk) -> Identity {
         .unwrap();
     identity.is_member = true;
     identity.founders = BTreeMap::from([(MemberId(0x8212), DirectoryId(0x52))]);
-    identity.was_forced = true;
+    identity.record.force = Force::Used;
     identity.write(disk).await.unwrap();
     identity
 }
@@ -45,7 +45,7 @@ fn only_a_file_with_an_origin_has_the_new_format() {
         assert_eq!(identity.origin_state(), OriginState::Missing);
         identity.origin = Some("restored:a1".parse().unwrap());
         identity.acceptor = "2 52 1 51 b2".parse().unwrap();
-        identity.is_displaced = true;
+        identity.record.bars.insert(Bar::Displaced);
         identity.write(&disk).await.unwrap();
         let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
         for line in ["format 2", "origin restored:00000000000000a1", "displaced"] {
@@ -199,7 +199,10 @@ fn a_divergence_needs_format_4() {
     run(async {
         let disk = disk(1);
         let mut identity = join(&disk).await;
-        identity.diverged = Some("its running hash is 07".to_owned());
+        identity
+            .record
+            .bars
+            .insert(Bar::Diverged("its running hash is 07".to_owned()));
         identity.write(&disk).await.unwrap();
         let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
         for line in ["format 4", "diverged its running hash is 07"] {

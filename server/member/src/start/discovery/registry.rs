@@ -10,7 +10,7 @@ use quorate_proto::{
     etcdserverpb::{PutRequest, RangeRequest, WatchCreateRequest},
     mvccpb::KeyValue,
 };
-use quorate_runtime::clock;
+use quorate_runtime::{backoff::Backoff, clock};
 use quorate_tls::{Tls, TlsError};
 
 /// Start of all keys.
@@ -203,8 +203,9 @@ async fn wait_for_change(client: &Client, keys: &Keys, revision: i64) {
 /// Sends a request until it succeeds, as etcd does. The members of a new cluster may start before the
 /// other cluster is available.
 async fn insist<R: Rpc>(client: &Client, request: R) -> R::Response {
-    let mut pause = PAUSE_MIN;
+    let mut pauses = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     loop {
+        let pause = pauses.advance();
         match client.call(request.clone()).await {
             Ok(response) => return response,
             Err(status) => {
@@ -218,7 +219,6 @@ async fn insist<R: Rpc>(client: &Client, request: R) -> R::Response {
             }
         }
         clock::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
     }
 }
 

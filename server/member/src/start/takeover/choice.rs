@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_admission::{Admission, with_jitter};
+use quorate_admission::Admission;
 use quorate_config::Config;
 use quorate_core::{
     members::{MemberChange, Members},
@@ -16,7 +16,7 @@ use quorate_founding::{
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_node::Node;
 use quorate_replication::peers::Peers;
-use quorate_runtime::clock;
+use quorate_runtime::{backoff::with_jitter, clock};
 use quorate_storage::Owner;
 
 use super::{
@@ -252,7 +252,7 @@ impl FirstElection {
         let term = node.term();
         while voters.len() > 1 && node.term() == term && !node.is_stopping() {
             if can_elect(&voters, &survey.statuses()) {
-                return node.consensus().elect().await;
+                return node.consensus().leaders.elect().await;
             }
             clock::sleep(CHECK_INTERVAL).await;
         }

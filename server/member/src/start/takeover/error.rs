@@ -5,9 +5,8 @@ use std::{io, path::PathBuf};
 use quorate_config::Config;
 use quorate_founding::takeover::Mark;
 use quorate_ids::MemberId;
-use quorate_replication::peers::MEMBER_REMOVED;
-
-use crate::import::ReadError;
+use quorate_offline::import::ReadError;
+use quorate_proto::refusal::MEMBER_REMOVED;
 
 const GARDENER_DIRECTORY: &str = "etcd/data/new.etcd";
 

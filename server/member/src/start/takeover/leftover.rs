@@ -8,15 +8,13 @@ use std::sync::Arc;
 
 use quorate_config::Config;
 use quorate_core::{Valid, View, kv::KeyRange, request::RangeRequest};
+use quorate_offline::import::{EtcdDirectory, EtcdPaths, ReadError, fingerprint};
 use quorate_replication::raft;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Layout, REPLACES_FILE, Space, StateFiles, ValueOptions};
 
 use super::{TakeoverError, source::apart};
-use crate::{
-    import::{EtcdDirectory, EtcdPaths, ReadError, fingerprint},
-    start::StartError,
-};
+use crate::start::StartError;
 
 /// Checks that the files of etcd are what the directory was meant to replace.
 pub(super) async fn check(

@@ -11,6 +11,7 @@ use quorate_founding::{
     takeover::EtcdLog,
 };
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
+use quorate_offline::import::{EtcdPaths, ImportedValues};
 use quorate_replication::{
     peers::{Outgoing, Peers},
     raft::{self, FOUNDING_TERM},
@@ -19,10 +20,7 @@ use quorate_runtime::disk::{Disk, DiskFile};
 use quorate_storage::{Directory, EtcdFiles, Identity, Layout, Owner, ValueOptions};
 
 use super::{StartError, Tuning, files, members::KnownCluster, random_id, serving::Gates};
-use crate::{
-    http::Activity,
-    import::{EtcdPaths, ImportedValues},
-};
+use crate::http::Activity;
 
 mod choice;
 mod error;

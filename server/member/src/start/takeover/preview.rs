@@ -7,15 +7,13 @@ use quorate_config::Config;
 use quorate_core::members::Members;
 use quorate_founding::takeover::UNDECIDED;
 use quorate_ids::{ClusterId, MemberId};
+use quorate_offline::import::EtcdPaths;
 use quorate_replication::peers::Dialer;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{EtcdFiles, Owner};
 
 use super::{TakeoverError, source};
-use crate::{
-    import::EtcdPaths,
-    start::{StartError, Tuning, certificates::Certificates, options::node_options},
-};
+use crate::start::{StartError, Tuning, certificates::Certificates, options::node_options};
 
 /// The data of a member of etcd.
 pub struct Preview {

@@ -7,6 +7,7 @@ use quorate_config::Config;
 use quorate_core::{StateMachine, probe};
 use quorate_founding::takeover::EtcdLog;
 use quorate_ids::{MemberId, Term};
+use quorate_offline::import::{EtcdDirectory, EtcdPaths, ImportedValues, ReadError};
 use quorate_runtime::{
     disk::{Disk, DiskFile},
     task,
@@ -15,10 +16,7 @@ use quorate_snapshot::WalOwner;
 use quorate_storage::{EtcdFiles, Layout};
 
 use super::{TakeoverError, founders};
-use crate::{
-    import::{EtcdDirectory, EtcdPaths, ImportedValues, ReadError},
-    start::{StartError, Tuning},
-};
+use crate::start::{StartError, Tuning};
 
 /// The space that a new log takes, in segments: one in use, two empty ones, and the ballast.
 const LOG_SEGMENTS: u64 = 4;

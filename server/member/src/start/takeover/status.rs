@@ -8,16 +8,19 @@ use std::{
     task::{Context, Poll},
 };
 
-use quorate_admission::{Admission, NOT_JOINED, READING, status_to_wire};
+use quorate_admission::{Admission, status_to_wire};
 use quorate_founding::{
     InitialData, OriginState, RaftState,
     takeover::{self, EtcdLog, UNDECIDED},
 };
 use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{GrpcServices, RequestBody};
-use quorate_proto::peer::{
-    StandingRequest, StandingResponse, peer_server,
-    takeover_server::{self, TakeoverServer},
+use quorate_proto::{
+    peer::{
+        StandingRequest, StandingResponse, peer_server,
+        takeover_server::{self, TakeoverServer},
+    },
+    refusal::Refusal,
 };
 use quorate_replication::peers::Claim;
 use quorate_storage::Owner;
@@ -104,7 +107,7 @@ impl Service<http::Request<RequestBody>> for StandIn {
     fn call(&mut self, request: http::Request<RequestBody>) -> Self::Future {
         let claim = Claim::of(&MetadataMap::from_headers(request.into_parts().0.headers));
         self.callers.add(claim);
-        let refusal = Status::unavailable(NOT_JOINED);
+        let refusal = Status::from(Refusal::NotJoined);
         let refusal = match self.own_id {
             Some(own_id) => claim.refuse(own_id, refusal),
             None => refusal,
@@ -163,7 +166,7 @@ impl takeover_server::Takeover for TakeoverStatus {
             Self::Empty(cluster_id, member_id) => unidentified(*cluster_id, *member_id),
             Self::Reading(callers) => {
                 callers.add(claim);
-                return Err(Status::unavailable(READING));
+                return Err(Refusal::ReadingEtcd.into());
             }
             Self::Read(callers, owner, log) => {
                 callers.add(claim);

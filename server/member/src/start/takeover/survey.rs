@@ -7,13 +7,11 @@ use std::{
 };
 
 use futures_util::future::try_join_all;
-use quorate_admission::{
-    AdmissionError, Contacts, OTHER_CLUSTER, runs_etcd_with_data, status_from_wire,
-};
+use quorate_admission::{AdmissionError, ContactLog, runs_etcd_with_data, status_from_wire};
 use quorate_core::members::{Member, Members};
 use quorate_founding::takeover::{self, EtcdLog, Obstacle, Status, UNDECIDED};
 use quorate_ids::MemberId;
-use quorate_proto::peer::StandingRequest;
+use quorate_proto::{peer::StandingRequest, refusal::Refusal};
 use quorate_replication::peers::{Outgoing, Peers, TakeoverRpc};
 use quorate_runtime::{clock, task};
 use quorate_storage::Owner;
@@ -36,7 +34,7 @@ pub(super) struct Survey(Arc<Shared>);
 struct Shared {
     owner: Owner,
     peers: Peers,
-    contacts: Contacts,
+    contacts: ContactLog,
     /// The result of the last call to each list of peer URLs.
     calls: Mutex<BTreeMap<Vec<String>, Call>>,
 }
@@ -52,7 +50,7 @@ impl Survey {
     pub(super) fn new(owner: Owner, outgoing: Outgoing) -> Self {
         Self(Arc::new(Shared {
             peers: Peers::new(owner.cluster_id, owner.member_id, UNDECIDED, outgoing),
-            contacts: Contacts::new(owner.member_id),
+            contacts: ContactLog::new(owner.member_id),
             calls: Mutex::default(),
             owner,
         }))
@@ -176,7 +174,7 @@ impl Shared {
     fn accepts(&self, answer: &Status) -> bool {
         let peer_id = answer.member_id;
         if answer.cluster_id != self.owner.cluster_id {
-            self.contacts.failed(peer_id, OTHER_CLUSTER);
+            self.contacts.failed(peer_id, Some(Refusal::OtherCluster));
             return false;
         }
         let own_id = self.owner.member_id;

@@ -74,6 +74,7 @@ const PROGRAM: &[&str] = &[
     "server/src/dev.rs",
     "server/src/local/",
     "server/src/log_outputs",
+    "server/data/stores/",
     "server/tools/",
 ];
 

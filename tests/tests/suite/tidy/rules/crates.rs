@@ -11,6 +11,7 @@ const LAYERS: &[&str] = &[
     "server/discovery/",
     "server/cluster/",
     "server/serve/",
+    "server/offline/",
     "server/member/",
     "server/tools/",
     "server/Cargo.toml",

@@ -17,7 +17,7 @@ use quorate_storage::Unreadable;
 
 use super::{Applier, StoredSnapshot};
 use crate::{
-    raft::{committed::has_other_entries, divergence::Divergence},
+    raft::{committed::has_other_entries, divergence::Divergence, members::is_majority},
     replica::DecodedProposal,
 };
 
@@ -87,12 +87,17 @@ impl Applier {
         }
         let [logged, _] = self.log.committed();
         let own = self.log.committed_near(logged?.index).await.ok()??;
-        let others = self.peers.others();
-        let mut contradicting = 0;
-        for peer in &others {
+        let mut contradicting = Vec::new();
+        let others = self
+            .peers
+            .ids()
+            .into_iter()
+            .filter(|id| *id != self.peers.member_id());
+        for (id, peer) in others.filter_map(|id| Some((id, self.peers.get(id)?))) {
+            let peer = &peer;
             let fetched = match has_other_entries(peer, &own).await {
                 Ok(true) => {
-                    contradicting += 1;
+                    contradicting.push(id);
                     continue;
                 }
                 Ok(false) => self.snapshots.fetch(peer, index).await,
@@ -104,7 +109,11 @@ impl Applier {
             }
         }
         // A minority may itself have diverged.
-        if 2 * contradicting > others.len() + 1 {
+        if !contradicting.is_empty()
+            && is_majority(self.membership.membership(), |id| {
+                contradicting.contains(&id)
+            })
+        {
             probe!(MajorityContradicts);
             let committed = own.position;
             self.verdict.reach(Divergence::Majority { committed });

@@ -12,7 +12,7 @@ use super::*;
 use crate::raft::types::Payload;
 
 /// Opens the storage of a new member.
-async fn open() -> Storage {
+pub(in crate::raft) async fn open() -> Storage {
     let disk = Arc::new(MemoryDisk::new(|_| 0));
     let owner = Owner {
         member_id: MemberId(1),

@@ -25,8 +25,9 @@ use tonic::Status;
 
 use super::{Link, Network, RpcError, lent::lend, malformed, timed_out, unreachable};
 use crate::{
+    leadership::{Event, Report},
     peers::PeerMetrics,
-    raft::{convert, types::TypeConfig},
+    raft::{convert, types::TypeConfig, workarounds::deposing},
 };
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -182,9 +183,10 @@ impl Link {
                 .log_store
                 .durable_in(term)
                 .map(convert::log_id_to_wire);
-            request.majority_sync_us = network.disks.majority_us();
+            let note = network.machine.lock().note();
+            request.majority_sync_us = convert::micros(note.majority_sync);
             request.applied = network.replica.running_hash.latest().map(Into::into);
-            request.commit_stall_ms = network.stalls.commit_stall_ms();
+            request.commit_stall_ms = convert::millis(note.commit_stall);
             metrics.sent(&request);
             sent.sent(Request {
                 sent_at: clock::now(),
@@ -267,10 +269,11 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                 }
                 Err(_) => idle += TICK,
             }
-            if idle >= self.network.retries.patience(self.peer_id) {
+            let machine = &self.network.machine;
+            if idle >= machine.lock().append_timeout(self.peer_id) {
                 probe!(AppendUnanswered);
                 self.metrics.failed();
-                self.network.retries.timed_out(self.peer_id);
+                machine.record(Event::AppendTimedOut(self.peer_id));
                 return Some(Err(timed_out("append")));
             }
         }
@@ -296,14 +299,17 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
     fn accept(&self, answer: peer::AppendResponse) -> AppendAnswer {
         let (network, peer_id) = (&self.network, self.peer_id);
         self.metrics.received(&answer);
-        self.meter
-            .add(network.stalls.report(peer_id, answer.received_bytes));
-        if !answer.cannot_store {
-            network.retries.can_store(peer_id);
+        if let Some(before) = network.machine.lock().received_bytes(peer_id) {
+            self.meter.add(answer.received_bytes.saturating_sub(before));
         }
-        network.disks.report(peer_id, answer.sync_us);
-        network.reach.answered(peer_id, answer.is_cut_off);
-        network.priorities.report(peer_id, answer.candidacy);
+        let report = Report {
+            sync: Duration::from_micros(answer.sync_us),
+            received_bytes: answer.received_bytes,
+            cannot_store: answer.cannot_store,
+            is_cut_off: answer.is_cut_off,
+            candidacy: answer.candidacy,
+        };
+        network.machine.record(Event::Answered(peer_id, report));
         let request = self.unanswered.answered();
         if let Some(heartbeat) = request.filter(|it| !it.has_entries) {
             self.metrics
@@ -317,7 +323,7 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                 network.acknowledged.note(peer_id, Progress { term, last });
             }
             (Err(AppendError::HigherVote(vote)), _) => {
-                *vote = super::deposing(*vote, network.peers.member_id(), peer_id)
+                *vote = deposing(*vote, network.peers.member_id(), peer_id)
             }
             _ => {}
         }

@@ -7,7 +7,7 @@ use std::{
     pin::pin,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -58,7 +58,7 @@ pub(in crate::raft) struct Receiver {
     partial: Arc<AsyncMutex<Option<Partial>>>,
     /// Aborts the current transfer.
     superseded: Arc<Mutex<Signal>>,
-    has_failed: Arc<AtomicBool>,
+    failures: Arc<AtomicU64>,
 }
 
 /// The partial file of an interrupted transfer.
@@ -83,13 +83,13 @@ impl Receiver {
             files,
             partial: Arc::default(),
             superseded: Arc::default(),
-            has_failed: Arc::default(),
+            failures: Arc::default(),
         }
     }
 
-    /// Whether a snapshot of the leader could not be stored since the last call.
-    pub(in crate::raft) fn take_failure(&self) -> bool {
-        self.has_failed.swap(false, Relaxed)
+    /// The number of snapshots of a leader that could not be stored.
+    pub(in crate::raft) fn failures(&self) -> u64 {
+        self.failures.load(Relaxed)
     }
 
     /// Handles a call: receives the snapshot and installs it.
@@ -107,7 +107,7 @@ impl Receiver {
                 .install(&raft, &log, &peers, &mut parts, &answers)
                 .await;
             if end.as_ref().is_err_and(|it| it.code() == Code::Internal) {
-                receiver.has_failed.store(true, Relaxed);
+                receiver.failures.fetch_add(1, Relaxed);
             }
             let end = end.map(|vote| SnapshotResponse {
                 progress: Some(Progress::Installed(convert::vote_to_wire(&vote))),

@@ -11,7 +11,7 @@ use quorate_ids::{MemberId, Term};
 use quorate_proto::peer::{AppendRequest, AppendResponse, append_response};
 
 use super::Tap;
-use crate::raft::{Consensus, types::Membership};
+use crate::raft::{RaftStatus, types::Membership};
 
 /// A position in the order of the events of one member.
 pub type Moment = u64;
@@ -84,9 +84,21 @@ impl Audited {
     }
 }
 
-impl Consensus {
-    fn voter_numbers(&self) -> Vec<u64> {
-        self.leaders
+/// Reports the confirmations of this member to its [`Audit`], if it has one.
+#[derive(Clone)]
+pub struct Auditor {
+    audit: Option<Arc<dyn Audit>>,
+    status: RaftStatus,
+}
+
+impl Auditor {
+    pub(in crate::raft) fn new(tap: &Tap, status: RaftStatus) -> Self {
+        let audit = tap.audit.clone();
+        Self { audit, status }
+    }
+
+    fn voters(&self) -> Vec<u64> {
+        self.status
             .voters()
             .into_iter()
             .map(MemberId::get)
@@ -95,24 +107,24 @@ impl Consensus {
 
     /// The present moment; 0 without an [`Audit`].
     pub fn moment(&self) -> Moment {
-        self.tap.audit.as_ref().map_or(0, |audit| audit.moment())
+        self.audit.as_ref().map_or(0, |audit| audit.moment())
     }
 
     /// Call this when a read or a keep-alive begins to need a confirmation.
-    pub fn begin_audit(&self) -> Audited {
-        Audited(self.tap.audit.as_ref().map(|audit| {
+    pub fn begin(&self) -> Audited {
+        Audited(self.audit.as_ref().map(|audit| {
             Box::new(Confirmation {
-                member_id: self.member_id().get(),
+                member_id: self.status.member_id.get(),
                 began: audit.moment(),
-                voters: [self.voter_numbers(), Vec::new()],
+                voters: [self.voters(), Vec::new()],
             })
         }))
     }
 
     /// Call this when it has one.
-    pub fn end_audit(&self, audited: Audited, basis: Basis) {
-        if let (Some(audit), Some(mut confirmation)) = (&self.tap.audit, audited.0) {
-            confirmation.voters[1] = self.voter_numbers();
+    pub fn end(&self, audited: Audited, basis: Basis) {
+        if let (Some(audit), Some(mut confirmation)) = (&self.audit, audited.0) {
+            confirmation.voters[1] = self.voters();
             audit.confirmed(&confirmation, basis);
         }
     }

@@ -18,7 +18,7 @@ use tonic::{Request, metadata::MetadataMap};
 
 pub(super) use self::client::TracedPeer;
 pub use self::{
-    audit::{Audit, Audited, Basis, Confirmation, Moment},
+    audit::{Audit, Audited, Auditor, Basis, Confirmation, Moment},
     service::TracedService,
 };
 

@@ -26,11 +26,11 @@ pub struct TracedService {
 }
 
 impl TracedService {
-    pub(in crate::raft) fn new(service: RaftService, tap: Tap, peers: PeersMetrics) -> Self {
+    pub(in crate::raft) fn new(service: RaftService) -> Self {
         Self {
+            tap: service.network.tap.clone(),
+            peers: service.network.peers.metrics().clone(),
             service,
-            tap,
-            peers,
         }
     }
 
@@ -123,7 +123,7 @@ impl TracedService {
         &self,
         answers: Streaming<SnapshotResponse>,
     ) -> impl Stream<Item = Result<SnapshotRequest, Status>> + Send + use<> {
-        self.service.transfers.serve(answers).map(Ok)
+        self.service.network.transfers.serve(answers).map(Ok)
     }
 
     /// Returns the committed entry that is nearest to an index. This is not a message of Raft, either.
@@ -132,7 +132,12 @@ impl TracedService {
         request: CommittedRequest,
     ) -> BoxFuture<'_, Result<CommittedResponse, Status>> {
         Box::pin(async move {
-            let nearest = self.service.log_store.committed_near(request.index).await?;
+            let nearest = self
+                .service
+                .network
+                .log_store
+                .committed_near(request.index)
+                .await?;
             Ok(committed::answer(nearest.as_ref()))
         })
     }

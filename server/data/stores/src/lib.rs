@@ -1,0 +1,281 @@
+//! Stores backups in a directory or an S3 bucket.
+
+mod bucket;
+mod listing;
+
+use std::{
+    collections::BTreeSet,
+    error::Error,
+    fmt::Display,
+    fs::{self, DirBuilder},
+    io, iter,
+    ops::Range,
+    os::unix::fs::DirBuilderExt as _,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use bytes::Bytes;
+use futures_util::{TryFutureExt as _, TryStreamExt as _};
+use object_store::{
+    ObjectStore, ObjectStoreExt as _, local::LocalFileSystem, path::Path, prefix::PrefixStore,
+};
+use quorate_backup::{Parts, Store};
+use quorate_runtime::BoxFuture;
+
+/// Size of the parts of an upload. S3 allows 10,000 parts, so a file can have 80 GiB.
+const PART_BYTES: usize = 8 << 20;
+
+/// Backups contain all secrets of a cluster.
+const DIRECTORY_MODE: u32 = 0o700;
+
+/// The error of a listing shows its status only in its text.
+const FORBIDDEN: &str = "status code: 403";
+
+/// The backups of later generations are in folders with this prefix and their number.
+const GENERATION_PREFIX: &str = "generation-";
+
+struct Objects {
+    store: Box<dyn ObjectStore>,
+    /// Where releases up to `921fd3b` have put the backups, if that is another place: they
+    /// percent-encoded the prefix. These are read and removed like the others.
+    encoded: Option<Box<dyn ObjectStore>>,
+    /// Whether the last listing has found backups there.
+    has_encoded: AtomicBool,
+    /// `None` for a bucket.
+    directory: Option<PathBuf>,
+}
+
+/// Like [`open`], but creates a directory that does not exist.
+pub fn create(location: &str) -> io::Result<Arc<dyn Store>> {
+    if !location.contains("://") {
+        create_private(location.as_ref()).map_err(|error| unusable(location, error))?;
+    }
+    open(location)
+}
+
+/// Opens a directory, or `s3://BUCKET/PREFIX` with the settings in the `AWS_…` environment variables. A
+/// bucket is not contacted yet, so that a member can start without it.
+pub fn open(location: &str) -> io::Result<Arc<dyn Store>> {
+    Ok(Arc::new(objects(location)?))
+}
+
+/// The location of the backups of a generation.
+pub fn of_generation(location: &str, number: u32) -> String {
+    match number {
+        1 => location.to_owned(),
+        _ => format!(
+            "{}/{GENERATION_PREFIX}{number}",
+            location.trim_end_matches('/')
+        ),
+    }
+}
+
+/// Returns the numbers of the generations that have a folder, in ascending order.
+pub async fn generations(location: &str) -> io::Result<BTreeSet<u32>> {
+    let listed = objects(location)?.store.list_with_delimiter(None).await;
+    let number = |it: &Path| it.as_ref().strip_prefix(GENERATION_PREFIX)?.parse().ok();
+    Ok(listed
+        .map_err(causes)?
+        .common_prefixes
+        .iter()
+        .filter_map(number)
+        .collect())
+}
+
+fn objects(location: &str) -> io::Result<Objects> {
+    let objects = match location.split_once("://") {
+        None => directory(location),
+        Some(("s3", path)) => bucket(path),
+        Some(_) => Err(io::Error::other("give a directory or s3://BUCKET/PREFIX")),
+    };
+    objects.map_err(|error| unusable(location, error))
+}
+
+fn unusable(location: &str, error: impl Display) -> io::Error {
+    io::Error::other(format!("{location}: {error}"))
+}
+
+fn create_private(directory: &std::path::Path) -> io::Result<()> {
+    DirBuilder::new()
+        .recursive(true)
+        .mode(DIRECTORY_MODE)
+        .create(directory)
+}
+
+fn directory(path: &str) -> io::Result<Objects> {
+    let directory = fs::canonicalize(path)?;
+    let files = LocalFileSystem::new_with_prefix(&directory)?;
+    Ok(Objects {
+        store: Box::new(files.with_fsync(true).with_automatic_cleanup(true)),
+        encoded: None,
+        has_encoded: false.into(),
+        directory: Some(directory),
+    })
+}
+
+fn bucket(path: &str) -> io::Result<Objects> {
+    let (name, prefix) = path.split_once('/').unwrap_or((path, ""));
+    let parts: Vec<_> = prefix.split('/').filter(|part| !part.is_empty()).collect();
+    let bucket = bucket::client(name, parts.len())?;
+    let below = |prefix| Box::new(PrefixStore::new(bucket.clone(), prefix)) as Box<dyn ObjectStore>;
+    let encoded = Path::from(prefix);
+    // Parts such as `..` cannot be used as they are.
+    let literal = Path::parse(parts.join("/")).unwrap_or_else(|_| encoded.clone());
+    Ok(Objects {
+        encoded: (encoded != literal).then(|| below(encoded)),
+        has_encoded: false.into(),
+        store: below(literal),
+        directory: None,
+    })
+}
+
+/// Adds the causes to the text of an error. Those of HTTP say only "error sending request".
+fn causes(error: object_store::Error) -> io::Error {
+    let mut text = error.to_string();
+    for cause in iter::successors(error.source(), |&it| it.source()) {
+        let cause = refused_certificate(cause).unwrap_or_else(|| cause.to_string());
+        if !text.contains(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    io::Error::new(io::Error::from(error).kind(), text)
+}
+
+fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
+    let outer = error.downcast_ref::<io::Error>();
+    let mut nested = iter::successors(outer, |it| it.get_ref()?.downcast_ref());
+    let reason = nested.find_map(quorate_tls::describe)?;
+    Some(match reason.ends_with("unknown authority") {
+        true => format!("{reason}; set AWS_CA_BUNDLE to a file with its CA"),
+        false => reason,
+    })
+}
+
+async fn list(store: &dyn ObjectStore, prefix: &Path) -> object_store::Result<Vec<(String, u64)>> {
+    let files = store.list(Some(prefix));
+    files
+        .map_ok(|file| (file.location.into(), file.size))
+        .try_collect()
+        .await
+}
+
+impl Objects {
+    async fn files(&self) -> object_store::Result<Vec<(String, u64)>> {
+        let mut prefixes = vec![Path::default()];
+        if self.directory.is_some() {
+            // Other directories than those of series, such as lost+found, may not be readable.
+            prefixes = self.store.list_with_delimiter(None).await?.common_prefixes;
+            prefixes.retain(|it| {
+                it.as_ref()
+                    .starts_with(|first: char| first.is_ascii_digit())
+            });
+        }
+        let mut files = Vec::new();
+        for prefix in prefixes {
+            files.extend(list(&*self.store, &prefix).await?);
+        }
+        if let Some(encoded) = &self.encoded {
+            let old = match list(&**encoded, &Path::default()).await {
+                // The permissions of a new installation need not cover it.
+                Err(error) if error.to_string().contains(FORBIDDEN) => Vec::new(),
+                old => old?,
+            };
+            self.has_encoded.store(!old.is_empty(), Relaxed);
+            files.extend(old);
+        }
+        // An operator may have copied backups from the one place to the other.
+        files.sort_unstable();
+        files.dedup();
+        Ok(files)
+    }
+
+    async fn upload(&self, path: Path, content: Parts) -> io::Result<()> {
+        let Some((directory, series)) = self.directory.as_ref().zip(path.parts().next()) else {
+            return self.put(&path, content).await;
+        };
+        let series = directory.join(series.as_ref());
+        create_private(&series)?;
+        fs::File::open(directory)?.sync_all()?;
+        let put = self.put(&path, content).await;
+        // This fails if the series has files.
+        put.inspect_err(|_| drop(fs::remove_dir(series)))
+    }
+
+    async fn put(&self, path: &Path, mut content: Parts) -> io::Result<()> {
+        let mut rest = Vec::new();
+        // Some servers require that all parts but the last have the same size.
+        let mut next_part = move || {
+            let mut part = std::mem::take(&mut rest);
+            while part.len() < PART_BYTES
+                && let Some(more) = content.next()
+            {
+                part.extend(more?);
+            }
+            rest = part.split_off(part.len().min(PART_BYTES));
+            io::Result::Ok(part)
+        };
+        let mut part = next_part()?;
+        if part.len() < PART_BYTES {
+            self.store.put(path, part.into()).await.map_err(causes)?;
+            return Ok(());
+        }
+        let mut upload = self.store.put_multipart(path).await.map_err(causes)?;
+        let sent = async {
+            while !part.is_empty() {
+                upload.put_part(part.into()).await.map_err(causes)?;
+                part = next_part()?;
+            }
+            upload.complete().await.map_err(causes)
+        };
+        if let Err(error) = sent.await {
+            let _ = upload.abort().await;
+            return Err(error);
+        }
+        Ok(())
+    }
+}
+
+impl Store for Objects {
+    fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
+        Box::pin(self.files().map_err(causes))
+    }
+
+    fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(self.upload(name.into(), parts))
+    }
+
+    fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
+        Box::pin(async move {
+            let path = name.into();
+            match (
+                self.store.get_range(&path, range.clone()).await,
+                &self.encoded,
+            ) {
+                (Err(object_store::Error::NotFound { .. }), Some(encoded)) => {
+                    encoded.get_range(&path, range).await.map_err(causes)
+                }
+                (read, _) => read.map_err(causes),
+            }
+        })
+    }
+
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        Box::pin(async move {
+            let encoded = self
+                .encoded
+                .iter()
+                .filter(|_| self.has_encoded.load(Relaxed));
+            for store in iter::once(&self.store).chain(encoded) {
+                match store.delete(&name.into()).await {
+                    Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+                    Err(error) => return Err(causes(error)),
+                }
+            }
+            Ok(())
+        })
+    }
+}
