@@ -6,7 +6,8 @@
 //! [`proposal`] reports the progress of each proposal, so that the simulator detects proposals that
 //! are retried although they may still take effect.
 
-/// Declares the points with their documentation, their variant and their name in plans and tables.
+/// Declares an enum `Point`, from the documentation, the variant and the name in plans of each point.
+#[macro_export]
 macro_rules! points {
     ($($(#[$doc:meta])* $point:ident = $name:literal,)*) => {
         /// A point in the code, or a condition at one.
@@ -29,7 +30,7 @@ macro_rules! points {
     };
 }
 
-// Add new points at the end: the order of the variants is public.
+// The variants and their order are public. So a crate of the server declares its new points itself.
 points! {
     // Keys and transactions.
     /// A deleted key is created again.
@@ -381,9 +382,15 @@ impl Point {
 pub const ENABLED: bool = cfg!(madsim);
 
 /// Marks a point: `probe!(SegmentRolled)`, or with a condition, `probe!(TxnFails if !succeeded)`.
+/// One that another crate has declared needs its type: `probe!(Point::GenerationRecorded)`.
 /// Outside of the simulator it does nothing, and the condition is not evaluated.
 #[macro_export]
 macro_rules! probe {
+    ($kind:ident::$point:ident $(if $condition:expr)?) => {
+        if $crate::probe::ENABLED $(&& $condition)? {
+            $crate::probe::pass_named($kind::$point.name());
+        }
+    };
     ($point:ident) => {
         $crate::probe::pass($crate::probe::Point::$point)
     };
@@ -422,6 +429,9 @@ pub trait Watcher: Send + Sync {
     /// Called when a point is reached.
     fn pass(&self, point: Point);
 
+    /// Called when a point of another crate is reached.
+    fn pass_named(&self, _name: &'static str) {}
+
     /// Called for each event of the proposal with this request ID.
     fn proposal(&self, request_id: u64, step: ProposalStep);
 }
@@ -453,6 +463,18 @@ pub fn pass(point: Point) {
 /// Does nothing outside of the simulator.
 #[cfg(not(madsim))]
 pub const fn pass(_point: Point) {}
+
+/// Reports a point of another crate. Called by [`probe!`](crate::probe).
+#[cfg(madsim)]
+pub fn pass_named(name: &'static str) {
+    if let Some(watcher) = WATCHER.get() {
+        watcher.pass_named(name);
+    }
+}
+
+/// Does nothing outside of the simulator.
+#[cfg(not(madsim))]
+pub const fn pass_named(_name: &'static str) {}
 
 /// Reports an event of a proposal.
 #[cfg(madsim)]
