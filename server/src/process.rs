@@ -318,7 +318,7 @@ async fn start(
         return quorate_member::start(config, disk, tuning, hooks).await;
     };
     let mut starting = Starting::bind(config, tuning, hooks).await?;
-    generations::enter(given, generation, &mut starting, exit_immediately).await?;
+    generations::enter(given, generation, &mut starting).await?;
     starting
         .finish(Arc::new(open_disk(&config.data_dir).await?))
         .await

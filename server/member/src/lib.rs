@@ -22,6 +22,6 @@ pub use metrics::Metrics;
 pub use quorate_admission::{AdmissionError, runs_etcd_with_data};
 pub use running::RunningMember;
 pub use start::{
-    Hooks, Notices, Preview, RestoreError, RestoredMember, RootPassword, RootPasswordError,
-    StartError, Starting, TakeoverError, Tuning, load_credentials, preview, start,
+    Hooks, Preview, RestoreError, RestoredMember, RootPassword, RootPasswordError, Source,
+    StartError, Starting, TakeoverError, Tuning, Volume, load_credentials, preview, start,
 };

@@ -86,18 +86,13 @@ pub(super) async fn is_restored(member: &NewMemberFlags, source: &str) -> Result
     }))
 }
 
-/// Records which backup is about to be restored.
+/// Records which backup is about to be restored, durably and in one step.
 pub(super) fn record_source(directory: &Path, source: &str) -> Result {
     let _locked = RealDisk::open(directory)?;
-    replace_file(&directory.join(SOURCE_FILE), source)
-}
-
-/// Writes a small file durably, and in one step.
-pub(super) fn replace_file(path: &Path, content: &str) -> Result {
-    let directory = path.parent().unwrap_or(path);
+    let path = &directory.join(SOURCE_FILE);
     let write = || {
         let mut file = tempfile::NamedTempFile::new_in(directory)?;
-        file.write_all(content.as_bytes())?;
+        file.write_all(source.as_bytes())?;
         file.as_file().sync_all()?;
         file.persist(path)?;
         File::open(directory)?.sync_all()

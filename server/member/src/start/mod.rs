@@ -6,6 +6,7 @@ mod discovery;
 mod discovery_ports;
 mod error;
 mod files;
+mod generations;
 mod joining;
 mod members;
 mod notices;
@@ -23,9 +24,8 @@ use std::{io, mem, sync::Arc};
 
 use quorate_admission::{Admission, PendingPeers};
 use quorate_auth::Auth;
-use quorate_config::{Config, InitialCluster};
+use quorate_config::Config;
 use quorate_core::command::MemberAttributes;
-use quorate_founding::generation::Notice;
 use quorate_net::{PortSignals, url::ListenAddr};
 use quorate_node::Node;
 use quorate_replication::raft::Consensus;
@@ -34,7 +34,7 @@ use quorate_storage::Storage;
 use tokio::sync::Notify;
 
 pub use error::StartError;
-pub use notices::Notices;
+pub use generations::{Source, Volume};
 pub use options::{Hooks, Tuning};
 pub(crate) use recovery::restore as restore_checkpoint;
 pub use restore::{RestoreError, RestoredMember};
@@ -54,7 +54,6 @@ use recovery::Recovered;
 use serving::{
     Gates, client_calls, client_services, evict_old_entries, monitoring_services, start_workers,
 };
-use takeover::TakeoverStatus;
 
 /// How many election timeouts a starting member waits for the answers of its peers. No member
 /// starts an election that early.
@@ -136,18 +135,6 @@ impl<'a> Starting<'a> {
                 client_addrs,
             })
         })
-    }
-
-    /// Begins to serve the health pages, and this notice for the other `listed` members.
-    pub fn exchange_notices(&mut self, listed: &InitialCluster, own: Notice) -> Notices {
-        let outgoing = self.certificates.outgoing(self.config);
-        let notices = Notices::new(listed, self.gates.notices.clone(), outgoing);
-        notices.publish(own);
-        self.gates.serve_starting(
-            TakeoverStatus::Undecided(listed.member_id),
-            &notices.activity,
-        );
-        notices
     }
 
     /// The second half of [`start`].

@@ -18,7 +18,7 @@ use quorate_proto::peer::{
     generations_server::{Generations, GenerationsServer},
 };
 use quorate_replication::peers::{Dialer, Outgoing, PeerClient};
-use quorate_runtime::{BoxFuture, clock};
+use quorate_runtime::clock;
 use tonic::{Code, Request, Response, Status};
 
 use super::auto_join::to_listed;
@@ -61,9 +61,10 @@ impl Generations for OwnNotice {
 }
 
 /// Publishes the notice of this member, and fetches those of the others in `--initial-cluster`.
-pub struct Notices {
+pub(super) struct Notices {
     own: OwnNotice,
     own_urls: Vec<String>,
+    /// Says on `/readyz` why this member has not started.
     pub(super) activity: Arc<Activity>,
     dialer: Dialer,
     /// After a failure there is no client, because only new connections follow DNS.
@@ -85,7 +86,7 @@ impl Notices {
     }
 
     /// Replaces the notice of this member.
-    pub fn publish(&self, notice: Notice) {
+    pub(super) fn publish(&self, notice: Notice) {
         let to_wire = |Generation { number, source }| Some(peer::Generation { number, source });
         *self.own.lock() = Some(NoticeResponse {
             peer_urls: self.own_urls.clone(),
@@ -97,19 +98,10 @@ impl Notices {
         });
     }
 
-    /// Says on `/readyz` why this member has not started. Returns whether the text has changed.
-    pub fn explain(&self, text: &str) -> bool {
-        self.activity.set(text)
-    }
-
     /// Asks all others. The replies always have the same order.
-    pub fn fetch(&mut self) -> BoxFuture<'_, Vec<Reply>> {
-        let dialer = &self.dialer;
-        Box::pin(join_all(
-            self.others
-                .iter_mut()
-                .map(|(peer, kept)| ask(dialer, peer, kept)),
-        ))
+    pub(super) async fn fetch(&mut self) -> Vec<Reply> {
+        let others = self.others.iter_mut();
+        join_all(others.map(|(peer, kept)| ask(&self.dialer, peer, kept))).await
     }
 }
 

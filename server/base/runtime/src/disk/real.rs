@@ -64,6 +64,8 @@ pub struct RealDisk {
     directory: PathBuf,
     /// The directory is locked until this is dropped. `None` if it is only read.
     lock: Option<File>,
+    /// Whether files can be created without that lock.
+    is_shared: bool,
     /// Whether all reads bypass the page cache.
     is_direct: bool,
 }
@@ -95,9 +97,8 @@ impl RealDisk {
         };
         match lock.try_lock() {
             Ok(()) => Ok(Self {
-                directory: directory.to_owned(),
                 lock: Some(lock),
-                is_direct: false,
+                ..Self::read_only(directory)
             }),
             Err(TryLockError::WouldBlock) => Err(DirectoryError::Locked(path)),
             Err(TryLockError::Error(source)) => Err(DirectoryError::NotWritable { path, source }),
@@ -115,7 +116,16 @@ impl RealDisk {
         Self {
             directory: directory.to_owned(),
             lock: None,
+            is_shared: false,
             is_direct: false,
+        }
+    }
+
+    /// Like [`Self::read_only`], but a file that is opened with `create` can be written.
+    pub fn shared(directory: &Path) -> Self {
+        Self {
+            is_shared: true,
+            ..Self::read_only(directory)
         }
     }
 
@@ -197,7 +207,8 @@ fn is_lack_of_files(error: &io::Error) -> bool {
 impl Disk for RealDisk {
     fn open<'a>(&'a self, name: &'a str, create: bool) -> DiskFuture<'a, Arc<dyn DiskFile>> {
         Box::pin(async move {
-            let (mut options, is_writable) = (OpenOptions::new(), self.lock.is_some());
+            let mut options = OpenOptions::new();
+            let is_writable = self.lock.is_some() || self.is_shared && create;
             options.read(true).write(is_writable).create(create);
             let file = when_possible(|| options.mode(FILE_MODE).open(self.file(name)))?;
             let is_direct = self.is_direct;

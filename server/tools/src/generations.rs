@@ -3,16 +3,20 @@
 use std::{
     fs::{self, File},
     io::Write as _,
+    path::Path,
     sync::Arc,
 };
 
+use futures_util::FutureExt as _;
 use quorate_backup::{BackupError, Catalog, Selection, Store};
 use quorate_config::{Config, GenerationConfig, GenerationSource};
 use quorate_core::{Import, StateMachine};
-use quorate_member::{RestoredMember, import::Imported, stopped::AnyValues};
+use quorate_member::{
+    RestoredMember, Source, StartError, Starting, Volume, import::Imported, stopped::AnyValues,
+};
+use quorate_runtime::{BoxFuture, disk::RealDisk};
 use quorate_snapshot::Export;
 
-use super::volume::Volume;
 use crate::{
     Result, advice::word, at, backup, backup_store, cli::DEFAULT_BUMP_REVISION, data_dir,
     snapshot_file, stopped::StoppedDirectory,
@@ -26,12 +30,73 @@ fn first_revision(number: u32) -> i64 {
     (i64::from(number) - 1).saturating_mul(REVISIONS_PER_GENERATION)
 }
 
-pub(super) struct Restore {
+fn volume(data_dir: &Path) -> Volume {
+    Volume::new(data_dir, Arc::new(|it| Arc::new(RealDisk::shared(it))))
+}
+
+/// Returns the configuration with the data directory and the location for backups of its generation.
+pub fn with_own_paths(given: &Config) -> Config {
+    let mut config = given.clone();
+    if let Some(number) = given.generation.as_ref().map(|it| it.generation.number) {
+        config.data_dir = volume(&given.data_dir).directory(number);
+        if let Some(backup) = &mut config.backup {
+            backup.location = backup_store::of_generation(&backup.location, number);
+        }
+    }
+    config
+}
+
+/// Says so if a later generation has taken the place of this data directory.
+pub fn superseded(directory: &Path) -> Option<String> {
+    let given = directory.canonicalize().ok()?;
+    let name = given.file_name()?.to_str()?;
+    let numbered = name
+        .rsplit_once('-')
+        .and_then(|(first, number)| Some((first, number.parse::<u32>().ok()?)));
+    numbered
+        .into_iter()
+        .chain([(name, 1)])
+        .find_map(|(first, number)| {
+            let volume = volume(&given.with_file_name(first));
+            // A real disk blocks, so its results are ready at once.
+            let begun = volume.begun().now_or_never()?;
+            let begun = begun.ok().filter(|it| it.number > number.max(1))?;
+            let (old, new) = (directory.display(), volume.directory(begun.number));
+            Some(format!(
+                "{old} has old data: generation \"{begun}\" has begun, in {}",
+                new.display()
+            ))
+        })
+}
+
+/// Calls [`Starting::enter`] with the volume and the source that the `given` flags name.
+///
+/// # Errors
+/// `--initial-cluster` is invalid, or the volume cannot be read.
+pub async fn enter(
+    given: &Config,
+    wanted: &GenerationConfig,
+    starting: &mut Starting<'_>,
+) -> Result<(), StartError> {
+    let volume = volume(&given.data_dir);
+    let created = fs::create_dir_all(volume.root()).map_err(at(volume.root()));
+    created.map_err(StartError::Generation)?;
+    let source = |stored| -> Arc<dyn Source> {
+        Arc::new(Restore {
+            config: given.clone(),
+            wanted: wanted.clone(),
+            stored,
+        })
+    };
+    starting.enter(wanted, volume, &source).await
+}
+
+struct Restore {
     /// With the paths of the first generation.
-    pub(super) config: Config,
-    pub(super) wanted: GenerationConfig,
+    config: Config,
+    wanted: GenerationConfig,
     /// The newest generation whose data this member has, or 0.
-    pub(super) stored: u32,
+    stored: u32,
 }
 
 /// The backups of one generation.
@@ -66,9 +131,30 @@ async fn list(location: &str) -> Result<Vec<Backups>> {
     Ok(all)
 }
 
+impl Source for Restore {
+    fn check_is_new(&self) -> BoxFuture<'_, Result> {
+        Box::pin(self.check_backups())
+    }
+
+    fn preview(&self) -> BoxFuture<'_, Result<String>> {
+        Box::pin(async { Ok(self.build().await?.0) })
+    }
+
+    fn write(&self) -> BoxFuture<'_, Result<String>> {
+        Box::pin(async {
+            let directory = volume(&self.config.data_dir).restoring();
+            if directory.exists() {
+                fs::remove_dir_all(&directory).map_err(at(&directory))?;
+            }
+            let (content, member) = self.build().await?;
+            data_dir::create(&directory, &member).await?;
+            Ok(content)
+        })
+    }
+}
+
 impl Restore {
-    /// Checks that neither this generation nor a later one has served before, as far as backups show it.
-    pub(super) async fn check_is_new(&self) -> Result {
+    async fn check_backups(&self) -> Result {
         let Some(backup) = &self.config.backup else {
             return Ok(());
         };
@@ -93,22 +179,6 @@ impl Restore {
              generation to \"{next} backup\"; for an empty store, set it to \"{next} empty\"; if the cluster of those \
              backups still runs, first give this one another --backup-to, and add from={}", backup.location
         ).into())
-    }
-
-    /// Describes the source, if it can be restored.
-    pub(super) async fn preview(self: Arc<Self>) -> Result<String> {
-        Ok(self.build().await?.0)
-    }
-
-    /// Fills the temporary directory, and describes the source.
-    pub(super) async fn write(self: Arc<Self>) -> Result<String> {
-        let directory = Volume::of(&self.config).restoring();
-        if directory.exists() {
-            fs::remove_dir_all(&directory).map_err(at(&directory))?;
-        }
-        let (content, member) = self.build().await?;
-        data_dir::create(&directory, &member).await?;
-        Ok(content)
     }
 
     async fn build(&self) -> Result<(String, RestoredMember)> {
@@ -170,7 +240,7 @@ impl Restore {
         if self.stored == 0 {
             return Err("this member has no data".into());
         }
-        let path = Volume::of(&self.config).directory(number);
+        let path = volume(&self.config.data_dir).directory(number);
         let salvage = "make a snapshot with `quorate export --salvage`";
         let (.., (state, values)) = StoppedDirectory(&path)
             .read(&AnyValues::default(), salvage)
@@ -241,7 +311,7 @@ impl Restore {
     }
 
     fn spool(&self) -> Result<File> {
-        let volume = Volume::of(&self.config);
+        let volume = volume(&self.config.data_dir);
         Ok(tempfile::tempfile_in(volume.root()).map_err(at(volume.root()))?)
     }
 }

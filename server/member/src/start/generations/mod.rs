@@ -1,18 +1,18 @@
 //! Carries out the steps of [`quorate_founding::generation`], before a member opens its data directory.
 
-mod sources;
 mod volume;
 
-use std::{sync::Arc, time::Duration};
+use std::{error::Error, sync::Arc, time::Duration};
 
-use quorate_config::{Config, GenerationConfig, GenerationSource};
-use quorate_founding::generation::{self, Notice, Reply, Role, Step, Waiting};
-use quorate_member::{Notices, StartError, Starting};
+use quorate_config::{GenerationConfig, GenerationSource};
+use quorate_core::probe;
+use quorate_founding::generation::{self, Notice, Point, Reply, Role, Step, Waiting};
 use quorate_runtime::{BoxFuture, clock, task};
 
-pub use self::volume::superseded;
-use self::{sources::Restore, volume::Volume};
-use crate::{Result, backup_store};
+pub use self::volume::Volume;
+use super::{StartError, Starting, notices::Notices, takeover::TakeoverStatus};
+
+type Result<T = (), E = Box<dyn Error + Send + Sync>> = std::result::Result<T, E>;
 
 /// Pause between two rounds of questions: before the start, and after it.
 const ASK_INTERVAL: Duration = Duration::from_millis(200);
@@ -21,65 +21,71 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a step has failed. Each attempt may read a whole backup.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Returns the configuration with the data directory and the location for backups of its generation.
-pub fn with_own_paths(given: &Config) -> Config {
-    let mut config = given.clone();
-    if let Some(number) = given.generation.as_ref().map(|it| it.generation.number) {
-        config.data_dir = Volume::of(given).directory(number);
-        if let Some(backup) = &mut config.backup {
-            backup.location = backup_store::of_generation(&backup.location, number);
-        }
-    }
-    config
+/// The first data of the generation in the flags. Its errors are shown to the operator.
+pub trait Source: Send + Sync {
+    /// Checks that neither this generation nor a later one has served before, as far as backups show it.
+    fn check_is_new(&self) -> BoxFuture<'_, Result>;
+
+    /// Describes the source, if it can be restored. May block.
+    fn preview(&self) -> BoxFuture<'_, Result<String>>;
+
+    /// Replaces [`Volume::restoring`] by the data of a cluster of one member, and describes the source. May block.
+    fn write(&self) -> BoxFuture<'_, Result<String>>;
 }
 
-/// Waits until the member may start in the `wanted` generation. Calls `on_fatal` if it must stop later.
-///
-/// # Errors
-/// `--initial-cluster` is invalid, or the volume cannot be read.
-pub fn enter<'a>(
-    given: &'a Config,
-    wanted: &'a GenerationConfig,
-    starting: &'a mut Starting<'_>,
-    on_fatal: fn(String),
-) -> BoxFuture<'a, Result<(), StartError>> {
-    Box::pin(async move {
-        let (listed, volume) = (given.initial.cluster()?, Volume::of(given));
-        let own = volume
-            .notice(&wanted.generation)
-            .await
-            .map_err(|it| StartError::Generation(it.to_string()))?;
-        let names = listed.members.iter().map(|it| &it.name);
-        let restorer = match &wanted.source {
-            Some(GenerationSource::Survivor { name, .. }) => name,
-            _ => names.min().unwrap_or(&given.name),
-        };
-        let mut member = Member {
-            notices: starting.exchange_notices(&listed, own.clone()),
-            restore: Arc::new(Restore {
-                config: given.clone(),
-                wanted: wanted.clone(),
-                stored: own.stored.number,
-            }),
-            restorer: restorer.clone(),
-            volume,
-            own,
-            replies: Vec::new(),
-            has_restored: false,
-            preview: None,
-        };
-        member.wait().await;
-        task::spawn(async move { on_fatal(member.watch().await) });
-        Ok(())
-    })
+impl Starting<'_> {
+    /// Waits until the member may [finish](Self::finish) its start in the `wanted` generation. `source` gets the
+    /// newest generation whose data is on the volume, or 0.
+    ///
+    /// # Errors
+    /// `--initial-cluster` is invalid, or the volume cannot be read.
+    pub fn enter<'a>(
+        &'a mut self,
+        wanted: &'a GenerationConfig,
+        volume: Volume,
+        source: &'a (dyn Fn(u32) -> Arc<dyn Source> + Sync),
+    ) -> BoxFuture<'a, Result<(), StartError>> {
+        Box::pin(async move {
+            let (listed, name) = (self.config.initial.cluster()?, &self.config.name);
+            let own = volume.notice(&wanted.generation).await;
+            let own = own.map_err(StartError::Generation)?;
+            let names = listed.members.iter().map(|it| &it.name);
+            let restorer = match &wanted.source {
+                Some(GenerationSource::Survivor { name, .. }) => name,
+                _ => names.min().unwrap_or(name),
+            };
+            let outgoing = self.certificates.outgoing(self.config);
+            let notices = Notices::new(&listed, self.gates.notices.clone(), outgoing);
+            notices.publish(own.clone());
+            let status = TakeoverStatus::Undecided(listed.member_id);
+            self.gates.serve_starting(status, &notices.activity);
+            let mut member = Member {
+                notices,
+                volume,
+                source: source(own.stored.number),
+                given: wanted.source.clone(),
+                other_restorer: (restorer != name).then(|| restorer.clone()),
+                own,
+                replies: Vec::new(),
+                has_restored: false,
+                preview: None,
+            };
+            member.wait().await;
+            let on_fatal = self.hooks.on_fatal.clone();
+            task::spawn(async move { on_fatal(member.watch().await) });
+            Ok(())
+        })
+    }
 }
 
 struct Member {
     notices: Notices,
     volume: Volume,
-    restore: Arc<Restore>,
-    /// The name of the member that restores the source.
-    restorer: String,
+    source: Arc<dyn Source>,
+    /// The source as the flag names it.
+    given: Option<GenerationSource>,
+    /// The name of the member that restores the source, unless this one does.
+    other_restorer: Option<String>,
     own: Notice,
     /// Those of the last round.
     replies: Vec<Reply>,
@@ -91,7 +97,8 @@ struct Member {
 impl Member {
     async fn wait(&mut self) {
         self.notices
-            .explain("asking the other members for their generation");
+            .activity
+            .set("asking the other members for their generation");
         loop {
             match self.advance().await {
                 Ok(true) => break,
@@ -99,7 +106,7 @@ impl Member {
                 Err(error) => self.pause(&error.to_string(), RETRY_INTERVAL).await,
             }
         }
-        self.notices.explain("starting");
+        self.notices.activity.set("starting");
     }
 
     /// Carries out one step. Returns whether the member may start.
@@ -107,19 +114,20 @@ impl Member {
         let number = self.own.wanted.number;
         match self.next_step().await {
             Step::Start => return Ok(true),
-            Step::Found => return self.restore.check_is_new().await.map(|()| true),
+            Step::Found => return self.source.check_is_new().await.map(|()| true),
             Step::Record(begun) => {
-                self.volume.record(&begun)?;
+                self.volume.record(&begun).await?;
                 self.own.begun = begun;
             }
             Step::Restore => {
-                self.notices.explain("restoring");
-                let content = on_other_thread(self.restore.clone().write()).await?;
+                self.notices.activity.set("restoring");
+                let content = self.on_other_thread(|it| it.write()).await?;
                 tracing::info!("generation {number} is restored from {content}");
+                probe!(Point::GenerationRestored);
                 self.has_restored = true;
             }
             Step::Publish => {
-                self.volume.publish(number)?;
+                self.volume.publish(number).await?;
                 self.own.stored = self.volume.stored(number).await;
             }
             Step::Wait(waiting) => {
@@ -134,13 +142,12 @@ impl Member {
 
     /// While the earlier generation still serves, tries the source, so that the operator stops it only for a good one.
     async fn explain(&mut self, waiting: &Waiting) -> Result<String> {
-        let (Waiting::OtherFlags(_) | Waiting::Busy(_), Some(source)) =
-            (waiting, &self.restore.wanted.source)
+        let (Waiting::OtherFlags(_) | Waiting::Busy(_), Some(source)) = (waiting, &self.given)
         else {
             return Ok(waiting.to_string());
         };
         if let GenerationSource::Survivor { name, .. } = source
-            && *name != self.restore.config.name
+            && self.other_restorer.is_some()
         {
             let has_data =
                 |it: &Reply| it.0 == *name && it.1.as_ref().map_or(true, |it| it.stored.number > 0);
@@ -152,7 +159,7 @@ impl Member {
             };
         }
         if self.preview.is_none() && matches!(waiting, Waiting::OtherFlags(_)) {
-            self.preview = Some(on_other_thread(self.restore.clone().preview()).await?);
+            self.preview = Some(self.on_other_thread(|it| it.preview()).await?);
         }
         Ok(self.preview.as_ref().map_or(waiting.to_string(), |it| {
             format!("the source is {it}; {waiting}")
@@ -160,7 +167,7 @@ impl Member {
     }
 
     async fn pause(&self, reason: &str, time: Duration) {
-        if self.notices.explain(reason) {
+        if self.notices.activity.set(reason) {
             let number = self.own.wanted.number;
             tracing::warn!(
                 code = "generation-waits",
@@ -185,10 +192,10 @@ impl Member {
             }
         }
         self.replies = replies;
-        let role = match self.restore.wanted.source {
-            _ if self.restorer != self.restore.config.name => Role::Joins(&self.restorer),
+        let role = match (&self.other_restorer, &self.given) {
+            (Some(name), _) => Role::Joins(name),
             _ if self.has_restored => Role::HasRestored,
-            Some(GenerationSource::Survivor { of: None, .. }) => Role::Survives,
+            (_, Some(GenerationSource::Survivor { of: None, .. })) => Role::Survives,
             _ => Role::Restores,
         };
         generation::step(&self.own, role, &self.replies)
@@ -205,7 +212,7 @@ impl Member {
             match self.next_step().await {
                 Step::Record(begun) => {
                     // If this fails, the next start tries again, and reports the error.
-                    let _ = self.volume.record(&begun);
+                    let _ = self.volume.record(&begun).await;
                     if begun.number > number {
                         return Waiting::Superseded(begun).to_string();
                     }
@@ -220,12 +227,14 @@ impl Member {
             }
         }
     }
-}
 
-/// Reading and writing data blocks a thread, and this one answers the other members.
-async fn on_other_thread(
-    work: impl Future<Output = Result<String>> + Send + 'static,
-) -> Result<String> {
-    let ended = task::spawn_thread("restore", || work)?.join().await;
-    ended.ok_or("the restore has panicked")?
+    /// Reading and writing data blocks a thread, and this one answers the other members.
+    async fn on_other_thread(
+        &self,
+        work: fn(&dyn Source) -> BoxFuture<'_, Result<String>>,
+    ) -> Result<String> {
+        let source = self.source.clone();
+        let thread = task::spawn_thread("restore", move || async move { work(&*source).await })?;
+        thread.join().await.ok_or("the restore has panicked")?
+    }
 }
