@@ -21,6 +21,7 @@ use quorate_runtime::disk::{
 use crate::plan::{FileKind, Span, Stream};
 
 mod damage;
+mod folder;
 mod rot;
 mod values;
 
@@ -136,6 +137,11 @@ impl SimDisk {
     /// Whether the path of a file begins with this text.
     pub fn has_file(&self, prefix: &str) -> bool {
         self.content.names().iter().any(|it| it.starts_with(prefix))
+    }
+
+    /// The content of a file, also without power.
+    pub fn content(&self, name: &str) -> Option<Vec<u8>> {
+        self.content.content(name)
     }
 
     /// Returns a copy of the current files.

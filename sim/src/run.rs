@@ -162,6 +162,10 @@ mod simulated {
         let injector = Injector::start(&plan, cluster.clone(), node);
         workload::monitor(&plan, &cluster, &injector.clients().users);
         injector.run().await;
+        if plan.has_generations() {
+            injector.settle_generations().await;
+            return Vec::new();
+        }
         injector.finish_programs().await;
         injector.losses.give_up(&plan);
         let core = injector.settle_members(&plan).await;

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::probe::Point;
-
 use super::{case::Report, shares};
 use crate::{
     history::{History, Outcome, Text, What},
-    plan::Plan,
+    plan::{Plan, Point},
 };
 
 /// What a run has reached, and how often: `fault/crash`, `operation/put-ok`, `point/log-purged`.
@@ -169,8 +167,8 @@ impl Coverage {
 
 /// Iterates over the names of the points that runs can reach.
 fn point_names() -> impl Iterator<Item = &'static str> {
-    let points = Point::ALL.iter().filter(|point| !point.is_retired());
-    points.map(|point| point.name())
+    let points = Point::all().filter(|point| !point.is_retired());
+    points.map(Point::name)
 }
 
 #[cfg(test)]

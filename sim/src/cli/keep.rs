@@ -30,7 +30,7 @@ pub(super) struct KeepArgs {
     /// The situation that the plan creates, and what must hold. Markdown.
     #[arg(long, value_name = "TEXT", value_parser = why)]
     why: String,
-    /// A point of core/src/probe.rs that the plan must reach in each replay.
+    /// A probe point that the plan must reach in each replay.
     #[arg(long, value_name = "POINT")]
     reaches: Option<String>,
     /// A planted bug that the plan must find in each replay with --bugs.

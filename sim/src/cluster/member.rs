@@ -35,6 +35,7 @@ use crate::{
 };
 
 mod clocks;
+mod generations;
 mod setup;
 
 use self::{clocks::Rates, setup::Setup};
@@ -93,6 +94,8 @@ struct State {
     halting_faults: u64,
     /// Whether such a fault was active when the member halted.
     excused: bool,
+    /// Number of acknowledged writes of the client that it has with `--generation`.
+    writes: u64,
 }
 
 impl Member {
@@ -110,6 +113,7 @@ impl Member {
                 lineage: lineage.clone(),
                 flags: is_founder.then(|| Flags::new(Start::New(founders))),
                 release: plan.cluster.release.unwrap_or(Release::NEWEST),
+                generation: plan.has_generations().then(generations::first),
             }),
             plan: plan.clone(),
             tuning: tuning(plan, number),
@@ -124,7 +128,10 @@ impl Member {
             .ip(ip(number))
             .init(move || born.clone().run())
             .build();
-        logging::name(node.id(), number);
+        // The oracle for logs needs the records of a lineage, which these members do not make.
+        if !plan.has_generations() {
+            logging::name(node.id(), number);
+        }
         let member = Self {
             number,
             node: node.id(),
@@ -363,11 +370,15 @@ impl Life {
             lineage,
             flags,
             release,
+            generation,
         } = self.setup().clone();
         let Some(flags) = flags else {
             return;
         };
         let config = flags.config(&self.plan, self.number, lineage.number());
+        if let Some(wanted) = generation {
+            return self.run_generation(config, wanted).await;
+        }
         let recorder = &lineage.recorder;
         let start = self.state().starts;
         self.disk.power_on();

@@ -53,9 +53,12 @@ impl Cluster {
     /// Starts all members of the plan's cluster.
     pub fn start(plan: &Plan, recorder: &Recorder) -> Self {
         let numbers = 1..=plan.cluster.nodes();
-        recorder.push(What::Cluster {
-            members: numbers.clone().collect(),
-        });
+        // Generations are several clusters, which only their own oracle judges.
+        if !plan.has_generations() {
+            recorder.push(What::Cluster {
+                members: numbers.clone().collect(),
+            });
+        }
         let lineage = Lineage::new(plan, recorder.clone(), 0);
         let members = numbers.map(|number| Member::start(plan, number, &lineage));
         Self {

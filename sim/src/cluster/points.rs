@@ -6,12 +6,13 @@ use std::{
 };
 
 use madsim::task::NodeId;
-use quorate_core::probe::{self, Point, ProposalStep, Watcher};
+use quorate_core::probe::{self, ProposalStep, Watcher};
 use tokio::sync::oneshot;
 
 use super::{logging, proposals::Proposals};
 use crate::{
     history::{Told, What},
+    plan::Point,
     recorder::Recorder,
 };
 
@@ -112,7 +113,12 @@ struct Seen {
 }
 
 impl Watcher for Seen {
-    fn pass(&self, point: Point) {
+    fn pass(&self, point: probe::Point) {
+        self.points.pass(Point::Core(point));
+    }
+
+    fn pass_named(&self, name: &'static str) {
+        let point = Point::named(name).expect("`Point::all` lists the points of every crate");
         self.points.pass(point);
     }
 

@@ -18,6 +18,12 @@ impl Injector {
                 kills,
                 ..
             } => self.upgrades.install(target, release, kills, time).await,
+            Fault::SetGeneration {
+                target,
+                number,
+                survivor,
+                ..
+            } => self.generations.set(target, number, survivor, time).await,
             Fault::Defragment { target } => self.operations.defragment(target),
             Fault::ChangeRoles { target } => {
                 self.operations.change_roles(number, target, operator).await

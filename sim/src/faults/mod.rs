@@ -5,6 +5,7 @@ mod damage;
 mod directories;
 mod disks;
 mod dispatch;
+mod generations;
 mod leaders;
 mod lifecycle;
 mod links;
@@ -34,6 +35,7 @@ use self::{
     damage::Damages,
     directories::Directories,
     disks::Disks,
+    generations::Generations,
     leaders::Leaders,
     lifecycle::{Procedures, remedies::Remedies},
     membership::Membership,
@@ -81,6 +83,7 @@ pub struct Injector {
     repairs: Repairs,
     value_files: ValueFiles,
     volumes: Volumes,
+    generations: Generations,
     nodes: Nodes,
     operations: Operations,
     procedures: Procedures,
@@ -113,6 +116,7 @@ impl Injector {
             repairs: Repairs::new(setup),
             value_files: ValueFiles::new(setup),
             volumes: Volumes::new(setup),
+            generations: Generations::new(setup),
             nodes: Nodes::new(setup),
             operations: Operations::new(setup),
             procedures: Procedures::new(setup),
@@ -142,6 +146,9 @@ impl Injector {
         if plan.needs_remedies() {
             madsim::task::spawn(self.remedies.clone().supervise_all());
         }
+        if plan.has_generations() {
+            madsim::task::spawn(self.generations.clone().supervise());
+        }
         if plan.cluster.fsync_us.max() >= SLOW_FSYNC_US {
             self.recorder.fault(Incident::AllSyncsSlow);
         }
@@ -157,6 +164,11 @@ impl Injector {
         for fault in faults {
             let _ = fault.await;
         }
+    }
+
+    /// Lets the operator of a plan with generations finish, and waits until the members serve.
+    pub async fn settle_generations(&self) {
+        self.generations.settle(self.plan.schedule.quiet_ms).await;
     }
 
     /// Lets the operator finish, and returns the members that must recover. All faults must be over.

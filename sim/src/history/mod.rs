@@ -28,7 +28,7 @@ pub use queue::{Observation, Place, QueueAnswer, QueueCall, Queueing, below};
 pub use record::{LeaseChange, Outcome, Record, WatchEnd, WatchOpen, What, reason};
 pub use stats::Stats;
 pub use text::{Text, result_text};
-pub use told::{Fill, Poll, Progress, RaftView, Severity, Told};
+pub use told::{Fill, GenerationEvent, Poll, Progress, RaftView, Severity, Told};
 pub use validate::Malformed;
 
 /// The records of a run, ordered by time. Oracles cite records by their index.

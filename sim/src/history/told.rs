@@ -127,6 +127,8 @@ pub enum Told {
     },
     /// A client has asked for its health pages.
     Polled(Poll),
+    /// It runs with `--generation`.
+    Generation(GenerationEvent),
     /// It logged a warning or an error.
     Logs {
         /// Severity of the message.
@@ -135,6 +137,34 @@ pub enum Told {
         code: String,
         /// The message with its fields.
         text: String,
+    },
+}
+
+/// What happens to a member with `--generation`. Generations are given by their numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GenerationEvent {
+    /// Its process begins.
+    Starts {
+        /// The generation in its flags.
+        wanted: u64,
+        /// The one that is recorded on its volume.
+        begun: u64,
+    },
+    /// It opens the data directory of this generation.
+    Enters(u64),
+    /// It has answered a linearizable read of a key that only its own client writes.
+    Reads {
+        /// The ID of its cluster.
+        cluster: u64,
+        /// The last change of that key, or 0.
+        revision: i64,
+    },
+    /// It has acknowledged a put of that key, at this revision.
+    Writes(i64),
+    /// All faults are over, and all members have the same flag, which no volume supersedes.
+    IsDue {
+        /// How long it may take to serve, in milliseconds.
+        bound_ms: u64,
     },
 }
 

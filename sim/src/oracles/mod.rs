@@ -17,6 +17,7 @@ mod durability;
 mod elections;
 mod fairness;
 mod floors;
+mod generations;
 mod lasting;
 mod lateness;
 mod leadership;
@@ -87,7 +88,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 38] = [
+pub const ORACLES: [Oracle; 39] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -104,6 +105,15 @@ pub const ORACLES: [Oracle; 38] = [
         subjects: "beginnings",
         count: |it| records(it, |it| matches!(it, What::Begins(_))),
         judged_percent_min: 80,
+    },
+    Oracle {
+        name: "generations",
+        promise: "A generation has one cluster, which keeps its writes and serves until a later one has \
+                  begun with all members, and never again.",
+        check: Check::Whole(|it, _| generations::check(it)),
+        subjects: "reports",
+        count: |it| reports(it, |it| matches!(it, Told::Generation(_))),
+        judged_percent_min: 100,
     },
     Oracle {
         name: "model_equivalence",

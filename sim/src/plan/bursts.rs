@@ -67,10 +67,12 @@ impl Plan {
     }
 
     /// Whether the plan of this seed is light. Limits of the space are reached only under a steady load,
-    /// and plans with lasting faults set their own pace.
+    /// and plans with lasting faults or generations set their own pace.
     pub(super) fn is_light(&self, focus: Focus) -> bool {
-        !matches!(focus, Focus::Production | Focus::Lasting)
-            && !self.stream("heavy").chance(HEAVY_PERCENT)
+        !matches!(
+            focus,
+            Focus::Production | Focus::Lasting | Focus::Generations
+        ) && !self.stream("heavy").chance(HEAVY_PERCENT)
     }
 
     /// Spreads the budget over the faults, all of which the plan must have by now.

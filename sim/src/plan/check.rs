@@ -3,9 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_core::probe::Point;
-
-use super::{Fault, MemberStep, Plan, SEED_MAX, Target, TimedFault};
+use super::{Fault, MemberStep, Plan, Point, SEED_MAX, Target, TimedFault};
 
 /// Why a plan is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +14,7 @@ impl Plan {
     /// Checks that the values are consistent, and that all faults are over when the clients stop.
     pub fn check(&self) -> Result<(), Invalid> {
         let wrong = self.wrong_number().or_else(|| self.wrong_members());
-        if let Some(reason) = wrong.or_else(|| self.wrong_programs()) {
+        if let Some(reason) = wrong.or_else(|| self.wrong_programs().or(self.wrong_generations())) {
             return Err(Invalid(reason.into()));
         }
         if let Some(name) = self
@@ -24,9 +22,7 @@ impl Plan {
             .as_ref()
             .filter(|it| Point::named(it).is_none())
         {
-            return Err(Invalid(format!(
-                "`{name}` is not a point of core/src/probe.rs"
-            )));
+            return Err(Invalid(format!("`{name}` is not a probe point")));
         }
         let mut spans = vec![
             ("cluster.link_us", self.cluster.link_us),

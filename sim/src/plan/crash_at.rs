@@ -13,7 +13,7 @@ pub struct CrashAt {
     pub target: Target,
     /// The point.
     #[serde(with = "by_name")]
-    pub point: Point,
+    pub point: super::Point,
     /// How often the member passes the point before it crashes.
     pub passages: u64,
     /// How long to wait for this, in milliseconds.
@@ -31,7 +31,7 @@ impl CrashAt {
     pub(super) fn generate(stream: &mut Stream, target: Target, down_ms: u64) -> Self {
         Self {
             target,
-            point: stream.pick(&CRASH_POINTS),
+            point: stream.pick(&CRASH_POINTS).into(),
             passages: stream.magnitude(1, 64) - 1,
             within_ms: 2_000,
             down_ms,
@@ -64,7 +64,8 @@ const CRASH_POINTS: [Point; 18] = [
 
 /// Serializes a point as its name.
 mod by_name {
-    use super::{Deserialize, Deserializer, Error, Point, Serializer};
+    use super::{Deserialize, Deserializer, Error, Serializer};
+    use crate::plan::Point;
 
     pub(super) fn serialize<S: Serializer>(point: &Point, to: S) -> Result<S::Ok, S::Error> {
         to.serialize_str(point.name())

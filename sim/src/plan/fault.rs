@@ -492,6 +492,19 @@ pub enum Fault {
         /// Duration, in milliseconds.
         for_ms: u64,
     },
+    /// A member is killed, and starts again with another `--generation`. In a plan with this fault, all members
+    /// begin with generation 1.
+    SetGeneration {
+        /// The member.
+        target: Target,
+        /// The number of the generation.
+        number: u32,
+        /// The member whose data it begins with. Without one, it begins empty.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        survivor: Option<u64>,
+        /// Time until the member starts again, in milliseconds.
+        down_ms: u64,
+    },
     /// A member is stopped, and starts again with a newer or an older release. If it is too old for the
     /// cluster, it must halt; the operator then installs the newest one.
     Install {

@@ -78,6 +78,8 @@ pub enum Focus {
     /// Slow links, hanging and full disks, dead members and partial partitions that stay while clients require a
     /// leader, and poll the health pages.
     Lasting,
+    /// An operator who raises `--generation` and rolls it back, while members crash between the steps of the restore.
+    Generations,
 }
 
 impl Plan {
@@ -127,6 +129,7 @@ impl Plan {
             Focus::Anything => plan.add_anything(),
             Focus::Sharing => plan.add_sharing(),
             Focus::Lasting => plan.add_lasting(),
+            Focus::Generations => plan.add_generations(),
         }
         let sharing = &mut plan.stream("sharing");
         if focus == Focus::Anything && sharing.chance(SHARING_PERCENT) {
@@ -279,7 +282,9 @@ fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding if has_volumes => members = members.max(3),
         Focus::Founding => members = 5,
-        Focus::Failover | Focus::Repair | Focus::Discovery => members = stream.pick(&[3, 3, 5]),
+        Focus::Failover | Focus::Repair | Focus::Discovery | Focus::Generations => {
+            members = stream.pick(&[3, 3, 5])
+        }
         Focus::Lifecycle => {
             members = stream.pick(&[1, 1, 1, 3, 3, 3, 5]);
             spares = MACHINES - members;

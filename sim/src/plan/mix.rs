@@ -97,7 +97,7 @@ const TOGETHER: [Kind; 8] = [
     |_, _, to, _| Fault::TransferLeader { to },
 ];
 
-fn crash(_: &mut Stream, _: u64, target: Target, down_ms: u64) -> Fault {
+pub(super) fn crash(_: &mut Stream, _: u64, target: Target, down_ms: u64) -> Fault {
     Fault::Crash { target, down_ms }
 }
 
@@ -105,7 +105,7 @@ fn power_failure(_: &mut Stream, _: u64, _: Target, down_ms: u64) -> Fault {
     Fault::PowerFailure { down_ms }
 }
 
-fn slow_fsync(stream: &mut Stream, _: u64, target: Target, for_ms: u64) -> Fault {
+pub(super) fn slow_fsync(stream: &mut Stream, _: u64, target: Target, for_ms: u64) -> Fault {
     let least_us = stream.magnitude(1_000, 50_000);
     Fault::SlowFsync {
         target,

@@ -39,7 +39,7 @@ impl Plan {
             {
                 let down_ms = stream.magnitude(1, 500);
                 let crash = CrashAt {
-                    point: stream.pick(&CRASH_POINTS),
+                    point: stream.pick(&CRASH_POINTS).into(),
                     passages: stream.between(0, 1),
                     ..CrashAt::generate(stream, target, down_ms)
                 };

@@ -89,7 +89,7 @@ impl Scenario {
 }
 
 /// Only the timeout and the window matter. The operator uses them.
-fn no_clients() -> Workload {
+pub(super) fn no_clients() -> Workload {
     Workload {
         keys: 1,
         timeout_ms: 2_000,

@@ -116,7 +116,7 @@ fn deposed(stream: &mut Stream, target: Target, at_ms: u64) -> Vec<TimedFault> {
     if stream.chance(90) {
         let crash = CrashAt {
             target,
-            point: stream.pick(&CRASH_POINTS),
+            point: stream.pick(&CRASH_POINTS).into(),
             passages: 0,
             within_ms: DEPOSED_MS + 1_500,
             down_ms: stream.magnitude(1, 500),

@@ -125,7 +125,7 @@ impl Takeover {
             let (point, passages_max) = stream.pick(&CRASH_POINTS);
             Fault::CrashAt(CrashAt {
                 target: Target::Member(stream.between(1, self.machines())),
-                point,
+                point: point.into(),
                 passages: stream.between(0, passages_max),
                 within_ms: self.lasts_ms() - END_MS / 2,
                 down_ms: stream.magnitude(10, END_MS / 2),

@@ -165,7 +165,7 @@ pub(super) fn bad_reads(stream: &mut Stream, target: Target, for_ms: u64) -> Fau
 
 fn crash_at(stream: &mut Stream, target: Target, down_ms: u64) -> Fault {
     Fault::CrashAt(CrashAt {
-        point: stream.pick(&CRASH_POINTS),
+        point: stream.pick(&CRASH_POINTS).into(),
         passages: stream.magnitude(1, 4) - 1,
         ..CrashAt::generate(stream, target, down_ms)
     })

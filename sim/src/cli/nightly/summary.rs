@@ -207,7 +207,7 @@ mod tests {
         assert!(night.is_ok());
         night.kept_plans_pass = Some(true);
         assert!(!night.is_ok());
-        let points = quorate_core::probe::Point::ALL.iter();
+        let points = crate::plan::Point::all();
         night.coverage.add(
             points
                 .map(|it| (format!("point/{}", it.name()), 1))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use madsim::runtime::Handle;
+use quorate_config::GenerationConfig;
 use quorate_core::members::Members;
 
 use super::Member;
@@ -18,6 +19,7 @@ pub(super) struct Setup {
     /// `None` until the member is added to the cluster.
     pub(super) flags: Option<Flags>,
     pub(super) release: Release,
+    pub(super) generation: Option<GenerationConfig>,
 }
 
 impl Member {

@@ -4,7 +4,7 @@ use quorate_core::Version;
 use quorate_text::parse::{Parsed, number};
 
 use super::{Text, pattern::text_form};
-use crate::history::{Fill, Poll, Progress, RaftView, Severity, Told};
+use crate::history::{Fill, GenerationEvent, Poll, Progress, RaftView, Severity, Told};
 
 text_form!(Told {
     Raft(view) = "raft {}",
@@ -31,7 +31,16 @@ text_form!(Told {
     Quotas(count) = "has quotas count={}",
     Mismarks { is_full, prefix } = "mismarks full={} {}",
     Flooded { writes, window } = "is flooded writes={} window={}",
+    Generation(event) = "generation {}",
     Logs { severity, code, text } = "{} {} {}",
+});
+
+text_form!(GenerationEvent {
+    Starts { wanted, begun } = "starts wanted={} begun={}",
+    Enters(generation) = "enters {}",
+    Reads { cluster, revision } = "reads cluster={} revision={}",
+    Writes(revision) = "writes revision={}",
+    IsDue { bound_ms } = "is due bound_ms={}",
 });
 
 text_form!(Severity {

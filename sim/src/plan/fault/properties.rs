@@ -80,6 +80,15 @@ impl Fault {
             } => ("damage", down_ms, vec![target]),
             Self::LoseVolume { target, down_ms } => ("lose-volume", down_ms, vec![target]),
             Self::HideVolumes { spared, for_ms } => ("hide-volumes", for_ms, vec![spared]),
+            Self::SetGeneration {
+                target,
+                survivor,
+                down_ms,
+                ..
+            } => {
+                let named = [target].into_iter().chain(survivor.map(Target::Member));
+                ("set-generation", down_ms, named.collect())
+            }
             Self::RunCopies { for_ms } => ("run-copies", for_ms, Vec::new()),
             Self::ForeignBackups { .. } => ("foreign-backups", 0, Vec::new()),
             Self::SetQuota { .. } => ("set-quota", 0, Vec::new()),
