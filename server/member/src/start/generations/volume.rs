@@ -94,6 +94,11 @@ impl Volume {
 
     pub(super) async fn notice(&self, wanted: &Generation) -> Result<Notice, String> {
         let begun = self.begun().await?;
+        // The last process may have been killed between a rename and its sync.
+        if begun != Generation::FIRST {
+            let synced = (self.disks)(self.root()).sync_dir().await;
+            synced.map_err(at(self.root()))?;
+        }
         Ok(Notice {
             stored: self.stored(begun.number.max(wanted.number)).await,
             wanted: wanted.clone(),
