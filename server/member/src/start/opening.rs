@@ -55,18 +55,13 @@ pub(super) async fn open(
         None => members::claim(config, layout.clone(), gates, outgoing.clone()).await?,
     };
     let identity = directory.identity().clone();
-    let (owner, origin_state) = (&identity.owner, identity.origin_state());
-    let (cluster_id, member_id) = (owner.cluster_id, owner.member_id);
-    let peers = Peers::new(cluster_id, member_id, origin_state, outgoing.clone());
-    let peers = peers.with_inflow(gates.inflow.clone());
-    let peers = Arc::new(peers.with_routes(tuning.peer_routes.clone()));
-
+    let peers = peers(&identity, tuning, gates, outgoing.clone());
     let admission = Admission::new(directory, &attributes(config, &identity), peers.clone());
-    if !identity.is_member || !origin_state.has_lineage() {
+    if !identity.is_member || !identity.origin_state().has_lineage() {
         admission.announce(config.peer_address);
     }
     let peer_services = PeerServices {
-        cluster_id,
+        cluster_id: identity.owner.cluster_id,
         etcd_log: takeover.as_ref().and_then(Takeover::log),
         version: tuning.version,
         admission: admission.clone(),
@@ -85,25 +80,20 @@ pub(super) async fn open(
     }
     let step = admission.may_start(config.force_new_cluster).await?;
     let storage = open_storage(config, tuning, hooks, &admission, step).await?;
-    let open = Stage::Open(storage.values.clone());
-    gates.peers.serve_meanwhile(peer_services.at(open));
+    let open = peer_services.at(Stage::Open(storage.values.clone()));
+    gates.peers.serve_meanwhile(open);
     let (state, election) = match founded {
         Some((state, election)) => {
             let missing = storage.values.claim(&state);
             debug_assert!(missing.is_empty(), "the values were just stored");
             (state, Some(election))
         }
-        None => {
-            let state = stored::checkpoint(&storage).await?;
-            (state.map_err(StartError::Restore)?, None)
-        }
+        None => (restore(&storage).await?, None),
     };
     peers.check_removal(state.members());
     let cluster = members::recover(config, &identity, &storage, &state, initial, outgoing);
-    let cluster = cluster
-        .await?
-        .connect(config, step, &peers, &admission)
-        .await?;
+    let cluster = cluster.await?;
+    let cluster = cluster.connect(config, step, &peers, &admission).await?;
     own_urls::check(config, &cluster.members, &admission, gates).await?;
     Ok(Opened {
         layout,
@@ -116,6 +106,13 @@ pub(super) async fn open(
         election,
         peer_services,
     })
+}
+
+fn peers(identity: &Identity, tuning: &Tuning, gates: &Gates, outgoing: Outgoing) -> Arc<Peers> {
+    let (owner, origin_state) = (&identity.owner, identity.origin_state());
+    let peers = Peers::new(owner.cluster_id, owner.member_id, origin_state, outgoing);
+    let peers = peers.with_inflow(gates.inflow.clone());
+    Arc::new(peers.with_routes(tuning.peer_routes.clone()))
 }
 
 async fn open_storage(
@@ -134,4 +131,10 @@ async fn open_storage(
         is_forced: step != Step::Stay,
     };
     Ok(admission.open(&opening).await?)
+}
+
+/// Returns the state of the newest checkpoint.
+async fn restore(storage: &Storage) -> Result<StateMachine, StartError> {
+    let state = stored::checkpoint(storage).await?;
+    state.map_err(StartError::Restore)
 }
