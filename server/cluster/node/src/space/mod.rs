@@ -13,6 +13,7 @@ mod room;
 
 use std::{
     mem,
+    pin::pin,
     sync::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicBool, Ordering},
@@ -327,14 +328,29 @@ impl SpaceGuard {
         self.raised.announce();
     }
 
+    /// Also returns when the state shows the change. A member whose disk was full often gets its own command as part of
+    /// a snapshot. It then learns no outcome, and would not look at its disk until the proposal has timed out.
+    async fn propose_own_alarm(&self, action: AlarmAction) -> Result<(), NodeError> {
+        let (alarm, applied) = (self.alarm, self.replica.applied_index.get());
+        let command = Command::Alarm { action, alarm };
+        let is_shown = || {
+            let is_as_wanted = self.is_raised() == (action == AlarmAction::Activate);
+            is_as_wanted && self.replica.applied_index.get() > applied
+        };
+        let mut proposed = pin!(self.proposer.propose(&Author::Member, &command));
+        loop {
+            match clock::timeout(SPACE_TICK, &mut proposed).await {
+                Ok(outcome) => return outcome.map(drop),
+                Err(_) if is_shown() => return Ok(()),
+                Err(_) => {}
+            }
+        }
+    }
+
     /// Returns the next state.
     async fn set_own_alarm(&self, action: AlarmAction, room: Room) -> Room {
-        let command = Command::Alarm {
-            action,
-            alarm: self.alarm,
-        };
-        match (self.proposer.propose(&Author::Member, &command).await, room) {
-            (Ok(_), Room::Short(cause)) => {
+        match (self.propose_own_alarm(action).await, room) {
+            (Ok(()), Room::Short(cause)) => {
                 self.alarm_is_raised();
                 tracing::warn!(
                     code = "nospace-alarm",
@@ -350,7 +366,7 @@ impl SpaceGuard {
                     );
                 }
             }
-            (Ok(_), _) => {
+            (Ok(()), _) => {
                 tracing::info!("NOSPACE alarm cleared: there is enough space again");
                 // The last report of the leader still has the alarm.
                 return Room::Tight;
