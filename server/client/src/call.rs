@@ -117,7 +117,11 @@ impl Client {
             was_sent |= !NotSent::is_source_of(&status);
             if !(self.options.retries && repeats) || clock::now() + pause >= deadline {
                 return Err(match was_sent {
-                    true => Status::new(status.code(), status.message()),
+                    true => Status::with_metadata(
+                        status.code(),
+                        status.message(),
+                        status.metadata().clone(),
+                    ),
                     false => status,
                 });
             }

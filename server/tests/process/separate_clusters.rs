@@ -59,8 +59,9 @@ fn no_member_is_forced_while_another_one_answers_at_the_address_of_a_third() {
         let [first, second] = [0, 1].map(|at| listens(&cluster.members[at]));
         cluster.members[2].add_flags(&[&second]);
         cluster.members[2].start();
-        let third = &cluster.members[2];
-        eventually("a status", LIMIT, async || third.status().await).await;
+        let address = ("127.0.0.1", cluster.members[1].peer_port());
+        let connects = async || std::net::TcpStream::connect(address);
+        eventually("the third member listens", LIMIT, connects).await;
 
         cluster.members[0].add_flags(&["--force-new-cluster"]);
         let refused = cluster.members[0].fails_to_start().await;

@@ -91,14 +91,7 @@ impl RunningMember {
         self.node.consensus().leaders.withdraw_candidacy();
         self.hand_over_leadership().await;
         self.finish_calls().await;
-        if self
-            .node
-            .consensus()
-            .leaders
-            .status()
-            .disk_trouble
-            .is_none()
-        {
+        if self.node.consensus().disk_trouble().is_none() {
             let _ = clock::timeout(PREPARE_TIMEOUT, self.node.prepare_next_start()).await;
         }
         // The next leader may have failed in the meantime.

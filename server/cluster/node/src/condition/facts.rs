@@ -20,7 +20,7 @@ impl Node {
                 .committed_index()
                 .get()
                 .saturating_sub(self.replica.applied_index.get().get()),
-            disk: status.disk_trouble,
+            disk: consensus.disk_trouble(),
             space: self.space.disk(),
             missing_values: values.lacks_much().then(|| values.usage().damaged),
             outgrows_memory: self.space.outgrows_memory(),

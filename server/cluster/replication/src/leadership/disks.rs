@@ -76,7 +76,8 @@ impl Disks {
         let was_slow = self.is_slow;
         self.is_slow = self.evidence == EVIDENCE_NEEDED || was_slow && !self.evidence.is_zero();
         probe!(DiskSlow if self.is_slow && !was_slow);
-        match (was_slow, self.is_slow, self.trouble(cx)) {
+        let trouble = DiskTrouble::of(cx.facts.disk.waiting, self.slowness(cx));
+        match (was_slow, self.is_slow, trouble) {
             // A lack of space was logged already.
             (false, true, Some(trouble)) if !cx.facts.disk.is_full => {
                 cx.act(Action::Log(Notice::DiskSlow(trouble)));
@@ -97,12 +98,18 @@ impl Disks {
         time.copied().unwrap_or_default()
     }
 
-    pub(super) fn trouble(&self, cx: &Context) -> Option<DiskTrouble> {
-        let (waiting, own, majority) = (cx.facts.disk.waiting, self.own_sync, cx.majority_sync);
-        match waiting >= STALL {
-            true => Some(DiskTrouble::Stalled(waiting)),
-            false => self.is_slow.then_some(DiskTrouble::Slow { own, majority }),
-        }
+    pub(super) fn slowness(&self, cx: &Context) -> Option<DiskTrouble> {
+        let (own, majority) = (self.own_sync, cx.majority_sync);
+        self.is_slow.then_some(DiskTrouble::Slow { own, majority })
+    }
+}
+
+impl DiskTrouble {
+    /// A current write that has been `waiting` for too long outweighs any `slowness`.
+    pub(crate) fn of(waiting: Duration, slowness: Option<Self>) -> Option<Self> {
+        (waiting >= STALL)
+            .then_some(Self::Stalled(waiting))
+            .or(slowness)
     }
 }
 

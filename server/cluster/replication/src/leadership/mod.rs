@@ -289,7 +289,7 @@ impl Machine {
             is_cut_off: self.leader_port.is_cut_off,
             stalls: self.stalls.get(),
             is_behind_new_leader: self.stalls.is_behind_new_leader(cx),
-            disk_trouble: self.disks.trouble(cx),
+            disk_slowness: self.disks.slowness(cx),
             priority: cx.options.priority,
             followers: followers.collect(),
             successor: hand_over::choose(cx, &[Reason::Leaving], &Links::new()).map(|it| it.to),

@@ -36,8 +36,7 @@ pub struct LeadershipStatus {
     /// Whether the leader sends no commit index, but has applied entries that this member has not. In openraft, a new
     /// leader may send none until an entry of its own term is committed, so [`Stalls::receive`] misses these entries.
     pub is_behind_new_leader: bool,
-    /// What is wrong with the disk of this member, if anything.
-    pub disk_trouble: Option<DiskTrouble>,
+    pub(crate) disk_slowness: Option<DiskTrouble>,
     /// `--leader-priority`.
     pub priority: u32,
     /// What this member knows about the others as their leader.

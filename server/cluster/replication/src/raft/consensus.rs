@@ -29,7 +29,7 @@ use super::{
     types::{Callback, EncodedProposal, TypeConfig},
     workarounds,
 };
-use crate::{peers::Peers, replica::Replica, values::repair};
+use crate::{leadership::DiskTrouble, peers::Peers, replica::Replica, values::repair};
 
 /// Handle of the running Raft instance. It takes proposals, and has one part for each other job.
 #[derive(Clone)]
@@ -172,6 +172,14 @@ impl Consensus {
     /// The configured election timeout.
     pub fn election_timeout(&self) -> Duration {
         self.election_timeout
+    }
+
+    /// Returns what is wrong with the disk of this member, if anything. A stall ends with the write.
+    pub fn disk_trouble(&self) -> Option<DiskTrouble> {
+        DiskTrouble::of(
+            self.log.pace().waiting(),
+            self.leaders.status().disk_slowness,
+        )
     }
 
     /// Appends a proposal to the log if this member leads in `term`. There is no notification of

@@ -324,8 +324,7 @@ impl World {
                 "calls its leader"
             }
             .to_owned(),
-            status
-                .disk_trouble
+            DiskTrouble::of(duration(self.get("write-hangs")), status.disk_slowness)
                 .map_or("disk is sound".to_owned(), |it| it.to_string()),
         ];
         for (before, line) in mem::replace(&mut self.shown, lines.clone())
