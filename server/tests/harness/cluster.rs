@@ -20,6 +20,9 @@ use super::{Client, Observed as _, Port, Process, QUORATE, Signal, eventually};
 /// Time limit for an election. Usually it takes a few election timeouts, on a busy machine longer.
 const ELECTION_LIMIT: Duration = Duration::from_secs(30);
 
+/// A start includes loading the data. With 50 MB, that can take more than 30 s on a busy machine.
+const START_LIMIT: Duration = Duration::from_secs(120);
+
 /// Time limit for a started member to catch up.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
 
@@ -290,7 +293,7 @@ impl Member {
     /// Waits until the member answers and has a leader.
     pub(crate) async fn serves(&self) -> StatusResponse {
         let what = format!("{} is ready", self.place.name);
-        eventually(&what, ELECTION_LIMIT, async || {
+        eventually(&what, START_LIMIT, async || {
             self.status().await?.such_that(|status| status.leader != 0)
         })
         .await

@@ -281,6 +281,8 @@ fn a_compaction_alone_ends_each_alarm_that_the_log_has_caused() {
     const ROUNDS: usize = 4;
     /// Each has 64 kB, so these have more than the disk.
     const WRITES_MAX: usize = 4_000;
+    /// A round removes about 200,000 versions, which takes more than a minute on a busy machine.
+    const COMPACTION_LIMIT: Duration = Duration::from_secs(300);
     run(async |directory| {
         let data_dir = directory.join("m1");
         let Some(_mounted) = Mounted::new(&data_dir, DISK_MIB) else {
@@ -300,7 +302,9 @@ fn a_compaction_alone_ends_each_alarm_that_the_log_has_caused() {
                 revision = written;
             }
             assert_eq!(write().await.expect_err("full").message(), REFUSED);
-            client.compact_physically(revision).await.expect("compact");
+            let compacts = client.with_timeout(COMPACTION_LIMIT);
+            let compacted = compacts.compact_physically(revision).await;
+            compacted.expect("compact");
             let put = async || write().await;
             revision = eventually(&format!("puts succeed after round {round}"), LIMIT, put).await;
         }
