@@ -36,7 +36,7 @@ const SUITES: &[(&str, &str)] = &[
         "--workspace --lib permissions_match_the_table",
     ),
     ("memory", "--workspace --lib memory::"),
-    ("contacts", "--workspace --lib contacts::"),
+    ("leadership", "--workspace --lib leadership::"),
     ("founding", "-p quorate-founding --lib --tests"),
     ("unit tests", "-p quorate-core --lib --tests"),
     ("snapshot files", "--workspace --lib bolt::"),
@@ -53,6 +53,10 @@ const SUITES: &[(&str, &str)] = &[
     (
         "late members",
         "--workspace --test process -- has_started_alone before_its_first_start still_sends_its_snapshot",
+    ),
+    (
+        "forced starts",
+        "--workspace --test process no_member_is_forced_while",
     ),
     ("model", "-p quorate-model"),
     ("damage", "--workspace --test process damage::"),
@@ -189,7 +193,7 @@ fn simulate(root: &Path, arguments: &[String]) -> io::Result<()> {
 /// list demands. Prints a table, and returns whether all were found.
 ///
 /// # Errors
-/// A bug no longer matches the source, the build fails, or a test suite fails without a bug.
+/// A bug no longer matches the source, the build fails, or a test suite is empty or fails without a bug.
 fn check(root: &Path, names: &[String], finders: Finders) -> io::Result<bool> {
     let mutated = Mutated::new(root)?;
     let known = |name: &&String| mutated.bugs.iter().any(|bug| bug.name == **name);
@@ -217,6 +221,12 @@ fn check(root: &Path, names: &[String], finders: Finders) -> io::Result<bool> {
             let printed = [run.stdout, run.stderr].concat();
             let printed = String::from_utf8_lossy(&printed);
             let error = format!("{name}: fails without a bug\n{printed}");
+            return Err(io::Error::other(error));
+        }
+        let printed = String::from_utf8_lossy(&run.stdout);
+        let mut results = printed.lines().filter(|it| it.starts_with("test result:"));
+        if results.all(|it| it.contains(" 0 passed")) {
+            let error = format!("{name}: `{suite}` selects no test; correct the list SUITES");
             return Err(io::Error::other(error));
         }
     }
