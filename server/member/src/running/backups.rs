@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures_util::FutureExt as _;
-use quorate_backup::{Leadership, Store, Writer};
+use quorate_backup::{BackupError, Leadership, Store, Writer};
 use quorate_config::BackupConfig;
 use quorate_founding::{InitialData, OriginState};
 use quorate_node::Node;
@@ -83,7 +83,16 @@ async fn back_up(node: &Node, writer: &mut Writer) -> Result<(), Box<dyn Error>>
     // A leader that was replaced without noticing it must not write the newest backup.
     node.read_barrier().await?;
     let (view, now) = (node.view().await, clock::wall());
-    let written = writer.back_up(view, now).await?;
+    let written = writer.back_up(view, now).await;
+    if let Err(BackupError::Behind(revision, _)) = written {
+        // The next leader may have written that backup while the store was being listed.
+        node.read_barrier().await?;
+        if node.view().await.revision() >= revision {
+            tracing::info!(revision, "backup skipped, because a newer one exists");
+            return Ok(());
+        }
+    }
+    let written = written?;
     node.metrics()
         .backups
         .succeeded_at_s

@@ -24,12 +24,13 @@ use percent_encoding::percent_decode_str;
 use quorate_net::{Listener, PortSignals, Security, ServeOptions, Services, url::Url};
 use quorate_runtime::task::{self, Workers};
 use quorate_tls::{Tls, TlsOptions};
+use tokio::sync::Notify;
 
 use super::text;
 use crate::{
     harness::{
-        Cluster, FAST_ALONE, Member, Observed as _, Port, Process, QUORATE, eventually, execute,
-        run,
+        Cluster, FAST, FAST_ALONE, Member, Observed as _, Port, Process, QUORATE, eventually,
+        execute, run,
     },
     tls::kinds::Kinds,
 };
@@ -47,6 +48,9 @@ struct Objects {
     refuses_encoded: AtomicBool,
     /// Whether uploads are read at [`SLOW_BYTES_PER_S`].
     is_slow: AtomicBool,
+    /// Whether the next listing waits for `release`. It is reset when that listing arrives.
+    holds_listing: AtomicBool,
+    release: Notify,
 }
 
 struct Bucket {
@@ -73,6 +77,9 @@ async fn answer(State(objects): State<Arc<Objects>>, request: Request) -> Respon
     let (head, body) = request.into_parts();
     let body = receive(body, objects.is_slow.load(Relaxed)).await;
     let key = head.uri.path().strip_prefix("/bucket/").map(decode);
+    if key.is_none() && objects.holds_listing.swap(false, Relaxed) {
+        objects.release.notified().await;
+    }
     let mut all = objects.all.lock().expect("no panic");
     let tag = (header::ETAG, "1".to_owned());
     match (head.method, key) {
@@ -199,13 +206,18 @@ impl Bucket {
 
     /// Starts a member that begins a new series about every second, and keeps only the newest.
     async fn back_up(&self, member: &Member, location: &str) -> Process {
+        let process = self.spawn(member, location);
+        member.serves().await;
+        process
+    }
+
+    /// The same, without waiting for a leader.
+    fn spawn(&self, member: &Member, location: &str) -> Process {
         let mut command = member.command();
         self.configure(&mut command);
         command.args(["--backup-to", location, "--backup-interval=100ms"]);
         command.args(["--backup-full-interval=1ms", "--backup-retention=1ms"]);
-        let process = Process::spawn(&mut command, &member.data_dir().with_extension("log"));
-        member.serves().await;
-        process
+        Process::spawn(&mut command, &member.data_dir().with_extension("log"))
     }
 }
 
@@ -243,6 +255,62 @@ fn foreign_objects_stay_and_old_backups_are_removed_one_by_one() {
             .await
             .expect("valid backups");
         assert!(foreign.iter().all(|key| !bucket.keys(key).is_empty()));
+    });
+}
+
+#[test]
+fn a_replaced_leader_does_not_report_that_its_cluster_is_behind() {
+    run(async |directory| {
+        let bucket = Bucket::start(None).await;
+        let cluster = Cluster::stopped(&directory, 2, FAST);
+        let members = &cluster.members;
+        let _processes = [0, 1].map(|it| bucket.spawn(&members[it], "s3://bucket/main"));
+        // A listing times out, and a leader may change by itself, so this can take several attempts.
+        let is_skipped = async || {
+            let leader_id = members[0].serves().await.leader;
+            let leader = usize::from(members[0].id().await != leader_id);
+            let (old, new) = (&members[leader], &members[1 - leader]);
+            bucket.objects.holds_listing.store(true, Relaxed);
+            let is_held = async || bucket.objects.holds_listing.load(Relaxed).equal_to(false);
+            eventually("the leader lists the bucket", LIMIT, is_held).await;
+            let is_written = async {
+                old.client().move_leader(new.id().await).await?;
+                new.client().put("k", "v").await
+            };
+            let is_written = is_written.await.is_ok();
+            if is_written {
+                let written = new.log().matches("full backup written").count();
+                let has_more = async || {
+                    let count = new.log().matches("full backup written").count();
+                    count.such_that(|it| *it > written)
+                };
+                eventually("the new leader writes a backup", LIMIT, has_more).await;
+            }
+            bucket.objects.release.notify_waiters();
+            let log = members[0].log() + &members[1].log();
+            assert!(!log.contains("is behind its backup"), "{log}");
+            log.containing("backup skipped")
+        };
+        eventually("the replaced leader skips a backup", LIMIT, is_skipped).await;
+    });
+}
+
+#[test]
+fn a_cluster_that_has_lost_its_data_reports_that_it_is_behind() {
+    run(async |directory| {
+        let bucket = Bucket::start(None).await;
+        let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
+        let member = &mut cluster.members[0];
+        member.client().put("k", "v").await.expect("a leader");
+        member.kill();
+        let process = bucket.back_up(member, "s3://bucket/main").await;
+        member.wait_for_log("full backup written").await;
+        process.kill();
+        std::fs::remove_dir_all(member.data_dir()).expect("the directory of the test");
+        let _process = bucket.back_up(member, "s3://bucket/main").await;
+        member
+            .wait_for_log("is behind its backup of revision 2")
+            .await;
     });
 }
 
