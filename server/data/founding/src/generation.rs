@@ -148,8 +148,8 @@ pub enum Waiting {
         next = .0 + 1
     )]
     NoSource(u32),
-    /// The named member has the next step.
-    #[error("{0} has the next step of the restore; if this lasts, see its log")]
+    /// The named members have the next step.
+    #[error("the next step of the restore is up to {0}; if this lasts, see the log there")]
     Busy(String),
     /// The named member has data of a later generation than the survivor.
     #[error("{0} has newer data than this member; name it as the survivor")]
