@@ -199,9 +199,14 @@ mod simulated {
             )));
         }
         let is_done = || clients.have_stopped() && pending.iter().all(JoinHandle::is_finished);
-        let last_ms = quiet_ms + longest_ms(&plan);
+        let mut last_ms = quiet_ms + longest_ms(&plan);
         while !(is_done() && has_settled()) && elapsed_ms() < last_ms {
+            let positions = recorder.watch_positions();
             sleep(SETTLED_POLL).await;
+            // With a small window, a client needs minutes for a few large values. The run lasts while they arrive.
+            if is_done() && recorder.watch_positions() != positions {
+                last_ms = last_ms.max(elapsed_ms() + plan.schedule.quiet_ms);
+            }
         }
         lineage.backups.restore_everything().await;
         core

@@ -367,6 +367,11 @@ impl Recorder {
         })
     }
 
+    /// The next revision of each open watch.
+    pub fn watch_positions(&self) -> Vec<i64> {
+        self.known(|known| known.open_watches.values().map(|(_, next)| *next).collect())
+    }
+
     /// Records the panic that ended the run.
     pub fn panicked(&self, text: &str) {
         let text = text.to_owned();

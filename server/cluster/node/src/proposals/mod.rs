@@ -230,6 +230,11 @@ impl Proposer {
                 }
                 Ok(Err(Lost::Superseded)) => {
                     probe!(ProposalSuperseded);
+                    // An entry of the next term can be applied before that term is published. Until then, each attempt
+                    // would fail at once, and this loop would keep the publisher from running.
+                    let published = self.consensus.leaders.until(|now| now.term > term);
+                    let published = self.stopping.unless_raised(published);
+                    let _ = Box::pin(clock::timeout_at(deadline, published)).await;
                     continue;
                 }
                 Ok(Err(Lost::Unknown)) => {
