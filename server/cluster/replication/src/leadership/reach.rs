@@ -23,6 +23,10 @@ pub(super) const CHECKS_PER_ELECTION: u32 = 2;
 /// port that works again is dialed.
 const REDIAL_TIME: Duration = Duration::from_secs(1);
 
+/// A connection that hangs is replaced after this time. Until then, calls can fail although the port works, for
+/// example after a partition. So the warning about the port waits this much longer than the report to the leader.
+const STALE_CONNECTION_TIME: Duration = Duration::from_secs(6);
+
 /// A leader resigns after this many further election timeouts without answers of a majority.
 const SILENCE_ELECTIONS: u32 = 3;
 
@@ -69,6 +73,7 @@ pub(super) struct LeaderPort {
     /// The term in which all probes have failed, and since when.
     failing: Option<(Term, Instant)>,
     pub(super) is_cut_off: bool,
+    has_warned: bool,
 }
 
 impl LeaderPort {
@@ -85,15 +90,29 @@ impl LeaderPort {
         let has_failed = !is_answered && cx.leadership() == leadership;
         let earlier = self.failing.filter(|(term, _)| *term == leadership.term);
         self.failing = has_failed.then(|| earlier.unwrap_or((leadership.term, began)));
-        let (was_cut_off, timeout) = (self.is_cut_off, cx.timeout());
-        self.is_cut_off = (self.failing).is_some_and(|(_, at)| began - at > timeout + REDIAL_TIME);
-        if let Some(leader) = leadership
-            .leader
-            .filter(|_| self.is_cut_off && !was_cut_off)
-        {
+        let timeout = cx.timeout();
+        let failed_for = self.failing.map_or(Duration::ZERO, |(_, at)| began - at);
+        self.is_cut_off = failed_for > timeout + REDIAL_TIME;
+        let must_warn = failed_for > timeout + REDIAL_TIME + STALE_CONNECTION_TIME;
+        if let Some(leader) = leadership.leader.filter(|_| must_warn && !self.has_warned) {
             cx.act(Action::Log(Notice::LeaderUnreachable(leader)));
         }
+        self.has_warned = must_warn;
         let checks = if has_failed { CHECKS_PER_ELECTION } else { 1 };
         cx.wake_in(Timer::LeaderPort, timeout / checks);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_net::ChannelOptions;
+
+    use super::STALE_CONNECTION_TIME;
+
+    #[test]
+    fn the_warning_waits_for_the_keep_alive_of_a_connection() {
+        let options = ChannelOptions::default();
+        let replaced_after = options.keep_alive_interval + options.keep_alive_timeout;
+        assert_eq!(STALE_CONNECTION_TIME, replaced_after);
     }
 }

@@ -7,7 +7,7 @@ use quorate_proto::peer::{Candidacy, Neighbour};
 use quorate_runtime::clock::Instant;
 use quorate_storage::LogPosition;
 
-use crate::leadership::*;
+use crate::leadership::{notices::Notice, *};
 
 pub(super) const OWN: MemberId = MemberId(1);
 const ROUND: Duration = Duration::from_millis(100);
@@ -342,6 +342,7 @@ impl World {
         let is_verbose = self.get("print") == "all";
         match action {
             Action::Heartbeat if is_verbose => self.print("heartbeat"),
+            Action::Log(Notice::LeaderUnreachable(_)) => self.print("warn about the port"),
             Action::Heartbeat | Action::Log(_) => {}
             Action::Campaign => self.print("campaign"),
             Action::CampaignEarly(_) => self.print("campaign at once"),
