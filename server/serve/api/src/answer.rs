@@ -179,7 +179,7 @@ pub(super) async fn respond<R: Pairs + Send + 'static, T: Default + Send + 'stat
 /// Returns a response.
 ///
 /// # Errors
-/// [`ApiError::ResponseTooLarge`], or a value cannot be read.
+/// Those of [`steps`].
 pub(super) async fn send<R: Pairs + Send, T: Default>(
     context: &Context,
     effort: Effort,
@@ -226,16 +226,20 @@ async fn check_values(
 /// Returns a message that is encoded while it is sent.
 ///
 /// # Errors
-/// [`ApiError::ResponseTooLarge`], or a value cannot be read.
+/// [`ApiError::ResponseTooLarge`], [`ApiError::NoMemory`], or a value cannot be read.
 pub(super) async fn steps(
     context: &Context,
-    effort: Effort,
+    mut effort: Effort,
     encoding: Encoding,
 ) -> Result<Steps, ApiError> {
     let bytes = u32::try_from(encoding.bytes()).map_err(|_| ApiError::ResponseTooLarge)?;
     let encoding = check_values(context, encoding, effort.is_write).await?;
     let (memory, needed) = (context.node.memory(), encoding.memory_bytes());
     let is_slow = effort.memory.is_some() && !encoding.has_keys_at_most(INLINE_KEYS_MAX);
+    // The first reservation could not know the values that are read from files. A write must not fail any more.
+    if encoding.has_references() && !effort.is_write && effort.memory.take().is_some() {
+        effort = Effort::reserve(context, usize::try_from(needed).unwrap_or(usize::MAX)).await?;
+    }
     let mut reservation = effort.memory.unwrap_or_else(|| memory.take(needed));
     reservation.adapt(needed, encoding.bytes());
     // The memory is released when the response was sent, or is dropped.
