@@ -205,14 +205,20 @@ fn leaders_and_voters(history: &History) -> (Vec<Leader>, Voters<'_>) {
 }
 
 /// Since when the leaders in these records have had the entry with this index. New voters count from then on,
-/// before the entry is committed.
+/// before the entry is committed. A leader that has not noticed its replacement yet does not count.
 fn appended_ns(records: &[Record], index: u64) -> Option<u64> {
-    let reports = records.iter().rev().filter_map(|it| match &it.what {
-        What::Told {
+    let (mut term, mut since_ns) = (0, None);
+    for record in records {
+        if let What::Told {
             told: Told::Raft(view),
             ..
-        } if view.leads => Some((it.at_ns, view.last())),
-        _ => None,
-    });
-    Some(reports.take_while(|(_, last)| *last >= index).last()?.0)
+        } = &record.what
+            && view.leads
+            && view.term >= term
+        {
+            term = view.term;
+            since_ns = (view.last() >= index).then(|| since_ns.unwrap_or(record.at_ns));
+        }
+    }
+    since_ns
 }
