@@ -114,6 +114,9 @@ mod simulated {
     /// settle.
     const LAST_LOOK_MS: u64 = 2_000;
 
+    /// How much longer a run may wait for watch events with large values. Clients can open new watches for ever.
+    const LARGE_EVENTS_MAX_MS: u64 = 600_000;
+
     pub(super) fn run(plan: &Plan, recording: Recording) -> (History, Vec<Scrape>) {
         quorate_runtime::clock::reset_clocks();
         let runtime = Runtime::with_seed_and_config(plan.seed, Config::default());
@@ -199,13 +202,16 @@ mod simulated {
             )));
         }
         let is_done = || clients.have_stopped() && pending.iter().all(JoinHandle::is_finished);
-        let mut last_ms = quiet_ms + longest_ms(&plan);
+        let usual_ms = quiet_ms + longest_ms(&plan);
+        let mut last_ms = usual_ms;
         while !(is_done() && has_settled()) && elapsed_ms() < last_ms {
             let positions = recorder.watch_positions();
             sleep(SETTLED_POLL).await;
             // With a small window, a client needs minutes for a few large values. The run lasts while they arrive.
-            if is_done() && recorder.watch_positions() != positions {
-                last_ms = last_ms.max(elapsed_ms() + plan.schedule.quiet_ms);
+            let is_large = plan.workload.large.is_some();
+            if is_large && is_done() && recorder.watch_positions() != positions {
+                let next_ms = elapsed_ms() + plan.schedule.quiet_ms;
+                last_ms = next_ms.clamp(usual_ms, usual_ms + LARGE_EVENTS_MAX_MS);
             }
         }
         lineage.backups.restore_everything().await;
