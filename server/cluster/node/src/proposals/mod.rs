@@ -230,11 +230,7 @@ impl Proposer {
                 }
                 Ok(Err(Lost::Superseded)) => {
                     probe!(ProposalSuperseded);
-                    // An entry of the next term can be applied before that term is published. Until then, each attempt
-                    // would fail at once, and this loop would keep the publisher from running.
-                    let published = self.consensus.leaders.until(|now| now.term > term);
-                    let published = self.stopping.unless_raised(published);
-                    let _ = Box::pin(clock::timeout_at(deadline, published)).await;
+                    Box::pin(self.wait_for_term_after(term, deadline)).await;
                     continue;
                 }
                 Ok(Err(Lost::Unknown)) => {
@@ -246,6 +242,13 @@ impl Proposer {
                 Err(_) => Err(NodeError::Stopped),
             };
         }
+    }
+
+    /// An entry of the next term can be applied before that term is published. Until then, each attempt to propose
+    /// would fail at once, and a loop of such attempts would keep the publisher from running.
+    async fn wait_for_term_after(&self, term: Term, deadline: clock::Instant) {
+        let published = self.consensus.leaders.until(|now| now.term > term);
+        let _ = clock::timeout_at(deadline, self.stopping.unless_raised(published)).await;
     }
 }
 
