@@ -236,7 +236,8 @@ pub(super) async fn steps(
     let encoding = check_values(context, encoding, effort.is_write).await?;
     let (memory, needed) = (context.node.memory(), encoding.memory_bytes());
     let is_slow = effort.memory.is_some() && !encoding.has_keys_at_most(INLINE_KEYS_MAX);
-    // The first reservation could not know the values that are read from files. A write must not fail any more.
+    // The first reservation did not include the values that are read from value files, so a read or a watch reserves
+    // again. A write skips this step, because it has been applied already and must not fail for lack of memory.
     if encoding.has_references() && !effort.is_write && effort.memory.take().is_some() {
         effort = Effort::reserve(context, usize::try_from(needed).unwrap_or(usize::MAX)).await?;
     }

@@ -48,7 +48,7 @@ struct Objects {
     refuses_encoded: AtomicBool,
     /// Whether uploads are read at [`SLOW_BYTES_PER_S`].
     is_slow: AtomicBool,
-    /// Whether the next listing waits for `release`. It is reset when that listing arrives.
+    /// If set, the next request that lists the bucket clears this flag, and then waits for `release`.
     holds_listing: AtomicBool,
     release: Notify,
 }
@@ -211,7 +211,7 @@ impl Bucket {
         process
     }
 
-    /// The same, without waiting for a leader.
+    /// Starts a member like [`Self::back_up`], but does not wait for a leader.
     fn spawn(&self, member: &Member, location: &str) -> Process {
         let mut command = member.command();
         self.configure(&mut command);
@@ -265,7 +265,7 @@ fn a_replaced_leader_does_not_report_that_its_cluster_is_behind() {
         let cluster = Cluster::stopped(&directory, 2, FAST);
         let members = &cluster.members;
         let _processes = [0, 1].map(|it| bucket.spawn(&members[it], "s3://bucket/main"));
-        // A listing times out, and a leader may change by itself, so this can take several attempts.
+        // The held request can time out, or an election can intervene. So the test may need several attempts.
         let is_skipped = async || {
             let leader_id = members[0].serves().await.leader;
             let leader = usize::from(members[0].id().await != leader_id);

@@ -244,8 +244,11 @@ impl Proposer {
         }
     }
 
-    /// An entry of the next term can be applied before that term is published. Until then, each attempt to propose
-    /// would fail at once, and a loop of such attempts would keep the publisher from running.
+    /// Waits until `consensus.leaders` shows a term after `term`, the deadline passes, or the member stops.
+    ///
+    /// The state machine can apply an entry of a new term while `consensus.leaders` still shows the old term. A
+    /// proposal for the old term then fails immediately. Without this wait, the retry loop would never yield to the
+    /// task that updates `consensus.leaders`.
     async fn wait_for_term_after(&self, term: Term, deadline: clock::Instant) {
         let published = self.consensus.leaders.until(|now| now.term > term);
         let _ = clock::timeout_at(deadline, self.stopping.unless_raised(published)).await;
