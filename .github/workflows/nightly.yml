@@ -94,6 +94,19 @@ jobs:
           name: suites-${{ strategy.job-index }}
           path: target/clients/suites/**/*.log
 
+  conditions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v4
+      - run: ci/workflows/setup
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/etcd/go.mod
+          cache-dependency-path: tests/etcd/go.sum
+      - run: sudo apt-get update --quiet && sudo apt-get install --quiet --yes strace
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" ci/conditions >>"$GITHUB_STEP_SUMMARY"
+
   new-seeds:
     runs-on: ubuntu-24.04
     timeout-minutes: 355

@@ -39,6 +39,8 @@ const SEGMENT_HEADER_BYTES: u64 = 512;
 #[derive(Clone)]
 pub struct SimDisk {
     content: MemoryDisk,
+    /// `None` for a disk without a limit.
+    size_bytes: Option<u64>,
     timing: Arc<Mutex<Timing>>,
     health: Arc<Mutex<Health>>,
 }
@@ -104,9 +106,17 @@ impl SimDisk {
         };
         Self {
             content: MemoryDisk::new(move |below| crashes.between(0, below - 1)),
+            size_bytes: None,
             timing: Arc::new(Mutex::new(timing)),
             health: Arc::new(Mutex::new(health)),
         }
+    }
+
+    /// Limits the size of all files together.
+    #[must_use]
+    pub fn with_size(self, size_bytes: Option<u64>) -> Self {
+        self.content.set_capacity_bytes(size_bytes);
+        Self { size_bytes, ..self }
     }
 
     /// Simulates a power failure: unsynced data is lost or torn. Kill the member first. Its pending
@@ -208,12 +218,13 @@ impl SimDisk {
         }
     }
 
-    /// Limits how many bytes all files together may still grow by; `None` removes the limit. With
+    /// Limits how many bytes all files together may still grow by; `None` leaves only the size of the disk. With
     /// `copies`, overwriting needs space, too, as on copy-on-write file systems.
     pub fn set_room_bytes(&self, room_bytes: Option<u64>, copies: bool) {
         self.content.set_copies_on_write(copies);
         let capacity = room_bytes.map(|room| self.content.used_bytes() + room);
-        self.content.set_capacity_bytes(capacity);
+        self.content
+            .set_capacity_bytes(capacity.or(self.size_bytes));
     }
 
     fn health(&self) -> MutexGuard<'_, Health> {

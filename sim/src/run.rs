@@ -93,7 +93,7 @@ mod simulated {
     use super::{CLIENTS_IP, Recording, message};
     use crate::{
         alerts::Scrape,
-        cluster::{Cluster, logging},
+        cluster::{Cluster, limit_cpu, logging},
         faults::Injector,
         history::History,
         plan::Plan,
@@ -140,7 +140,13 @@ mod simulated {
             net.send_latency =
                 least..least.max(Duration::from_micros(link_us.max())) + Duration::from_nanos(1);
         });
+        let around = plan.surroundings;
+        quorate_net::set_send_buffers(around.send_buffer_bytes);
+        quorate_runtime::task::set_time_per_key(Duration::from_millis(around.key_ms));
         let cluster = Arc::new(Cluster::start(&plan, &recorder));
+        if around.throttled_ms > 0 {
+            spawn(limit_cpu(cluster.clone(), around.throttled_ms));
+        }
         let clients = Handle::current()
             .create_node()
             .name("clients")

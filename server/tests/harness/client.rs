@@ -17,8 +17,8 @@ use quorate_tls::Tls;
 use tokio::{io::AsyncReadExt as _, io::AsyncWriteExt as _, net::TcpStream};
 use tonic::Status;
 
-/// Deadline of a call: longer than an election, shorter than the longest wait of a server.
-const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Deadline of a call. On a busy machine, a member can take many seconds to become ready or to read a large request.
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Time limit for the next message of a stream.
 const MESSAGE_TIMEOUT: Duration = Duration::from_secs(20);

@@ -110,18 +110,23 @@ impl Connection {
         if let Some(client) = by_url.get(url) {
             return Ok(client.clone());
         }
+        let client = Client::new([self.endpoint(url)?], self.channel, self.calls.clone());
+        by_url.insert(url.to_owned(), client.clone());
+        Ok(client)
+    }
+
+    /// Returns a channel for the pages of one member.
+    pub(super) fn pages(&self, url: &str) -> Result<Channel> {
+        Ok(Channel::new(self.endpoint(url)?, self.channel))
+    }
+
+    fn endpoint(&self, url: &str) -> Result<Endpoint> {
         let parsed = Url::parse(url)?;
         // Passwords and tokens must not be sent in the clear because a member has advertised that.
         if !parsed.is_tls() && self.endpoints.iter().all(Url::is_tls) {
             return Err("it has no TLS, unlike the given endpoints; add it to --endpoints".into());
         }
-        let client = Client::new(
-            [Endpoint::of(&parsed, Some(&self.tls))?],
-            self.channel,
-            self.calls.clone(),
-        );
-        by_url.insert(url.to_owned(), client.clone());
-        Ok(client)
+        Ok(Endpoint::of(&parsed, Some(&self.tls))?)
     }
 }
 

@@ -13,7 +13,7 @@ use super::{
     Result,
     cli::{DoctorCommand, Output},
     connection::Connection,
-    examination::{SPLIT, examine, is_silence},
+    examination::{DISK_FULL, SPLIT, examine, is_silence},
     progress::Step,
     say,
     text::{escape, table},
@@ -72,6 +72,10 @@ fn not_examined(status: &Status) -> Finding {
         _ if status.message().ends_with("not supported for learner") => (
             "Only learners answer, and they do not list the members.",
             "Give the URL of a running voter in --endpoints.",
+        ),
+        _ if status.message().contains(DISK_FULL) => (
+            "The disk of this member is full, and the other members go on without it.",
+            "Free space on that disk or extend it. To examine the cluster meanwhile, give the URL of another member in --endpoints.",
         ),
         _ if is_silence(status) => (
             "No endpoint answers. With a password, a cluster without a leader looks the same, because a login needs one.",

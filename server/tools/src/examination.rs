@@ -7,8 +7,11 @@ use quorate_client::{Client, Credentials};
 use quorate_doctor::{Answer, NoReport};
 use quorate_proto::{
     etcdserverpb::{HashKvRequest, MemberListRequest, StatusRequest, StatusResponse},
-    insight::{Hash, Member, OverviewRequest, OverviewResponse, ReportRequest, ReportResponse},
+    insight::{
+        Details, Hash, Member, OverviewRequest, OverviewResponse, ReportRequest, ReportResponse,
+    },
 };
+use quorate_runtime::clock;
 use tonic::{Code, Status};
 
 use super::connection::Connection;
@@ -21,6 +24,14 @@ const ALARMS: [&str; 2] = ["NOSPACE", "CORRUPT"];
 
 /// The doctor recognizes a split cluster by this suffix of the error message.
 pub(super) const SPLIT: &str = "follow different leaders, and list different members";
+
+/// The error of a member that accepts no gRPC calls for this reason.
+pub(super) const DISK_FULL: &str =
+    "its disk is full, so it sends gRPC clients to the other members";
+
+/// A member that has not answered a call within this time is also asked for its health page.
+const PAGE_DELAY: Duration = Duration::from_secs(1);
+const PAGE_BYTES_MAX: usize = 4 << 10;
 
 /// Examines the members of the cluster. `credentials` replace those of the connection.
 ///
@@ -101,7 +112,7 @@ impl Examination<'_> {
     async fn identify(&self) -> Result<BTreeMap<u64, String>, Status> {
         let urls = self.connection.endpoints.iter().map(ToString::to_string);
         let answers = join_all(urls.map(|url| async move {
-            let status = self.status(&url).await;
+            let status = self.unless_full(&url, self.status(&url)).await;
             (url, status)
         }));
         let (mut members, mut clusters, mut failures) =
@@ -156,8 +167,8 @@ impl Examination<'_> {
     }
 
     /// Asks for the report of member `id` through the member at `url`, after a direct call has failed with `error`.
-    /// A member that has never reached its leader serves no clients, but answers on its peer port. If a member has no
-    /// client URL, the error from its peer port is appended to `error`.
+    /// A member that has never reached its leader, or whose disk is full, serves no clients, but answers on its peer
+    /// port. If a member has no client URL, the error from its peer port is appended to `error`.
     async fn ask_through(&self, url: &str, id: u64, error: String) -> Answer {
         let overview = async { self.client(url)?.call(OverviewRequest::default()).await };
         let members = overview.await.unwrap_or_default().members;
@@ -165,12 +176,37 @@ impl Examination<'_> {
             .into_iter()
             .find(|it| it.id == id)
             .unwrap_or_default();
+        let serves_no_clients = |it: &Details| it.is_cut_off || it.is_disk_full;
         match member.report {
-            Some(report) if report.details.as_ref().is_some_and(|it| it.is_cut_off) => Ok(report),
+            Some(report) if report.details.as_ref().is_some_and(serves_no_clients) => Ok(report),
             None if member.client_urls.is_empty() && !member.error.is_empty() => {
                 Err(NoReport::Failed(format!("{error}; {}", member.error)))
             }
             _ => Err(NoReport::Failed(error)),
+        }
+    }
+
+    /// Waits for a call, unless the member says over HTTP/1.1 that its disk is full. Such a member leaves gRPC
+    /// connections unanswered.
+    async fn unless_full<T>(
+        &self,
+        url: &str,
+        call: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let is_full = async {
+            clock::sleep(PAGE_DELAY).await;
+            let pages = self.connection.pages(url).ok()?;
+            let page = pages
+                .page_or_refusal("/health", PAGE_BYTES_MAX)
+                .await
+                .ok()?;
+            let text = String::from_utf8_lossy(page.body());
+            text.contains(r#""DISK ERROR:the disk is full""#)
+                .then_some(())
+        };
+        tokio::select! {
+            answer = call => answer,
+            Some(()) = is_full => Err(Status::unavailable(DISK_FULL)),
         }
     }
 
@@ -186,7 +222,7 @@ impl Examination<'_> {
     async fn ask(&self, id: u64, urls: &[String], hash_revision: i64) -> Answer {
         let mut failures = Vec::new();
         for url in urls {
-            match self.report(url, hash_revision).await {
+            match self.unless_full(url, self.report(url, hash_revision)).await {
                 Ok(report) if report.header.is_some_and(|it| it.member_id == id) => {
                     return Ok(report);
                 }

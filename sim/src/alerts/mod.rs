@@ -108,6 +108,7 @@ impl Case {
                 nodes: vec!["reader".into()],
             }),
             seed: 1,
+            surroundings: crate::plan::Surroundings::default(),
             reaches: None,
             finds: None,
             cluster: Cluster {

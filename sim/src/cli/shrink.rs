@@ -130,7 +130,7 @@ pub(super) fn reduce(
     };
     let mut small = original.clone();
     // If the cluster does not recover in time, it must not get less time.
-    let keep_quiet = trials.cause == "convergence";
+    let keep_quiet = ["convergence", "service"].contains(&trials.cause.as_str());
     let end = match shrink(&mut small, keep_quiet, |plans| trials.first_failing(plans)) {
         Ok(()) => "nothing else can be left out",
         Err(None) => "out of time",

@@ -117,7 +117,8 @@ impl Member {
             }),
             plan: plan.clone(),
             tuning: tuning(plan, number),
-            disk: SimDisk::new(plan.seed, number, plan.cluster.fsync_us),
+            disk: SimDisk::new(plan.seed, number, plan.cluster.fsync_us)
+                .with_size(plan.surroundings.disk_bytes),
             flips_hash: Arc::default(),
             state: Mutex::default(),
         });

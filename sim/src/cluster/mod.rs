@@ -4,6 +4,7 @@ mod audit_log;
 mod backups;
 mod confirmations;
 mod copies;
+mod cpu_limit;
 mod gauges;
 mod holdings;
 mod lineage;
@@ -23,6 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 pub use self::{
     backups::{BUMP_REVISION, BackupStore},
+    cpu_limit::limit_cpu,
     lineage::Lineage,
     points::Points,
     remedy::Remedy,

@@ -88,6 +88,13 @@ impl Connections {
         refuse(false);
     }
 
+    pub(super) async fn fail_new_ones(&self, time: Duration) {
+        let callers = || (1..=self.cluster.len()).map(member_ip);
+        callers().for_each(|it| net::set_cannot_dial(it, true));
+        self.last(ConnectionFault::NoNewOnes, time).await;
+        callers().for_each(|it| net::set_cannot_dial(it, false));
+    }
+
     pub(super) async fn misdirect(&self, target: Target, to: Target, time: Duration) {
         let (meant, reached) = (self.cluster.resolve(target), self.cluster.resolve(to));
         net::set_misdirected(peer_addr(meant), Some(peer_addr(reached)));

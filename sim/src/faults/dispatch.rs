@@ -225,6 +225,7 @@ impl Injector {
                     .end_connection(self.connections.ends(caller, callee, side), time)
                     .await
             }
+            Fault::NoNewConnections { .. } => self.connections.fail_new_ones(time).await,
             Fault::RefusePeers { target, .. } => self.connections.refuse_peers(target, time).await,
             Fault::Misdirect { target, to, .. } => {
                 self.connections.misdirect(target, to, time).await

@@ -290,6 +290,8 @@ pub enum ConnectionFault {
     },
     /// The peer port of this member refuses new ones.
     Refuses(u64),
+    /// No member can open a connection to another one.
+    NoNewOnes,
     /// They reach another member.
     Misdirected {
         /// The member that is called.

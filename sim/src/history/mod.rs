@@ -71,6 +71,14 @@ impl History {
         })
     }
 
+    /// What clients can expect of a member that is in no trouble. `None` if the history has no `pace` record.
+    pub fn pace(&self) -> Option<crate::plan::Pace> {
+        self.records.iter().find_map(|record| match record.what {
+            What::Pace(pace) => Some(pace),
+            _ => None,
+        })
+    }
+
     /// The initial members, in order; empty if the history has no `cluster` record.
     pub fn members(&self) -> &[u64] {
         self.records

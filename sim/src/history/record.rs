@@ -7,6 +7,7 @@ use quorate_core::{
 };
 
 use super::{Beginning, Incident, NodeEvent, Observation, Request, Response, Told};
+use crate::plan::Pace;
 
 /// An observation with its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -239,6 +240,8 @@ pub enum What {
     },
     /// The members whose data directories were used for `--force-new-cluster` or for a salvage.
     Directories(Vec<u64>),
+    /// What clients can expect of a member that is in no trouble.
+    Pace(Pace),
     /// The keys that the salvage, with which this lineage begins, has listed as missing.
     Lacks(Vec<Bytes>),
     /// A part of the users and roles with which a lineage begins, as the change that creates it.
@@ -304,6 +307,8 @@ pub mod reason {
     pub const DENIED: &str = "etcdserver: permission denied";
     /// A value cannot be read on this member.
     pub const DAMAGED_VALUE: &str = "quorate: a value is damaged";
+    /// The beginning of the error of a member that fails alone.
+    pub const DISK_FULL: &str = "quorate: the disk of this member is full";
     /// The request has no token.
     pub const NO_TOKEN: &str = "etcdserver: user name is empty";
     /// The token is unknown, expired or revoked.

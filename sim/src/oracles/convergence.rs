@@ -1,5 +1,5 @@
-//! Checks that the cluster recovers within a bounded time after the last fault: each member answers
-//! a linearizable read, a write succeeds, all members apply the same entries, and open watches
+//! Checks that the cluster recovers within a bounded time after the last fault: all members apply the same entries,
+//! and open watches
 //! receive their events. A removed member stops, unless all members that it knows are gone
 //! (docs/operate/members.md). Members that have failed permanently, always a minority, are exempt, and so are
 //! abandoned lineages.
@@ -11,9 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, Tally, ledger::Ledger, seconds, stall};
-use crate::history::{
-    History, Incident, Operation, ProcessEvent, Quiet, RaftView, Request, Told, WatchOpen, What,
-};
+use crate::history::{History, Incident, ProcessEvent, Quiet, RaftView, Told, WatchOpen, What};
 
 pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     if history.members().is_empty() {
@@ -27,46 +25,13 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         return Finding::err("the run ended before its faults had stopped", []);
     };
     let ledger = Ledger::of(history)?;
-    check_service(history, quiet)
-        .and_then(|()| check_replicas(history, quiet))
+    check_replicas(history, quiet)
         .and_then(|()| check_watches(history, quiet, &ledger))
         .and_then(|()| check_removed(history, quiet))
         .map_err(|finding| Finding {
             explanation: format!("{} ({})", finding.explanation, stall::describe(history)),
             ..finding
         })
-}
-
-/// Checks that a write, and a linearizable read at each member, succeeds in time.
-pub(super) fn check_service(history: &History, quiet: Quiet) -> Result<(), Finding> {
-    let operations = history.operations();
-    let in_time: Vec<&Operation<'_>> = operations
-        .iter()
-        .filter(|operation| operation.invoke_ns >= quiet.since_ns && operation.is_linearizable())
-        .filter(|operation| {
-            let end_ns = operation.acknowledged().map(|(at_ns, _)| at_ns);
-            end_ns.is_some_and(|at_ns| at_ns <= due_ns(quiet, quiet.since_ns))
-        })
-        .collect();
-    let since = seconds(quiet.since_ns);
-    let bound = seconds(quiet.bound_ns);
-    if !in_time.iter().any(|operation| operation.wrote()) {
-        let text = format!("no write was acknowledged within {bound} of the last fault at {since}");
-        return Finding::err(text, []);
-    }
-    for member in history.core() {
-        let reads = |operation: &&&Operation<'_>| {
-            operation.member == member && matches!(operation.request, Request::Range(_))
-        };
-        if in_time.iter().find(reads).is_none() {
-            let text = format!(
-                "n{member} answered no linearizable read within {bound} of the last fault at \
-                 {since}"
-            );
-            return Finding::err(text, []);
-        }
-    }
-    Ok(())
 }
 
 /// Checks that each member applies the last entry that any member has applied, in time.
@@ -119,7 +84,12 @@ fn check_watches(history: &History, quiet: Quiet, ledger: &Ledger<'_>) -> Result
         let due = ledger
             .between(next, ledger.last())
             .find(|revision| revision.events.iter().any(|event| open.wants(event)));
-        if let Some(due) = due.filter(|due| late(due.seen_ns.max(open_ns))) {
+        // With a small window, one large event can take longer than the whole recovery.
+        let event_ns = history.pace().map_or(0, |it| it.event_ms * 1_000_000);
+        let since_ns = |seen_ns: u64| {
+            seen_ns.max(open_ns).max(quiet.since_ns) + event_ns.saturating_sub(quiet.bound_ns)
+        };
+        if let Some(due) = due.filter(|due| late(since_ns(due.seen_ns))) {
             let text = format!(
                 "watch{} never delivered revision {}",
                 open.watch, due.number

@@ -85,6 +85,8 @@ pub(super) struct Lateness<'a> {
     damages: Vec<(u64, u64)>,
     /// See [`reports`].
     reports: Vec<Report>,
+    /// How long an expiry may wait for an expensive command before it.
+    work_ns: u64,
 }
 
 impl<'a> Lateness<'a> {
@@ -122,6 +124,7 @@ impl<'a> Lateness<'a> {
             leaders: records.rev().filter_map(leader).collect(),
             hindered,
             reports,
+            work_ns: history.pace().map_or(0, |it| it.work_ms * 1_000_000),
         }
     }
 
@@ -144,7 +147,7 @@ impl<'a> Lateness<'a> {
         // after.
         let first_ns = life.renewed_ns.saturating_sub(life.ttl_ns);
         let first = log.partition_point(|entry| entry.at_ns < first_ns);
-        let (mut lived_ns, mut allowed_ns) = (0, life.ttl_ns + LATE_NS);
+        let (mut lived_ns, mut allowed_ns) = (0, life.ttl_ns + LATE_NS + self.work_ns);
         let mut slack_ns = 0;
         let mut settled = false;
         let known_ns = self.unknown_until_ns(life).unwrap_or(0);

@@ -71,6 +71,7 @@ fn warning(code: &str) -> Option<Reason> {
         | "peers-unreachable" => Reason::Timeout(&[]),
         "backups-not-removed" => Reason::Recent(&[BackupStore]),
         "disk-slow" => Reason::Recent(&[SlowDisk, SlowDisks, Stall, FullDisk]),
+        "every-leader-slow" => Reason::Anywhere(&[SlowDisk, SlowDisks, Stall, FullDisk]),
         // Recovery truncates a batch that was being written when the power failed, or a damaged one on which
         // nobody relies.
         "log-truncated" => Reason::Earlier(&[PowerLoss, FailedWrite, Damage]),

@@ -88,7 +88,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 39] = [
+pub const ORACLES: [Oracle; 38] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -352,20 +352,12 @@ pub const ORACLES: [Oracle; 39] = [
     },
     Oracle {
         name: "service",
-        promise: "Members that shut down gracefully finish their requests, and the others continue \
-                  to serve.",
+        promise: "At a member that is in no trouble, requests, keep-alives and events succeed in time. After a \
+                  trouble, service returns soon.",
         check: Check::Each(service::check),
-        subjects: "requests",
-        count: service::requests,
-        judged_percent_min: 1,
-    },
-    Oracle {
-        name: "availability",
-        promise: "While faults last, a majority serves if one has working disks and links, and members catch up.",
-        check: Check::Each(lasting::availability::check),
-        subjects: "periods",
-        count: lasting::availability::periods,
-        judged_percent_min: 25,
+        subjects: "requests and deliveries",
+        count: service::subjects,
+        judged_percent_min: 30,
     },
     Oracle {
         name: "health",
@@ -393,7 +385,7 @@ pub const ORACLES: [Oracle; 39] = [
     },
     Oracle {
         name: "convergence",
-        promise: "After the last fault, all members agree and serve within a bounded time.",
+        promise: "After the last fault, all members agree within a bounded time.",
         check: Check::Each(convergence::check),
         subjects: "clusters",
         count: |it| records(it, |it| matches!(it, What::Cluster { .. })),

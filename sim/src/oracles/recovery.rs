@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use quorate_core::{kv::KeyValue, request::Op, response::OpResponse, values::Pairs};
 
-use super::{Finding, convergence, set_back, tally};
+use super::{Finding, service, set_back, tally};
 use crate::history::{Body, History, Observation, Outcome, QueueAnswer, Text as _, What};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
@@ -21,10 +21,10 @@ pub(super) fn check(history: &History) -> Result<(), Finding> {
     if history.is_abandoned() || history.panic().is_some() {
         return Ok(());
     }
-    let Some(quiet) = history.quiet() else {
+    if history.quiet().is_none() {
         return Finding::err("the run ended before its faults had stopped", []);
-    };
-    convergence::check_service(history, quiet)?;
+    }
+    service::check_end(history)?;
     check_states(history)
 }
 

@@ -71,7 +71,7 @@ impl Plan {
     pub(super) fn is_light(&self, focus: Focus) -> bool {
         !matches!(
             focus,
-            Focus::Production | Focus::Lasting | Focus::Generations
+            Focus::Production | Focus::Lasting | Focus::Generations | Focus::Surroundings
         ) && !self.stream("heavy").chance(HEAVY_PERCENT)
     }
 

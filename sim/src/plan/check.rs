@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Fault, MemberStep, Plan, Point, SEED_MAX, Target, TimedFault};
+use super::{CPU_PERIOD_MS, Fault, MemberStep, Plan, Point, SEED_MAX, Target, TimedFault};
 
 /// Why a plan is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -96,6 +96,12 @@ impl Plan {
             Some("sharing.flood_gap_ms needs sharing.window_writes")
         } else if self.lasting.is_some() && (self.auth.is_some() || self.has_procedures()) {
             Some("[lasting] cannot be combined with [auth] or `operate`")
+        } else if self.lasting.is_some_and(|it| it.bulk.keys == 0) {
+            Some("lasting.bulk.keys is 0")
+        } else if self.surroundings.send_buffer_bytes == Some(0) {
+            Some("surroundings.send_buffer_bytes is 0")
+        } else if self.surroundings.throttled_ms >= CPU_PERIOD_MS {
+            Some("surroundings.throttled_ms leaves no time of the 100 ms")
         } else if schedule.quiet_ms == 0 {
             Some("schedule.quiet_ms is 0")
         } else if !schedule.faults.is_sorted_by_key(|timed| timed.at_ms) {

@@ -467,6 +467,11 @@ pub enum Fault {
         /// Duration, in milliseconds.
         for_ms: u64,
     },
+    /// No member can open a connection to another one, as without DNS. Open connections work.
+    NoNewConnections {
+        /// How long, in milliseconds.
+        for_ms: u64,
+    },
     /// Connections to the peer port of a member reach another one, as after an outdated answer of DNS.
     Misdirect {
         /// The member that is called.

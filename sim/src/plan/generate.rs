@@ -4,7 +4,8 @@
 use clap::ValueEnum;
 
 use super::{
-    Cluster, Fault, Limits, MemberStep, Plan, Schedule, Sharing, Span, Stream, Target, Workload,
+    Cluster, Fault, Limits, MemberStep, Plan, Schedule, Sharing, Span, Stream, Surroundings,
+    Target, Workload,
     lifecycle::MACHINES,
     mix::{self, ppm},
     series::{Outages, Restarts},
@@ -36,6 +37,9 @@ const SHARING_PERCENT: u64 = 25;
 
 /// Share of the remaining default plans that are those of [`Focus::Lasting`], in percent.
 const LASTING_PERCENT: u64 = 4;
+
+/// Share of the rest that are those of [`Focus::Surroundings`], in percent.
+const SURROUNDINGS_PERCENT: u64 = 6;
 
 /// The faults to generate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -80,6 +84,8 @@ pub enum Focus {
     Lasting,
     /// An operator who raises `--generation` and rolls it back, while members crash between the steps of the restore.
     Generations,
+    /// Members that are far apart, short of CPU, on small disks or behind crowded links, with few faults.
+    Surroundings,
 }
 
 impl Plan {
@@ -92,6 +98,9 @@ impl Plan {
                 Focus::Anything
             }
             Focus::Everything if stream(seed, "stays").chance(LASTING_PERCENT) => Focus::Lasting,
+            Focus::Everything if stream(seed, "around").chance(SURROUNDINGS_PERCENT) => {
+                Focus::Surroundings
+            }
             focus => focus,
         };
         let mut plan = Self {
@@ -99,6 +108,7 @@ impl Plan {
             reaches: None,
             finds: None,
             cluster: cluster(&mut stream(seed, "cluster"), focus, has_volumes(seed)),
+            surroundings: Surroundings::generate(&mut stream(seed, "surroundings")),
             knobs: Limits::generate(&mut stream(seed, "knobs")),
             workload: Workload::generate(&mut stream(seed, "workload")),
             auth: None,
@@ -130,6 +140,7 @@ impl Plan {
             Focus::Sharing => plan.add_sharing(),
             Focus::Lasting => plan.add_lasting(),
             Focus::Generations => plan.add_generations(),
+            Focus::Surroundings => plan.add_surroundings(),
         }
         let sharing = &mut plan.stream("sharing");
         if focus == Focus::Anything && sharing.chance(SHARING_PERCENT) {
@@ -282,9 +293,11 @@ fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding if has_volumes => members = members.max(3),
         Focus::Founding => members = 5,
-        Focus::Failover | Focus::Repair | Focus::Discovery | Focus::Generations => {
-            members = stream.pick(&[3, 3, 5])
-        }
+        Focus::Failover
+        | Focus::Repair
+        | Focus::Discovery
+        | Focus::Generations
+        | Focus::Surroundings => members = stream.pick(&[3, 3, 5]),
         Focus::Lifecycle => {
             members = stream.pick(&[1, 1, 1, 3, 3, 3, 5]);
             spares = MACHINES - members;

@@ -54,11 +54,42 @@ pub struct Bulk {
     pub value_bytes: u64,
     /// Pause after each put, in milliseconds.
     pub gap_ms: u64,
+    /// Number of keys. The history is compacted whenever all of them were written.
+    #[serde(default = "Bulk::usual_keys")]
+    pub keys: u64,
+    /// Number of such clients. They share the keys.
+    #[serde(default = "Bulk::usual_writers")]
+    pub writers: u64,
+    /// Whether the client deletes all keys with one request after its last put.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deletes: bool,
+}
+
+impl Bulk {
+    /// A client that does nothing.
+    pub(super) const NONE: Self = Self {
+        during_ms: Span(0, 0),
+        puts: 0,
+        value_bytes: 0,
+        gap_ms: 0,
+        keys: 3,
+        writers: 1,
+        deletes: false,
+    };
+
+    fn usual_keys() -> u64 {
+        Self::NONE.keys
+    }
+
+    fn usual_writers() -> u64 {
+        Self::NONE.writers
+    }
 }
 
 impl Plan {
-    pub(super) fn add_lasting(&mut self) {
-        let stream = &mut self.stream("lasting");
+    /// Gives the members the server's timings, and its limits with sizes that are `scale` times smaller. Leaves few
+    /// and quiet clients.
+    pub(super) fn use_production_settings(&mut self, scale: u64) {
         (self.cluster.heartbeat_ms, self.cluster.election_ms) = (100, 1_000);
         let workload = &mut self.workload;
         (workload.clients, workload.think_us) = (2, Span(400_000, 4_000_000));
@@ -66,16 +97,12 @@ impl Plan {
             workload.watchers,
             workload.lease_holders,
             workload.contenders,
-        ) = (0, 0, 0);
-        (workload.large, workload.greedy_gap_ms) = (None, None);
-        let (puts, value_bytes, gap_ms, for_ms, scale) = stream.pick(&[
-            (60, 100_000, 0, 8_000, 1),
-            (3, 1_400_000, 1_000, 8_000, 1),
-            (150, 200_000, 50, 20_000, STEADY_SCALE),
-            (60, 100_000, 200, 15_000, STEADY_SCALE),
-        ]);
-        let from_ms = stream.within(ONSET_MS);
-        let during_ms = Span(from_ms, from_ms + for_ms);
+        ) = (1, 0, 0);
+        (
+            workload.large,
+            workload.greedy_gap_ms,
+            workload.window_bytes,
+        ) = (None, None, 2 << 20);
         let usual = Limits::default();
         self.knobs = Limits {
             checkpoint_log_bytes: Some(CHECKPOINT_LOG_BYTES / scale),
@@ -85,24 +112,45 @@ impl Plan {
             value_file_bytes: usual.value_file_bytes / scale,
             ..usual
         };
-        let kbit_per_s = stream
-            .chance(50)
-            .then(|| stream.pick(&[2_000, 4_000, 8_000, 20_000]));
-        let catch_up_ms = kbit_per_s.map_or(0, |it| BACKLOG_BYTES * 8 / it);
-        let unnoticed_puts = NOTICE_MS.checked_div(gap_ms).unwrap_or(puts);
+    }
+
+    /// Adds the clients and the bounds of [`Lasting`].
+    pub(super) fn judge_while_faults_last(&mut self, bulk: Bulk, catch_up_ms: u64, scale: u64) {
+        let unnoticed_puts = NOTICE_MS.checked_div(bulk.gap_ms).unwrap_or(bulk.puts);
         self.lasting = Some(Lasting {
             serve_ms: SERVE_MS,
             catch_up_ms,
             disk_bytes: DISK_CHECKPOINTS * CHECKPOINT_LOG_BYTES / scale
-                + unnoticed_puts * value_bytes,
-            bulk: Bulk {
-                during_ms,
-                puts,
-                value_bytes,
-                gap_ms,
-            },
+                + unnoticed_puts * bulk.value_bytes,
+            bulk,
         });
-        self.schedule.run_ms = during_ms.max() + catch_up_ms + SERVE_MS + WARM_UP_MS;
+    }
+
+    pub(super) fn add_lasting(&mut self) {
+        let stream = &mut self.stream("lasting");
+        let (puts, value_bytes, gap_ms, for_ms, scale) = stream.pick(&[
+            (60, 100_000, 0, 8_000, 1),
+            (3, 1_400_000, 1_000, 8_000, 1),
+            (150, 200_000, 50, 20_000, STEADY_SCALE),
+            (60, 100_000, 200, 15_000, STEADY_SCALE),
+        ]);
+        self.use_production_settings(scale);
+        let from_ms = stream.within(ONSET_MS);
+        let during_ms = Span(from_ms, from_ms + for_ms);
+        let kbit_per_s = stream
+            .chance(50)
+            .then(|| stream.pick(&[2_000, 4_000, 8_000, 20_000]));
+        let catch_up_ms = kbit_per_s.map_or(0, |it| BACKLOG_BYTES * 8 / it);
+        let bulk = Bulk {
+            during_ms,
+            puts,
+            value_bytes,
+            gap_ms,
+            ..Bulk::NONE
+        };
+        self.judge_while_faults_last(bulk, catch_up_ms, scale);
+        // A failure counts only if its request is the last one of a series that has lasted for the whole bound.
+        self.schedule.run_ms = during_ms.max() + catch_up_ms + SERVE_MS + 4 * WARM_UP_MS;
         self.add_roles(stream);
         if let Some(kbit_per_s) = kbit_per_s {
             self.add_throttles(stream, kbit_per_s);

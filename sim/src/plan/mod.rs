@@ -28,6 +28,7 @@ mod scenario;
 mod series;
 mod sharing;
 mod stream;
+mod surroundings;
 mod takeover;
 mod target;
 mod upgrades;
@@ -57,6 +58,7 @@ pub use programs::{NodeFault, Programs, Suite};
 pub(crate) use scenario::Scenario;
 pub use sharing::Sharing;
 pub use stream::{Span, Stream};
+pub use surroundings::{CPU_PERIOD_MS, Pace, Surroundings};
 pub use takeover::{EtcdChange, Switch, Takeover};
 pub use target::Target;
 pub use text::ReadError;
@@ -81,6 +83,9 @@ pub struct Plan {
     pub finds: Option<String>,
     /// The members and the links between them.
     pub cluster: Cluster,
+    /// The disks, send buffers and CPU limits of their machines.
+    #[serde(default, skip_serializing_if = "Surroundings::is_unused")]
+    pub surroundings: Surroundings,
     /// The server's limits.
     pub knobs: Limits,
     /// The workload of the clients.

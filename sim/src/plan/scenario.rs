@@ -44,6 +44,7 @@ impl Scenario {
                 segment_bytes: 64 << 10,
                 ..Limits::default()
             },
+            surroundings: super::Surroundings::default(),
             workload: no_clients(),
             auth: None,
             backups: None,

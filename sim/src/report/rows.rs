@@ -154,6 +154,7 @@ impl Rows {
             | What::Lineage { .. }
             | What::Begins(_)
             | What::Directories(_)
+            | What::Pace(_)
             | What::Bounds { .. }
             | What::Lacks(_)
             | What::Inherits(_)

@@ -127,6 +127,7 @@ fn fingerprint(plan: &Plan) -> u64 {
         reaches: _,
         finds: _,
         cluster,
+        surroundings,
         knobs,
         workload,
         auth,
@@ -136,7 +137,7 @@ fn fingerprint(plan: &Plan) -> u64 {
         lasting,
         schedule,
     } = plan;
-    let sections = (auth, backups, programs, sharing, lasting);
+    let sections = (auth, backups, programs, sharing, lasting, surroundings);
     let bytes = serde_json::to_vec(&(cluster, knobs, workload, sections, schedule));
     fnv1a(&bytes.expect("numbers and names can be written as JSON"))
 }

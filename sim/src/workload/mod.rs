@@ -36,7 +36,7 @@ use self::{
     observer::Observer, watcher::Watcher,
 };
 use crate::{
-    history::FIRST_LINEAGE,
+    history::{FIRST_LINEAGE, What},
     plan::{Plan, Stream},
     recorder::Recorder,
 };
@@ -69,6 +69,7 @@ pub struct Clients {
 impl Clients {
     /// Starts all clients of a plan for the lineage of `recorder`.
     pub fn start(plan: &Plan, users: Users, recorder: &Recorder) -> Arc<Self> {
+        recorder.push(What::Pace(plan.pace()));
         let working = start(plan, &users, recorder);
         let number = client_number(OPERATOR, recorder);
         let operator = Session::new(plan, number, 1, users.root(), recorder.clone());
@@ -128,8 +129,10 @@ fn start(plan: &Plan, users: &Users, recorder: &Recorder) -> Vec<JoinHandle<()>>
         working.push(spawn(writer.run()));
     }
     if let Some(lasting) = plan.lasting {
-        let (session, _) = client(plan, next(), users, recorder);
-        working.push(spawn(bulk::write(session, lasting.bulk)));
+        for _ in 0..lasting.bulk.writers {
+            let (session, _) = client(plan, next(), users, recorder);
+            working.push(spawn(bulk::write(session, lasting.bulk)));
+        }
     }
     if let Some(gap_ms) = workload.greedy_gap_ms {
         let (session, stream) = client(plan, next(), users, recorder);

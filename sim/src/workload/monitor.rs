@@ -29,8 +29,8 @@ use crate::{
 /// Pause between two rounds of requests.
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time limit of each request.
-const TIMEOUT: Duration = Duration::from_secs(3);
+/// Time limit of each request, unless the pace of the plan is slower.
+const TIMEOUT_MIN: Duration = Duration::from_secs(3);
 
 const LEASE_TTL_S: i64 = 8;
 const PAGE_BYTES_MAX: usize = 4 << 10;
@@ -50,6 +50,7 @@ pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
         catch_up_ms: lasting.catch_up_ms,
         disk_bytes: lasting.disk_bytes,
     });
+    let limit = TIMEOUT_MIN.max(Duration::from_millis(plan.pace().request_ms + 1));
     for number in 1..=cluster.len() {
         let mut session = Session::new(
             plan,
@@ -58,7 +59,7 @@ pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
             users.root(),
             recorder.clone(),
         );
-        session.set_timeout(TIMEOUT);
+        session.set_timeout(limit);
         session.require_leader();
         let (library, cluster, recorder) = (
             session.library().with(|it| it.observer = None),
@@ -72,7 +73,7 @@ pub fn monitor(plan: &Plan, cluster: &Arc<Cluster>, users: &Users) {
             tokio::select! {
                 biased;
                 () = end => {}
-                () = poll(number, cluster.member(number), &watched, &recorder) => {}
+                () = poll(number, cluster.member(number), &watched, &recorder, limit) => {}
                 () = keep_watching(&library, &watched) => {}
             }
         });
@@ -125,7 +126,13 @@ async fn keep_watching(library: &Client, watched: &Watched) {
     }
 }
 
-async fn poll(number: u64, member: &Member, watched: &Watched, recorder: &Recorder) {
+async fn poll(
+    number: u64,
+    member: &Member,
+    watched: &Watched,
+    recorder: &Recorder,
+    limit: Duration,
+) {
     let channel = Channel::new(
         client_addr(number, recorder.lineage()),
         ChannelOptions::for_clients(),
@@ -145,8 +152,8 @@ async fn poll(number: u64, member: &Member, watched: &Watched, recorder: &Record
                 member.disk().used_bytes(),
             );
             let (is_ready, is_healthy) = join(
-                is_good(&channel, "/readyz"),
-                is_good(&channel, "/health?exclude=NOSPACE"),
+                is_good(&channel, "/readyz", limit),
+                is_good(&channel, "/health?exclude=NOSPACE", limit),
             )
             .await;
             let took_ms = began.elapsed().as_millis() as u64;
@@ -165,9 +172,9 @@ async fn poll(number: u64, member: &Member, watched: &Watched, recorder: &Record
     }
 }
 
-async fn is_good(channel: &Channel, path: &str) -> bool {
+async fn is_good(channel: &Channel, path: &str, limit: Duration) -> bool {
     matches!(
-        timeout(TIMEOUT, channel.page(path, PAGE_BYTES_MAX)).await,
+        timeout(limit, channel.page(path, PAGE_BYTES_MAX)).await,
         Ok(Ok(_))
     )
 }

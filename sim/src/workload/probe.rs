@@ -16,8 +16,8 @@ use crate::{
     recorder::Recorder,
 };
 
-/// Timeout of one attempt.
-const TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout of one attempt, unless the links are so long that a write needs more.
+const TIMEOUT_MIN: Duration = Duration::from_secs(2);
 
 /// Timeout for the refusal of a token. It is long enough to show a refusal that comes too late.
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(6);
@@ -36,8 +36,13 @@ const LOCK: &str = "probe";
 pub async fn probe(member: u64, plan: Plan, users: Users, recorder: Recorder) {
     let client = client_number(FIRST_PROBE + member, &recorder);
     let mut session = Session::new(&plan, client, member, users.root(), recorder);
-    session.set_timeout(TIMEOUT);
-    let mut probe = Probe { session, tries: 0 };
+    let timeout = TIMEOUT_MIN.max(Duration::from_micros(2 * plan.cluster.write_us()));
+    session.set_timeout(timeout);
+    let mut probe = Probe {
+        session,
+        timeout,
+        tries: 0,
+    };
     let key = Bytes::from(format!("probe{member}"));
     probe.write(&key).await;
     if plan.workload.contenders > 0 {
@@ -51,6 +56,7 @@ pub async fn probe(member: u64, plan: Plan, users: Users, recorder: Recorder) {
 
 struct Probe {
     session: Session,
+    timeout: Duration,
     tries: i64,
 }
 
@@ -87,7 +93,7 @@ impl Probe {
             };
             self.session.set_timeout(patience);
             let locked = self.ask(Request::Queue(lock.into())).await;
-            self.session.set_timeout(TIMEOUT);
+            self.session.set_timeout(self.timeout);
             match locked {
                 Ok(_) => break,
                 Err(text) if is_lost(&text) => {

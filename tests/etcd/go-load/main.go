@@ -2,6 +2,8 @@
 //
 // It prints an empty line when the warm-up ends. After the measurement, it prints the number of requests, their p50
 // and p99 in microseconds, and its own CPU time in seconds. Any failed request ends it.
+//
+// With -work=service, for `ci/conditions`, it counts failures instead, and uses no TLS; see measureService.
 package main
 
 import (
@@ -31,7 +33,7 @@ const (
 )
 
 var (
-	work       = flag.String("work", "put", "put, get, list or txn")
+	work       = flag.String("work", "put", "put, get, list, txn or service")
 	clients    = flag.Int("clients", 1, "number of callers")
 	valueBytes = flag.Int("value-bytes", 256, "size of a value")
 	rate       = flag.Float64("rate", 0, "requests per second of all callers; 0 is as many as possible")
@@ -118,6 +120,10 @@ func cpuTime() time.Duration {
 
 func main() {
 	flag.Parse()
+	if *work == "service" {
+		measureService()
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), *warmup+*duration+patience)
 	defer cancel()
 	// Each one uses all members in turn. Their certificates are made for this run.

@@ -12,7 +12,7 @@ use socket2::{Domain, Socket, Type};
 /// `SO_REUSEADDR` can listen on it.
 pub struct Port {
     addr: SocketAddr,
-    _held: Socket,
+    _held: Option<Socket>,
 }
 
 impl Port {
@@ -24,8 +24,13 @@ impl Port {
         let addr = socket.local_addr()?.as_socket();
         Ok(Self {
             addr: addr.ok_or(io::ErrorKind::AddrNotAvailable)?,
-            _held: socket,
+            _held: Some(socket),
         })
+    }
+
+    /// A port in a network namespace that only its member uses. It needs no reservation.
+    pub fn elsewhere(addr: SocketAddr) -> Self {
+        Self { addr, _held: None }
     }
 
     /// Like [`Self::reserve`], for tests: it panics instead of failing.

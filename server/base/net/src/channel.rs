@@ -33,6 +33,7 @@ use super::{
     hyper_rt::{Executor, Timer},
     meter::{Meter, Metered},
     net, page,
+    serve::{CLIENT_STREAM_WINDOW_BYTES, STREAM_WINDOW_BYTES},
     transport::Transport,
 };
 
@@ -41,9 +42,6 @@ const BACKOFF_MIN: Duration = Duration::from_millis(20);
 
 /// How long each address of a server is dialed before the next one is dialed, too.
 const HEAD_START: Duration = Duration::from_millis(50);
-
-/// See [`ChannelOptions::stream_window_bytes`].
-const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
 /// The largest one that HTTP/2 allows, so that only the windows of the streams limit what is unread. A paused
 /// stream then blocks no other, and its small frames stay below the limit that h2 derives from this window.
@@ -88,6 +86,7 @@ impl ChannelOptions {
             connect_timeout: Duration::from_secs(2),
             keep_alive_interval: Duration::from_secs(10),
             keep_alive_while_idle: false,
+            stream_window_bytes: CLIENT_STREAM_WINDOW_BYTES,
             ..Self::default()
         }
     }
@@ -265,6 +264,24 @@ impl Channel {
     /// # Errors
     /// There is no connection, or no such page.
     pub fn page<'a>(
+        &'a self,
+        path: &'a str,
+        bytes_max: usize,
+    ) -> BoxFuture<'a, io::Result<Response<Bytes>>> {
+        Box::pin(async move {
+            let page = self.page_or_refusal(path, bytes_max).await?;
+            match page.status() {
+                status if status.is_success() => Ok(page),
+                status => Err(io::Error::other(format!("{path}: {status}"))),
+            }
+        })
+    }
+
+    /// Like [`Self::page`], but also returns a response with the status of an error.
+    ///
+    /// # Errors
+    /// There is no connection, or the response is too large.
+    pub fn page_or_refusal<'a>(
         &'a self,
         path: &'a str,
         bytes_max: usize,

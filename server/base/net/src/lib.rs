@@ -39,6 +39,8 @@ mod pings;
 mod real;
 mod refusals;
 mod security;
+#[cfg(madsim)]
+mod send_buffer;
 #[cfg(feature = "server")]
 mod serve;
 #[cfg(feature = "server")]
@@ -81,7 +83,8 @@ pub use upgrade::{Upgrade, UpgradedStream};
 
 #[cfg(madsim)]
 pub use links::{
-    OpenConnections, Side, reset_connections, set_link_bandwidth, set_link_delay, set_link_held,
-    set_link_refused, set_misdirected, swallow_link,
+    OpenConnections, Side, packets_sent, reset_connections, set_cannot_dial, set_link_bandwidth,
+    set_link_delay, set_link_held, set_link_refused, set_misdirected, set_send_buffers,
+    swallow_link,
 };
 pub use net::Listener;

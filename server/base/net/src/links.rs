@@ -29,6 +29,11 @@ struct Links {
     swallowed: BTreeSet<Link>,
     /// Addresses, and those that their connections reach instead.
     misdirected: BTreeMap<SocketAddr, SocketAddr>,
+    /// The addresses whose dials fail.
+    unable_to_dial: BTreeSet<IpAddr>,
+    send_buffer_bytes: Option<u64>,
+    /// The number of packets that each address has sent.
+    packets: BTreeMap<IpAddr, u64>,
     /// The ends of connections, in the order of their creation.
     ends: Vec<Weak<End>>,
 }
@@ -95,6 +100,36 @@ pub fn set_link_refused(from: IpAddr, to: IpAddr, refused: bool) {
         true => links.refused.insert((from, to)),
         false => links.refused.remove(&(from, to)),
     });
+}
+
+/// Sets whether all dials from this address fail, as without DNS.
+pub fn set_cannot_dial(from: IpAddr, fails: bool) {
+    LINKS.with_borrow_mut(|links| match fails {
+        true => links.unable_to_dial.insert(from),
+        false => links.unable_to_dial.remove(&from),
+    });
+}
+
+pub(super) fn cannot_dial(from: IpAddr) -> bool {
+    LINKS.with_borrow(|links| links.unable_to_dial.contains(&from))
+}
+
+/// Sets how many bytes each connection takes before the other side has read them. `None` removes the limit.
+pub fn set_send_buffers(bytes: Option<u64>) {
+    LINKS.with_borrow_mut(|links| links.send_buffer_bytes = bytes);
+}
+
+pub(super) fn send_buffer_bytes() -> Option<u64> {
+    LINKS.with_borrow(|links| links.send_buffer_bytes)
+}
+
+/// The number of packets that this address has sent.
+pub fn packets_sent(from: IpAddr) -> u64 {
+    LINKS.with_borrow(|links| links.packets.get(&from).copied().unwrap_or(0))
+}
+
+pub(super) fn count_packet(from: IpAddr) {
+    LINKS.with_borrow_mut(|links| *links.packets.entry(from).or_default() += 1);
 }
 
 /// Lets new connections to `meant` reach another address, as after an outdated answer of DNS. `None` ends that.

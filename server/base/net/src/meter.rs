@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_runtime::clock::{self, Elapsed, Sleep};
+use quorate_runtime::clock::{self, Elapsed, Instant, Sleep};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::heads::HeadTimer;
@@ -91,6 +91,20 @@ struct Watchdog {
     limit: Duration,
     idle: Idle,
     step: Pin<Box<Sleep>>,
+    /// Since when a write has waited for room in the send buffer.
+    blocked_since: Option<Instant>,
+}
+
+impl Watchdog {
+    /// Fails when the connection has shown no sign of life for too long. Call this whenever a read or a write waits.
+    fn poll_silence<T>(&mut self, meter: &Meter, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
+        while self.idle.time < self.limit {
+            ready!(self.step.as_mut().poll(cx));
+            self.step.set(clock::sleep(STEP));
+            self.idle.step(meter);
+        }
+        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+    }
 }
 
 impl<S> Metered<S> {
@@ -109,16 +123,38 @@ impl<S> Metered<S> {
         Self { heads, ..self }
     }
 
-    /// Lets reads fail when nothing has arrived, and the meter has not moved, for `limit`.
+    /// Lets the connection fail when nothing has arrived, and the meter has not moved, for `limit`.
     pub(super) fn with_silence_max(self, limit: Duration) -> Self {
         let watchdog = self.meter.as_ref().map(|meter| {
             Box::new(Watchdog {
                 limit,
                 idle: Idle::new(meter),
                 step: Box::pin(clock::sleep(STEP)),
+                blocked_since: None,
             })
         });
         Self { watchdog, ..self }
+    }
+
+    /// Lets a write or a flush fail, too. h2 does not read while a ping waits for room in a full send buffer. So new
+    /// room in that buffer after a long wait also counts as a sign of life.
+    fn watch_write<T>(
+        &mut self,
+        written: Poll<io::Result<T>>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<T>> {
+        let (Some(meter), Some(watchdog)) = (&self.meter, &mut self.watchdog) else {
+            return written;
+        };
+        if written.is_pending() {
+            watchdog.blocked_since.get_or_insert_with(clock::now);
+            return watchdog.poll_silence(meter, cx);
+        }
+        let blocked_since = watchdog.blocked_since.take();
+        if blocked_since.is_some_and(|it| it.elapsed() >= STEP) {
+            watchdog.idle = Idle::new(meter);
+        }
+        written
     }
 }
 
@@ -146,12 +182,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
             watchdog.idle = Idle::new(meter);
             return read;
         }
-        while watchdog.idle.time < watchdog.limit {
-            ready!(watchdog.step.as_mut().poll(cx));
-            watchdog.step.set(clock::sleep(STEP));
-            watchdog.idle.step(meter);
-        }
-        Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
+        watchdog.poll_silence(meter, cx)
     }
 }
 
@@ -162,11 +193,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Metered<S> {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.heads.iter().for_each(HeadTimer::note_write);
-        Pin::new(&mut self.io).poll_write(cx, bytes)
+        let written = Pin::new(&mut self.io).poll_write(cx, bytes);
+        self.watch_write(written, cx)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.io).poll_flush(cx)
+        let flushed = Pin::new(&mut self.io).poll_flush(cx);
+        self.watch_write(flushed, cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 
 use super::{net, transport::Transport};
 
-/// Returns the page, if its body has at most `bytes_max`.
+/// Returns the response with any status, if its body has at most `bytes_max`.
 pub(super) async fn get(
     stream: Transport<net::Stream>,
     authority: &Authority,
@@ -29,9 +29,6 @@ pub(super) async fn get(
             .send_request(request)
             .await
             .map_err(io::Error::other)?;
-        if !response.status().is_success() {
-            return Err(io::Error::other(format!("{path}: {}", response.status())));
-        }
         let (head, body) = response.into_parts();
         let body = Limited::new(body, bytes_max).collect().await;
         Ok(Response::from_parts(

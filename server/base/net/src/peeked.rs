@@ -48,11 +48,11 @@ impl<S: AsyncRead + Unpin> Peeked<S> {
     /// Reads the first bytes and returns whether the client uses HTTP/2.
     pub(super) async fn is_http2(&mut self) -> io::Result<bool> {
         while self.first.len() < HTTP2_MARK.len() && HTTP2_MARK.starts_with(&self.first) {
-            let mut next = [0];
-            if self.io.read(&mut next).await? == 0 {
-                return Ok(false);
+            let mut next = [0; HTTP2_MARK.len()];
+            match self.io.read(&mut next[self.first.len()..]).await? {
+                0 => return Ok(false),
+                read => self.first.extend(&next[..read]),
             }
-            self.first.extend(next);
         }
         Ok(self.first.starts_with(HTTP2_MARK))
     }

@@ -7,7 +7,7 @@ use futures_util::FutureExt as _;
 use http::{Request, Version};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{rt::TokioIo, server::conn::auto};
-use quorate_runtime::{BoxFuture, Signal, clock, task::Workers, turns::Turns};
+use quorate_runtime::{BoxFuture, Signal, Switch, clock, task::Workers, turns::Turns};
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt as _},
     sync::mpsc,
@@ -41,18 +41,25 @@ const HANDSHAKE_TIME: Duration = Duration::from_millis(50);
 /// not sent any request yet.
 const TLS_HANDSHAKE_GRACE: Duration = Duration::from_secs(1);
 
+/// How long calls may continue on a connection whose client is [sent away](PortSignals::away). Watches never end by
+/// themselves, so the connection is closed then.
+const AWAY_GRACE: Duration = Duration::from_secs(1);
+
 /// The default of [`ServeOptions::head_timeout`].
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The default flow control window of a stream.
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+/// The default flow control window of a stream, which the peer port has. A stream carries at most one window in each
+/// round trip, so this allows 40 MB/s to a member that is 200 ms away.
+pub(super) const STREAM_WINDOW_BYTES: u32 = 8 << 20;
 
-/// The window for clients. Their messages may have as few as five bytes, and each has a frame of its own.
-pub const CLIENT_STREAM_WINDOW_BYTES: u32 = 256 << 10;
+/// The window for clients. A request of the largest default size fits, so it needs no further round trip.
+pub const CLIENT_STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
-/// h2 closes a connection when its unread frames, at 256 bytes each, exceed half of this window. So it allows
-/// 131,072 small frames: the full windows of seven streams of keep-alives, or of two with empty messages.
-const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
+/// h2 closes a connection when its unread frames, at 256 bytes each, exceed half of this window. The messages of a
+/// client may have as few as five bytes, and each has a frame of its own. This allows 524,288 small frames: the full
+/// windows of three streams of keep-alives, or of one with empty messages. hyper's `adaptive_window` begins with so
+/// small a window that this limit would close ordinary connections.
+const CONNECTION_WINDOW_BYTES: u32 = 256 << 20;
 
 /// Limit on streams that a client resets before the server has accepted them, or while their
 /// requests are still arriving. hyper allows 20 and 1024, and then treats the client as an
@@ -116,6 +123,9 @@ pub struct PortSignals {
     /// Start to serve calls. Until then HTTP/2 clients get no answer, so that a load-balancing
     /// client treats the server as not reachable yet. HTTP/1.1 is served at once.
     pub ready: Signal,
+    /// While this is on, open HTTP/2 connections get GOAWAY, and new ones wait as they do before the port is ready. So
+    /// gRPC clients use other servers. HTTP/1.1 is still served.
+    pub away: Switch,
     /// Stop the port.
     pub stop: Signal,
 }
@@ -226,9 +236,9 @@ impl Connection {
         };
         let refuses_grpc = self.options.security.refuses_plain_grpc && !origin.is_tls;
         let mut stream = Peeked::new(stream);
-        if !self.wait_until_ready(&mut stream).await? {
+        let Some(version) = self.wait_until_ready(&mut stream).await? else {
             return Ok(());
-        }
+        };
         let stream = Gathered::new(stream);
         let heads = HeadTimer::default();
         let stream = Metered::new(stream, self.options.meter.clone()).with_heads(heads.clone());
@@ -250,23 +260,30 @@ impl Connection {
         });
         let mut connection =
             pin!(builder.serve_connection_with_upgrades(TokioIo::new(stream), service));
-        // If hyper is asked to shut down before the HTTP/2 handshake is complete, it drops the
-        // connection together with calls that the client has already sent.
-        let handshake = clock::sleep(HANDSHAKE_TIME);
-        let stopped = async {
-            self.phases.stop.raised().await;
-            handshake.await;
-        };
         tokio::select! {
             biased;
             ended = connection.as_mut() => return ended,
-            () = stopped => connection.as_mut().graceful_shutdown(),
+            () = self.is_unwanted(version) => connection.as_mut().graceful_shutdown(),
         }
         tokio::select! {
             biased;
             ended = connection => ended,
             () = self.cut.raised() => Ok(()),
+            () = clock::sleep(AWAY_GRACE), if !self.phases.stop.is_raised() => Ok(()),
         }
+    }
+
+    /// Waits until the port stops, or sends the client of this connection away.
+    async fn is_unwanted(&self, version: Version) {
+        // If hyper is asked to shut down before the HTTP/2 handshake is complete, it drops the
+        // connection together with calls that the client has already sent.
+        let handshake = clock::sleep(HANDSHAKE_TIME);
+        tokio::select! {
+            biased;
+            () = self.phases.stop.raised() => {}
+            () = self.phases.away.until(true), if version == Version::HTTP_2 => {}
+        }
+        handshake.await;
     }
 
     /// Gives the handshake up if the port stops.
@@ -302,17 +319,14 @@ impl Connection {
         }
     }
 
-    /// Returns whether to serve the connection. An HTTP/2 connection waits until the port is ready,
-    /// and gets GOAWAY if the port stops first. That tells the client that none of its calls was
-    /// handled, so it can safely repeat them.
+    /// Returns the protocol of the connection if it is to be served. An HTTP/2 connection waits until the port is
+    /// ready and sends no clients away, and gets GOAWAY if the port stops first. That tells the client that none of
+    /// its calls was handled, so it can safely repeat them.
     async fn wait_until_ready(
         &self,
         stream: &mut Peeked<impl AsyncRead + AsyncWrite + Unpin>,
-    ) -> io::Result<bool> {
-        let PortSignals { ready, stop } = &self.phases;
-        if ready.is_raised() {
-            return Ok(true);
-        }
+    ) -> io::Result<Option<Version>> {
+        let PortSignals { ready, away, stop } = &self.phases;
         let too_late = async {
             stop.raised().await;
             clock::sleep(HANDSHAKE_TIME).await;
@@ -320,14 +334,23 @@ impl Connection {
         let is_http2 = tokio::select! {
             biased;
             is_http2 = stream.is_http2() => is_http2?,
-            () = too_late => return Ok(false),
+            () = too_late => return Ok(None),
         };
-        if !is_http2 || stop.unless_raised(ready.raised()).await.is_some() {
-            return Ok(true);
+        if !is_http2 {
+            return Ok(Some(Version::HTTP_11));
+        }
+        let is_welcome = async {
+            ready.raised().await;
+            away.until(false).await;
+        };
+        tokio::select! {
+            biased;
+            () = is_welcome => return Ok(Some(Version::HTTP_2)),
+            () = stop.raised() => {}
         }
         stream.write_all(&frames::NOTHING_HANDLED).await?;
         Box::pin(close(stream)).await;
-        Ok(false)
+        Ok(None)
     }
 }
 

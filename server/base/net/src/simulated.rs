@@ -28,6 +28,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::{
     endpoint::Address,
     links::{self, End, Side},
+    send_buffer::SendBuffers,
 };
 use crate::url::ListenAddr;
 
@@ -159,6 +160,12 @@ async fn dial(host_and_port: &str) -> io::Result<Stream> {
             sleep(pauses.advance()).await;
             continue;
         }
+        if let Ok(stream) = &connected
+            && links::cannot_dial(stream.local_addr()?.ip())
+        {
+            sleep(DIAL_TIME).await;
+            return Err(io::Error::other("the name cannot be resolved"));
+        }
         let is_refused = match &connected {
             Ok(stream) => {
                 let (from, to) = (stream.local_addr()?, stream.peer_addr()?);
@@ -193,6 +200,7 @@ fn watch_for_packet<R>(step: impl FnOnce() -> R) -> (R, bool) {
 pub(super) struct SimStream {
     io: TcpStream,
     end: Arc<End>,
+    buffers: SendBuffers,
     /// Whether bytes were written since the last flush.
     unsent: bool,
     gate: Gate,
@@ -210,6 +218,7 @@ impl SimStream {
     fn new(io: TcpStream, side: Side) -> io::Result<Self> {
         Ok(Self {
             end: End::new((io.local_addr()?.ip(), io.peer_addr()?.ip()), side),
+            buffers: SendBuffers::between(io.local_addr()?, io.peer_addr()?),
             io,
             unsent: false,
             gate: Gate::default(),
@@ -218,7 +227,7 @@ impl SimStream {
         })
     }
 
-    /// Reads no faster than the link's bandwidth. The sender has a buffer without a limit.
+    /// Reads no faster than the link's bandwidth.
     fn poll_receive(
         &mut self,
         cx: &mut Context<'_>,
@@ -267,6 +276,7 @@ impl AsyncRead for SimStream {
             let filled = buf.filled().len();
             ready!(this.poll_receive(cx, buf))?;
             if buf.filled().len() > filled {
+                this.buffers.note_read(buf.filled().len() - filled);
                 return Poll::Ready(Ok(()));
             }
         }
@@ -285,8 +295,14 @@ impl AsyncWrite for SimStream {
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
         self.end.check_reset()?;
+        let Some(length) = self.buffers.take_room(bytes.len(), cx) else {
+            // A reset must wake this task. What is in the buffer must be on its way, or there will never be room.
+            self.end.note_reader(cx);
+            ready!(self.poll_flush(cx))?;
+            return Poll::Pending;
+        };
         self.unsent = true;
-        Pin::new(&mut self.io).poll_write(cx, bytes)
+        Pin::new(&mut self.io).poll_write(cx, &bytes[..length])
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -297,6 +313,7 @@ impl AsyncWrite for SimStream {
         let delay = links::delay(self.end.link);
         ready!(self.gate.poll_pass(cx, delay));
         self.unsent = false;
+        links::count_packet(self.end.link.0);
         // Fails if the peer has closed the connection. An operating system accepts the data
         // nevertheless, and the reader receives everything that the peer sent before, followed by
         // the end of the stream.

@@ -17,6 +17,7 @@ pub mod metrics;
 pub mod process;
 mod signal;
 pub mod stages;
+mod switch;
 pub mod task;
 pub mod turns;
 mod vital;
@@ -27,6 +28,7 @@ pub use changes::Changes;
 #[cfg(not(madsim))]
 pub use group::Group;
 pub use signal::Signal;
+pub use switch::Switch;
 
 /// A future with its type erased.
 ///

@@ -85,6 +85,18 @@ pub async fn run_in_turn<T: Send + 'static>(
     source::run_blocking(work).await
 }
 
+/// Tells the simulator that the computation of [`run_blocking`] has changed this many keys, which takes simulated time.
+/// Does nothing in other builds.
+pub fn note_work(keys: usize) {
+    source::note_work(keys);
+}
+
+/// Sets how long each key of [`note_work`] takes in this simulation.
+#[cfg(madsim)]
+pub fn set_time_per_key(time: std::time::Duration) {
+    source::TIME_PER_KEY.set(time);
+}
+
 /// Runs reads of files, which block the thread that polls them, on a pool of threads that do nothing
 /// else. (In the simulator, they run in place.)
 pub async fn run_reading<T: Send + 'static>(reads: impl Future<Output = T> + Send + 'static) -> T {
@@ -225,6 +237,8 @@ mod real {
     ) -> T {
         start_blocking(Box::new(|| Box::new(work()))).output().await
     }
+
+    pub(super) fn note_work(_keys: usize) {}
 
     fn start_blocking(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> Running {
         Running(task::spawn_blocking(work))
@@ -390,11 +404,23 @@ mod simulated {
     /// Upper limit of the delay after a computation, in microseconds. A power of 2.
     const APART_US: u32 = 1 << 12;
 
+    thread_local! {
+        // A simulation runs on one thread.
+        pub(super) static TIME_PER_KEY: std::cell::Cell<Duration> = const { std::cell::Cell::new(Duration::ZERO) };
+        /// The time that the running computation has noted.
+        static WORK_TIME: std::cell::Cell<Duration> = const { std::cell::Cell::new(Duration::ZERO) };
+    }
+
+    pub(super) fn note_work(keys: usize) {
+        let keys = u32::try_from(keys).unwrap_or(u32::MAX);
+        WORK_TIME.set(WORK_TIME.get() + TIME_PER_KEY.get() * keys);
+    }
+
     pub(super) async fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
         let done = work();
         // Other tasks run during this delay.
         let random = getrandom::u32().unwrap_or(0);
-        let time = Duration::from_micros(u64::from(random % APART_US));
+        let time = Duration::from_micros(u64::from(random % APART_US)) + WORK_TIME.take();
         tokio::time::sleep(time).await;
         done
     }

@@ -48,19 +48,19 @@ impl Auth {
         })
     }
 
-    /// Ignores the tokens of log entries up to `last_index`, the last one in the log when the
+    /// Ignores the tokens of log entries up to this term and index, the last one in the log when the
     /// member started. They may have expired before the restart.
-    pub fn ignoring_tokens_until(mut self, last_index: u64) -> Self {
+    pub fn ignoring_tokens_until(mut self, last_term: u64, last_index: u64) -> Self {
         if let Tokens::Simple(tokens) = &mut self.tokens {
-            tokens.start_behind(last_index);
+            tokens.start_behind(last_term, last_index);
         }
         self
     }
 
     /// Updates the tokens after an entry with this effect was applied.
-    pub fn applied(&self, index: u64, effect: TokenEffect) {
+    pub fn applied(&self, term: u64, index: u64, effect: TokenEffect) {
         if let Tokens::Simple(tokens) = &self.tokens {
-            tokens.applied(index, effect);
+            tokens.applied(term, index, effect);
         }
     }
 

@@ -26,7 +26,8 @@ const SWEEP_TOKENS_MIN: usize = 64;
 /// The tokens of the cluster in the memory of a member.
 pub struct SimpleTokens {
     ttl: Duration,
-    replayed_index: u64,
+    /// The term and the index of the last entry in the log at the start.
+    replayed: (u64, u64),
     table: Mutex<Table>,
 }
 
@@ -108,15 +109,15 @@ impl SimpleTokens {
     pub(super) fn new(ttl: Duration) -> Self {
         Self {
             ttl,
-            replayed_index: 0,
+            replayed: (0, 0),
             table: Mutex::default(),
         }
     }
 
-    /// Ignores the tokens of log entries up to `last_index`, which are replayed after a restart.
-    /// These tokens may have expired.
-    pub(super) fn start_behind(&mut self, last_index: u64) {
-        self.replayed_index = last_index;
+    /// Ignores the tokens of log entries up to this one, which are replayed after a restart.
+    /// These tokens may have expired. If a later leader replaces the end of the log, its entries are new.
+    pub(super) fn start_behind(&mut self, last_term: u64, last_index: u64) {
+        self.replayed = (last_term, last_index);
     }
 
     /// Removes all tokens from this member.
@@ -158,8 +159,8 @@ impl SimpleTokens {
     }
 
     /// Updates the tokens after the entry at `index` was applied.
-    pub(super) fn applied(&self, index: u64, effect: TokenEffect) {
-        if index <= self.replayed_index {
+    pub(super) fn applied(&self, term: u64, index: u64, effect: TokenEffect) {
+        if term <= self.replayed.0 && index <= self.replayed.1 {
             return;
         }
         let now = clock::now();
@@ -211,11 +212,18 @@ mod tests {
         tokens.user(token).map(|user| user.to_string())
     }
 
+    #[test]
+    fn a_login_that_replaces_an_uncommitted_entry_from_before_the_start_is_valid() {
+        let tokens = tokens(Duration::from_secs(300));
+        tokens.applied(2, 9, granted("new", "jkl"));
+        assert_eq!(user(&tokens, "jkl.9").as_deref(), Some("new"));
+    }
+
     fn tokens(ttl: Duration) -> SimpleTokens {
         let mut tokens = SimpleTokens::new(ttl);
-        tokens.start_behind(10);
+        tokens.start_behind(1, 10);
         for (index, user, secret) in [(10, "old", "abc"), (11, "al", "def"), (12, "bo", "ghi")] {
-            tokens.applied(index, granted(user, secret));
+            tokens.applied(1, index, granted(user, secret));
         }
         tokens
     }
@@ -252,10 +260,10 @@ mod tests {
     #[test]
     fn revoked_tokens_are_invalid() {
         let tokens = tokens(Duration::from_secs(300));
-        tokens.applied(13, TokenEffect::EndedOf("al".to_owned()));
+        tokens.applied(1, 13, TokenEffect::EndedOf("al".to_owned()));
         assert_eq!(user(&tokens, "def.11"), None);
         assert_eq!(user(&tokens, "ghi.12").as_deref(), Some("bo"));
-        tokens.applied(14, TokenEffect::Ended);
+        tokens.applied(1, 14, TokenEffect::Ended);
         assert_eq!(user(&tokens, "ghi.12"), None);
     }
 
@@ -274,7 +282,7 @@ mod tests {
     fn removes_expired_tokens() {
         let tokens = SimpleTokens::new(Duration::ZERO);
         for index in 1..1000 {
-            tokens.applied(index, granted("al", "def"));
+            tokens.applied(1, index, granted("al", "def"));
         }
         assert!(tokens.table().tokens.len() <= SWEEP_TOKENS_MIN);
     }

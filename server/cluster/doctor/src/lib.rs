@@ -37,7 +37,9 @@ pub async fn examine<F: Future<Output = Answer>>(
     let committed = reports().map(|it| it.committed_index).max().unwrap_or(0);
     // A member without a leader may be so far behind that the others have compacted its revision.
     let has_leader = reports().any(|it| it.leader != 0);
-    let current = reports().filter(|it| it.leader != 0 || !has_leader);
+    // So may one whose disk is full.
+    let is_full = |it: &ReportResponse| it.details.as_ref().is_some_and(|it| it.is_disk_full);
+    let current = reports().filter(|it| (it.leader != 0 || !has_leader) && !is_full(it));
     let common = current.map(revision).min().filter(|_| compares_hashes);
     let again = members.iter().zip(first).map(|(member, answer)| {
         let asked = answer.map(|_| ask(member.id, common.unwrap_or(0)));

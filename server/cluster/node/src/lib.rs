@@ -43,7 +43,7 @@ use quorate_replication::{
     raft::Consensus,
     replica::{LeaseTimes, Replica, WatchStream},
 };
-use quorate_runtime::{BoxFuture, Signal, task, turns};
+use quorate_runtime::{BoxFuture, Signal, Switch, task, turns};
 use quorate_snapshot::ReadValue;
 use quorate_storage::Values;
 
@@ -539,6 +539,11 @@ impl Node {
         self.replica.proposals.close();
         self.replica.applied_index.close();
         self.replica.watches.close();
+    }
+
+    /// Returns a switch that is on while the disk of this member is full, and other members serve.
+    pub fn sends_clients_away(&self) -> Switch {
+        self.space.sends_clients_away.clone()
     }
 
     /// Whether [`Self::stop`] was called.

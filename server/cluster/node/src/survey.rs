@@ -14,8 +14,13 @@ use tonic::Code;
 
 use crate::Setup;
 
-/// Plenty of space is this much beside that for a checkpoint. Half of it may be reserved for cleaning.
-const PLENTY_BYTES: u64 = 512 << 20;
+/// A member has plenty of space if it has room for a checkpoint, and for these bytes and half of its data. Equal disks
+/// fill at about the same time, but their logs differ by up to two checkpoint intervals, and their value files by what
+/// is not cleaned yet.
+const PLENTY_BYTES_MIN: u64 = 128 << 20;
+
+/// With any amount of data, this much beside a checkpoint is plenty. Half of it may be reserved for cleaning.
+const PLENTY_BYTES_MAX: u64 = 512 << 20;
 
 #[derive(Clone)]
 pub(crate) struct Survey {
@@ -45,11 +50,11 @@ impl Survey {
         (others, !own.is_empty())
     }
 
-    /// Returns the report of a member, if it answers within half an election timeout.
+    /// Returns the report of a member, if it answers within an election timeout.
     pub(crate) async fn report_of(&self, id: MemberId) -> Option<ReportResponse> {
         let mut rpc = self.peers.get(id)?.rpc();
         let answer = rpc.report(ReportRequest { hash_revision: 0 });
-        match clock::timeout(self.consensus.election_timeout() / 2, answer)
+        match clock::timeout(self.consensus.election_timeout(), answer)
             .await
             .ok()?
         {
@@ -80,11 +85,12 @@ pub(crate) fn neighbour(id: MemberId, report: &ReportResponse) -> Neighbour {
         .details
         .as_ref()
         .filter(|it| !it.is_disk_full && !it.is_out_of_space && it.disk_trouble.is_empty());
+    let plenty_bytes = PLENTY_BYTES_MAX.min(PLENTY_BYTES_MIN + report.size_bytes / 2);
     Neighbour {
         member_id: id.get(),
         has_sound_disk: sound.is_some(),
         has_room: sound.is_some_and(|it| {
-            it.disk_free_bytes >= Some(PLENTY_BYTES.saturating_add(it.memory_bytes))
+            it.disk_free_bytes >= Some(plenty_bytes.saturating_add(it.memory_bytes))
         }),
     }
 }

@@ -437,10 +437,11 @@ impl PeerClient {
         self.channel.is_refused().await
     }
 
-    /// Asks which other voters answer the peer. Returns `None` if its release cannot tell.
-    pub async fn neighbours(&self, timeout: Duration) -> Option<Vec<Neighbour>> {
+    /// Asks which other voters answer the peer. Returns `None` if its release cannot tell. The answer takes two round
+    /// trips, each of which may take an election timeout.
+    pub async fn neighbours(&self, election_timeout: Duration) -> Option<Vec<Neighbour>> {
         let mut rpc = self.rpc();
-        match clock::timeout(timeout, rpc.survey(SurveyRequest {})).await {
+        match clock::timeout(2 * election_timeout, rpc.survey(SurveyRequest {})).await {
             Ok(Ok(answer)) => Some(answer.into_inner().neighbours),
             Ok(Err(status)) if status.code() == Code::Unimplemented => None,
             _ => Some(Vec::new()),
@@ -499,10 +500,16 @@ impl PeerClient {
         &self.meter
     }
 
-    /// Dials for them in advance, so that a failover need not.
-    pub(crate) fn prepare_transfers(self) {
-        if self.channel.is_up() && !self.transfers.is_up() {
-            task::spawn(async move { self.transfers.connect().await });
+    /// Dials the connections that are missing. After the loss of a leader, a follower needs both to each other member,
+    /// and by then DNS may be down or a certificate may have expired.
+    pub(crate) fn keep_connected(self) {
+        if !self.channel.is_up() || !self.transfers.is_up() {
+            task::spawn(async move {
+                self.channel.connect().await;
+                if self.channel.is_up() {
+                    self.transfers.connect().await;
+                }
+            });
         }
     }
 

@@ -234,6 +234,7 @@ impl<'a> Starting<'a> {
         let phases = PortSignals {
             ready: gates.clients.phases.ready.clone(),
             stop: end_streams.clone(),
+            ..PortSignals::default()
         };
         let discovery = self.discovery.serve(config, &tuning, &node, &phases)?;
         let tls = self.certificates.ports();

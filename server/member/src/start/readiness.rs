@@ -27,6 +27,13 @@ pub(super) fn serve_when_ready(
     on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 ) {
     let (node, ready) = (node.clone(), clients.phases.ready.clone());
+    let (wanted, away) = (node.sends_clients_away(), clients.phases.away.clone());
+    task::spawn(async move {
+        loop {
+            wanted.until(!away.is_on()).await;
+            away.set(wanted.is_on());
+        }
+    });
     let is_compared = config.corruption_check.is_initial;
     let is_exposed = config.peers.is_open_to_other_hosts();
     let shows_names = config.has_names_in_metrics;

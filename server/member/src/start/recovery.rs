@@ -60,7 +60,7 @@ pub(super) async fn start_node(
     let replica = Arc::new(Replica::new(
         state,
         storage.values.clone(),
-        auth.ignoring_tokens_until(last_index.get()),
+        auth.ignoring_tokens_until(last.map_or(0, |it| it.term), last_index.get()),
         ReplicaOptions {
             watch_limits,
             inline_keys_max: tuning.inline_command_keys,

@@ -6,7 +6,7 @@ use std::{
     time::Instant,
 };
 
-use quorate_proto::etcdserverpb::DefragmentRequest;
+use quorate_proto::etcdserverpb::{DefragmentRequest, StatusRequest};
 
 use super::*;
 use crate::{
@@ -43,10 +43,24 @@ async fn fails_alone(sound: &Member, full: &Member, mounted: &Mounted<'_>) {
         .await;
     let (status, page) = full.client().http_get("/readyz/disk").await;
     assert!(status.contains("503") && page.contains("full"), "{page}");
-    let refused = full.client().put("a", "b").await.expect_err("refused");
-    assert_eq!(refused.code(), Code::Unavailable, "{refused}");
+    // Go's client avoids only a member that leaves its connection unanswered.
+    let impatient = full.client().with_timeout(Duration::from_secs(2));
+    eventually("the member sends its clients away", LIMIT, async || {
+        let refused = refusal(impatient.call(StatusRequest {}).await)?;
+        refused.code().equal_to(Code::DeadlineExceeded)
+    })
+    .await;
 
     crate::doctor::finds(sound, "failure full-disk").await;
+    eventually(
+        "the doctor learns the cause from the member itself",
+        LIMIT,
+        async || {
+            refusal(execute(doctor(&full.client_url(), &[])).await)?
+                .containing("The disk of this member is full")
+        },
+    )
+    .await;
 
     mounted.resize(LOG_MIB + 400);
     crate::doctor::loses(sound, "full-disk").await;
@@ -78,7 +92,7 @@ fn one_of_three_members_fails_alone() {
 #[test]
 fn the_alarm_of_a_full_log_is_raised_and_cleared_after_an_election_and_a_restart() {
     const ROOMY_MIB: u32 = 2000;
-    const TIGHT_MIB: u32 = 500;
+    const TIGHT_MIB: u32 = 400;
     run(async |directory| {
         let (second, third) = (directory.join("m2"), directory.join("m3"));
         let Some(needed) = Mounted::new(&second, ROOMY_MIB) else {
@@ -215,8 +229,14 @@ fn a_member_with_a_full_log_sends_its_watchers_away_and_is_not_called_slow() {
             end.get().ok_or(Seen::from("the watch is open"))
         });
         let (end, _) = tokio::join!(receive, write);
-        assert_eq!(end.message(), "etcdserver: no leader");
+        // The member closes the connection, unless it has ended the stream before.
+        assert_eq!(end.code(), Code::Unavailable, "{end}");
         cluster.members[1].kill();
+        // The cluster needs the member again, so clients can reach it.
+        eventually("an answer", LIMIT, async || {
+            cluster.members[2].client().call(StatusRequest {}).await
+        })
+        .await;
         crate::doctor::finds(&cluster.members[0], "failure full-disk").await;
         // The disk of the other member may really have been slow with these writes.
         eventually("a full disk that is not called slow", LIMIT, async || {

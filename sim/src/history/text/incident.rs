@@ -109,6 +109,7 @@ text_form!(ConnectionFault {
     Hangs { caller, callee, at } = "those of n{} to n{} hang at n{}",
     Ends { caller, callee, at } = "those of n{} to n{} end at n{}",
     Refuses(member) = "n{} refuses peers",
+    NoNewOnes = "new connections fail",
     Misdirected { meant, reached } = "those to n{} reach n{}",
 });
 

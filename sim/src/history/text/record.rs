@@ -9,7 +9,10 @@ use quorate_text::{
 };
 
 use super::{Text, incident, pattern::text_form};
-use crate::history::{Beginning, LeaseChange, Procedure, Record, WatchEnd, WatchOpen, What};
+use crate::{
+    history::{Beginning, LeaseChange, Procedure, Record, WatchEnd, WatchOpen, What},
+    plan::Pace,
+};
 
 impl Display for Record {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -58,6 +61,7 @@ text_form!(What(write, read) {
     Lineage { number } = "history {}",
     Begins(beginning) = "begins {}",
     Bounds { serve_ms, catch_up_ms, disk_bytes } = "bounds serve_ms={} catch_up_ms={} disk_bytes={}",
+    Pace(pace) = "pace {}",
     Directories(members) = "directories {}",
     Lacks(keys) = "lacks {}",
     Inherits(change) = "inherits {}",
@@ -67,6 +71,9 @@ text_form!(What(write, read) {
 });
 
 text_form!(struct Beginning { how, parent, promised, revision, kvs } = "{} from={} @{} as @{} {}");
+
+text_form!(struct Pace { request_ms, event_ms, return_ms, renewal_ms, work_ms, has_cpu_limit } =
+    "request_ms={} event_ms={} return_ms={} renewal_ms={} work_ms={} cpu_limit={}");
 
 text_form!(Procedure {
     TakenOver = "taken-over",

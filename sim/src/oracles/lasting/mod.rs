@@ -1,6 +1,5 @@
 //! The oracles that judge members while faults last. They apply to histories with a `bounds` record.
 
-pub(super) mod availability;
 pub(super) mod costs;
 pub(super) mod hand_overs;
 pub(super) mod health;
@@ -12,13 +11,13 @@ const MS: u64 = 1_000_000;
 
 /// See [`What::Bounds`].
 #[derive(Clone, Copy)]
-struct Bounds {
-    serve_ns: u64,
-    catch_up_ns: u64,
+pub(super) struct Bounds {
+    pub(super) serve_ns: u64,
+    pub(super) catch_up_ns: u64,
     disk_bytes: u64,
 }
 
-fn bounds(history: &History) -> Option<Bounds> {
+pub(super) fn bounds(history: &History) -> Option<Bounds> {
     history.records().iter().find_map(|it| match it.what {
         What::Bounds {
             serve_ms,
@@ -72,7 +71,7 @@ fn latest<'a, T>(
         .find_map(|it| find(&it.what))
 }
 
-fn voters(history: &History, at_ns: u64) -> &[u64] {
+pub(super) fn voters(history: &History, at_ns: u64) -> &[u64] {
     let listed = latest(history, at_ns, |it| match it {
         What::Members { voters, .. } => Some(&voters[..]),
         _ => None,
@@ -80,7 +79,7 @@ fn voters(history: &History, at_ns: u64) -> &[u64] {
     listed.unwrap_or(history.members())
 }
 
-fn leader(history: &History, at_ns: u64) -> Option<u64> {
+pub(super) fn leader(history: &History, at_ns: u64) -> Option<u64> {
     latest(history, at_ns, |it| match it {
         What::Leader { member, .. } => Some(*member),
         _ => None,
@@ -88,14 +87,14 @@ fn leader(history: &History, at_ns: u64) -> Option<u64> {
 }
 
 /// Whether two members and their link work throughout a period, however slow the link is.
-fn are_sound(troubles: &Troubles, [one, other]: [u64; 2], period: &Period) -> bool {
+pub(super) fn are_sound(troubles: &Troubles, [one, other]: [u64; 2], period: &Period) -> bool {
     troubles.faults(period.clone()).all(|it| match it.scope {
         Scope::Link(..) if one == other => true,
         scope => it.cause == Cause::Throttle || !scope.separates(one, other),
     })
 }
 
-fn is_throttled(troubles: &Troubles, period: &Period) -> bool {
+pub(super) fn is_throttled(troubles: &Troubles, period: &Period) -> bool {
     troubles
         .faults(period.clone())
         .any(|it| it.cause == Cause::Throttle)

@@ -128,6 +128,8 @@ pub(super) fn of(incident: &Incident, members: &[u64]) -> Option<(Cause, Vec<Sco
             | ConnectionFault::Ends { caller, callee, .. } => {
                 (Cause::Network, Link(caller, callee))
             }
+            // By itself, this is no trouble; see `faults::prolong_broken_connections`.
+            ConnectionFault::NoNewOnes => return None,
             ConnectionFault::Refuses(meant) | ConnectionFault::Misdirected { meant, .. } => {
                 (Cause::Network, Member(meant))
             }

@@ -2,9 +2,15 @@
 
 use super::{Cause, Scope, Trouble, causes};
 use crate::{
-    history::{History, Incident, ProcessEvent, Record, Told, What, reason},
+    history::{ConnectionFault, History, Incident, ProcessEvent, Record, Told, What, reason},
     plan::AlarmName,
 };
+
+/// Under a CPU limit, this many leaders may take their throttling for a slow disk, and hand over.
+const MISTAKEN_LEADERS_MAX: usize = 2;
+
+/// Their syncs count as slow for this long before they say so, and again afterwards.
+const SLOWNESS_NS: u64 = 4_000_000_000;
 
 /// Returns the troubles that the records name themselves.
 pub(super) fn troubles(history: &History) -> Vec<Trouble> {
@@ -49,6 +55,19 @@ pub(super) fn troubles(history: &History) -> Vec<Trouble> {
             _ => {}
         }
     }
+    let warnings = history
+        .reports()
+        .filter(|it| matches!(it.3, Told::Logs { code, .. } if code == "disk-slow"));
+    let has_cpu_limit = history.pace().is_some_and(|it| it.has_cpu_limit);
+    for (_, at_ns, member, _) in warnings.take(MISTAKEN_LEADERS_MAX * usize::from(has_cpu_limit)) {
+        faults.add(
+            Cause::SlowDisk,
+            Scope::Member(member),
+            at_ns.saturating_sub(SLOWNESS_NS),
+            Some(at_ns + SLOWNESS_NS),
+        );
+    }
+    faults.prolong_broken_connections();
     faults.troubles
 }
 
@@ -121,6 +140,22 @@ impl<'a> Faults<'a> {
         };
         for scope in scopes {
             self.add(cause, scope, at_ns, end_ns);
+        }
+    }
+
+    /// While members cannot open connections, any other fault may break some until that ends.
+    fn prolong_broken_connections(&mut self) {
+        let begin = Incident::ConnectionFails(ConnectionFault::NoNewOnes);
+        for (record, entry) in self.records.iter().enumerate() {
+            if matches!(&entry.what, What::Fault(it) if *it == begin) {
+                let end_ns = end_ns(self.records, &begin, record);
+                let period = entry.at_ns..=end_ns.unwrap_or(u64::MAX);
+                for trouble in self.troubles.iter_mut().filter(|it| it.overlaps(&period)) {
+                    trouble.to_ns = trouble
+                        .to_ns
+                        .max(period.end().saturating_add(Cause::Network.echo_ns()));
+                }
+            }
         }
     }
 

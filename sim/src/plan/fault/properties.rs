@@ -131,6 +131,7 @@ impl Fault {
                 ..
             } => ("end-connection", for_ms, vec![caller, callee]),
             Self::RefusePeers { target, for_ms } => ("refuse-peers", for_ms, vec![target]),
+            Self::NoNewConnections { for_ms } => ("no-new-connections", for_ms, Vec::new()),
             Self::Misdirect { target, to, for_ms } => ("misdirect", for_ms, vec![target, to]),
             _ => unreachable!("{self:?} has no properties"),
         }

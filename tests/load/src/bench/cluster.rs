@@ -3,7 +3,7 @@
 
 use std::{
     fs, io,
-    net::SocketAddr,
+    net::{Ipv4Addr, SocketAddr},
     os::unix::fs::MetadataExt as _,
     path::{Path, PathBuf},
     process::Command,
@@ -48,9 +48,31 @@ pub(super) struct Program {
     pub(super) has_consul: bool,
     /// Directory of the control group in which it runs.
     pub(super) cgroup: Option<PathBuf>,
+    /// Where each member runs. If this is empty, all use the loopback interface.
+    pub(super) hosts: Vec<Host>,
+}
+
+/// A network namespace with its address.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Host {
+    pub(super) address: Ipv4Addr,
+    /// A process in the namespace.
+    pub(super) namespace_pid: u32,
 }
 
 impl Program {
+    /// Returns the command that starts the member with this index.
+    fn command_of(&self, member: usize) -> Command {
+        let command = self.command();
+        let Some(host) = self.hosts.get(member) else {
+            return command;
+        };
+        let mut entering = Command::new("nsenter");
+        entering.arg(format!("--net=/proc/{}/ns/net", host.namespace_pid));
+        entering.arg(command.get_program()).args(command.get_args());
+        entering
+    }
+
     fn command(&self) -> Command {
         let mut steps = Vec::from_iter(self.files_max.map(|files| format!("ulimit -n {files}")));
         if self.cgroup.is_some() {
@@ -260,13 +282,15 @@ impl Cluster {
     /// read.
     pub(super) fn launch(&mut self, flags: &[&str]) -> Result<(), LoadError> {
         let founders = initial_cluster(self.members.iter().map(|it| &it.place));
-        for member in &mut self.members {
+        for (index, member) in self.members.iter_mut().enumerate() {
             if let Some(server) = &member.server
                 && server.ended().is_none()
             {
                 continue;
             }
-            let mut command = member.place.command(self.program.command(), &founders);
+            let mut command = member
+                .place
+                .command(self.program.command_of(index), &founders);
             command
                 .args(FLAGS)
                 .args(&self.program.tls_flags)
@@ -313,7 +337,11 @@ impl Cluster {
 
 impl Member {
     fn new(program: &Program, dir: &Path, number: usize) -> io::Result<Self> {
-        let mut place = Place::new(dir, number, Port::reserve()?, Port::reserve()?);
+        let port = |usual: u16| match program.hosts.get(number - 1) {
+            Some(host) => Ok(Port::elsewhere((host.address, usual).into())),
+            None => Port::reserve(),
+        };
+        let mut place = Place::new(dir, number, port(2379)?, port(2380)?);
         place.has_tls = !program.tls_flags.is_empty();
         let mut link = None;
         if let Some(Delay::RoundTrip(time)) = program.delay {
@@ -324,9 +352,9 @@ impl Member {
         Ok(Self {
             place,
             link,
-            dns_port: Port::reserve()?,
-            consul_port: Port::reserve()?,
-            http_port: Port::reserve()?,
+            dns_port: port(8600)?,
+            consul_port: port(8500)?,
+            http_port: port(2382)?,
             server: None,
         })
     }

@@ -8,6 +8,8 @@ mod attacks;
 mod certs;
 mod chart;
 mod cluster;
+#[cfg(target_os = "linux")]
+mod conditions;
 mod crowd;
 mod delay;
 mod dns;
@@ -48,7 +50,7 @@ use crate::{LoadError, attack::Attack};
 /// Options of the benchmark.
 #[derive(Args, Clone, Debug)]
 pub struct Options {
-    /// Workloads [default: all but `attacks`, `consul`, `dns`, `go-client`, `largest`, `leases`, `soak`, `turns` and those with large values]
+    /// Workloads [default: all but `attacks`, `conditions`, `consul`, `dns`, `go-client`, `largest`, `leases`, `soak`, `turns` and those with large values]
     #[arg(value_enum)]
     workloads: Vec<Suite>,
     /// Number of rounds; each measures both servers once
@@ -120,8 +122,8 @@ pub struct Options {
     /// The binary of Consul, for `consul` and `dns`
     #[arg(long, value_name = "PATH")]
     consul: Option<PathBuf>,
-    /// The binary of `tests/etcd/go-load`, for `go-client`
-    #[arg(long, value_name = "PATH", requires = "tls")]
+    /// The binary of `tests/etcd/go-load`, for `conditions`, and with `--tls` for `go-client`
+    #[arg(long, value_name = "PATH")]
     go_load: Option<PathBuf>,
     /// The reason to print if there is no `--peer`
     #[arg(long, value_name = "REASON", default_value = "no binary is given")]
@@ -185,9 +187,9 @@ pub fn bench(options: &Options) -> Result<String, LoadError> {
 }
 
 impl Options {
-    /// Whether nothing else is measured.
-    fn is_attack(&self) -> bool {
-        self.workloads == [Suite::Attacks]
+    /// Whether the table of targets concerns anything that is measured.
+    fn has_targets(&self) -> bool {
+        !matches!(self.workloads[..], [Suite::Attacks | Suite::Conditions])
     }
 
     fn programs(&self, tls_flags: &[String]) -> Vec<Program> {
@@ -202,6 +204,7 @@ impl Options {
             has_dns: false,
             has_consul: false,
             cgroup: self.cgroup.clone(),
+            hosts: Vec::new(),
         };
         let quorate = program(Side::Quorate, "Quorate", &self.quorate);
         let peer = self.peer.iter();

@@ -51,6 +51,16 @@ pub(super) const LIST_AGAIN: Metric = "the same list again, MB/s";
 pub(super) const SNAPSHOT: Metric = "snapshot s";
 pub(super) const NEW_MEMBER: Metric = "new member, s";
 
+/// The numbers that `go-load -work=service` prints, in its order.
+pub(super) const CONDITIONS: [Metric; 6] = [
+    "failed requests",
+    "longest gap of writes, s",
+    "longest delay of an event, s",
+    "lost sessions",
+    "leader changes",
+    "writes/s",
+];
+
 /// Values of one row for one server in one round.
 pub(super) type Sample = Vec<(Metric, f64)>;
 
@@ -77,6 +87,7 @@ pub(super) enum Section {
     Dns,
     Attack,
     Turns,
+    Conditions,
 }
 
 /// A row of a table with the values of all rounds.

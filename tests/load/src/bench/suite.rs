@@ -86,6 +86,8 @@ pub(super) enum Suite {
     Attacks,
     /// 100 puts per second beside very many writers; part of `attacks`
     Turns,
+    /// Go's client while members are far apart, short of CPU or on small disks; use `ci/conditions`
+    Conditions,
 }
 
 /// Workloads that also run on three members by default.
@@ -133,6 +135,7 @@ impl Suite {
                     | Self::Consul
                     | Self::Attacks
                     | Self::Turns
+                    | Self::Conditions
                     | Self::GoClient
             )
         };
@@ -169,6 +172,10 @@ impl Suite {
             Self::Consul => return single(dns::BLOCKING, dns::blocking_queries),
             Self::Attacks => return attacks::cells(&[]),
             Self::Turns => return turns::cells(members),
+            #[cfg(target_os = "linux")]
+            Self::Conditions => return super::conditions::cells(),
+            #[cfg(not(target_os = "linux"))]
+            Self::Conditions => return Vec::new(),
             Self::Put => (Workload::Put, ladder),
             Self::PutPaced => (Workload::Put, &[16][..]),
             Self::PutSeq => (Workload::PutSeq, ladder),

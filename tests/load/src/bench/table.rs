@@ -5,8 +5,8 @@ use std::{fmt::Write as _, thread};
 use super::{
     Options,
     results::{
-        CPU, DISTURBED_MAX, DISTURBED_P99, DURATION, Metric, OPERATIONS, P50, P99, QUIET_P99,
-        RESIDENT, Results, Row, Section, Side, Spread, WRITTEN,
+        CONDITIONS, CPU, DISTURBED_MAX, DISTURBED_P99, DURATION, Metric, OPERATIONS, P50, P99,
+        QUIET_P99, RESIDENT, Results, Row, Section, Side, Spread, WRITTEN,
     },
     targets,
 };
@@ -39,6 +39,7 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
     out += &table.by_metric("Many clients and large responses", Section::Crowd);
     out += &table.by_metric("Failover with three members", Section::Failover);
     out += &table.by_metric("100 puts per second beside busy writers", Section::Turns);
+    out += &table.conditions();
     let names = ["Quorate", "peer"].map(str::to_owned);
     out += &Table { names, ..table }
         .by_metric("Service discovery with 10,000 instances", Section::Dns);
@@ -59,7 +60,7 @@ pub(super) fn render(options: &Options, results: &Results) -> String {
         &titles.map(str::to_owned),
         targets::attacks(results),
     );
-    if options.peer.is_some() && !options.is_attack() {
+    if options.peer.is_some() && options.has_targets() {
         let titles = ["target", "required", "measured", "reached", ""].map(str::to_owned);
         out += &markdown("Targets", &titles, targets::judged(results));
     }
@@ -117,6 +118,18 @@ impl Table<'_> {
             [row.title.clone()].into_iter().chain(cells).collect()
         });
         markdown(heading, &titles, lines.collect())
+    }
+
+    /// Returns a table with a line for each of the conditions. Each cell has the values of both servers.
+    fn conditions(&self) -> String {
+        let titles = [""].into_iter().chain(CONDITIONS).map(str::to_owned);
+        let lines = self.rows(Section::Conditions).map(|row| {
+            let cells = CONDITIONS.map(|metric| self.cells(row, metric)[..2].join(" / "));
+            let cells = cells.map(|it| it.replace(".00", ""));
+            [row.title.clone()].into_iter().chain(cells).collect()
+        });
+        let heading = format!("Conditions: {}", self.names.join(" / "));
+        markdown(&heading, &titles.collect::<Vec<_>>(), lines.collect())
     }
 
     /// Returns a table with a line for each metric of each row.

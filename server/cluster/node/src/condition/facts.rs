@@ -14,7 +14,6 @@ impl Node {
             is_cut_off: status.is_cut_off,
             unreachability: self.peers.unreachability(),
             stalls: status.stalls,
-            is_behind_new_leader: status.is_behind_new_leader,
             unapplied: consensus
                 .status
                 .committed_index()

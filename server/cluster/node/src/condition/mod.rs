@@ -23,7 +23,6 @@ struct Facts {
     /// What helps, if the others do not call it.
     unreachability: Option<String>,
     stalls: Stalls,
-    is_behind_new_leader: bool,
     unapplied: u64,
     disk: Option<DiskTrouble>,
     space: DiskSpace,
@@ -121,7 +120,6 @@ impl Trouble {
 pub struct Condition {
     troubles: Vec<Trouble>,
     is_fit: bool,
-    is_behind_new_leader: bool,
 }
 
 impl Condition {
@@ -158,14 +156,12 @@ impl Condition {
         let is_fit = apply < limit / 2
             && facts.unapplied <= UNAPPLIED_MAX
             && !facts.has_own_alarm
-            && troubles
-                .iter()
-                .all(|it| matches!(it, Trouble::NoLeader | Trouble::NoCommit(_)));
-        Self {
-            troubles,
-            is_fit,
-            is_behind_new_leader: facts.is_behind_new_leader,
-        }
+            && troubles.iter().all(|it| match it {
+                // A leader that commits nothing cannot tell its followers what its predecessors have committed.
+                Trouble::Behind(_) => commit >= limit,
+                _ => matches!(it, Trouble::NoLeader | Trouble::NoCommit(_)),
+            });
+        Self { troubles, is_fit }
     }
 
     fn find(&self, fits: impl Fn(&Trouble) -> bool) -> Option<&Trouble> {
@@ -200,11 +196,8 @@ impl Condition {
 
     /// Whether committed entries do not reach its state. Clients that require a leader are then sent away.
     pub fn cannot_follow(&self) -> bool {
-        self.troubles.iter().any(|it| match it {
-            Trouble::NoApply(_) | Trouble::Behind(_) => true,
-            Trouble::NoCommit(_) => self.is_behind_new_leader,
-            _ => false,
-        })
+        let is_stuck = |it: &Trouble| matches!(it, Trouble::NoApply(_) | Trouble::Behind(_));
+        self.find(is_stuck).is_some()
     }
 
     /// Whether what it shows may be old.

@@ -32,7 +32,6 @@ fn all() -> impl Iterator<Item = (Facts, Condition)> {
                 receive: times[digit(3)],
                 apply: times[digit(3)],
             },
-            is_behind_new_leader: digit(2) == 1,
             unapplied: [0, 1_000_000][digit(2)],
             disk: [None, Some(slow), Some(DiskTrouble::Stalled(LIMIT))][digit(3)],
             space: [
@@ -74,8 +73,7 @@ fn a_stalled_member_fails_both_pages_and_a_busy_one_neither() {
 fn streams_end_only_where_committed_entries_are_missing() {
     for (facts, condition) in all() {
         let longest = facts.stalls.receive.max(facts.stalls.apply);
-        let waits_for_commit = facts.is_behind_new_leader && facts.stalls.commit >= LIMIT;
-        if longest >= LIMIT || waits_for_commit {
+        if longest >= LIMIT {
             assert!(condition.cannot_follow(), "{facts:?}");
         }
         if condition.cannot_follow() {
@@ -84,7 +82,7 @@ fn streams_end_only_where_committed_entries_are_missing() {
                 "{facts:?}"
             );
             assert!(
-                waits_for_commit || !longest.is_zero() && !condition.is_fit(),
+                !longest.is_zero() && (facts.stalls.commit >= LIMIT || !condition.is_fit()),
                 "{facts:?}"
             );
         }
@@ -121,7 +119,7 @@ fn a_member_that_would_hand_over_for_its_own_trouble_is_no_successor() {
 #[test]
 fn a_member_that_only_lacks_the_commit_index_can_succeed_a_stalled_leader() {
     let is_fit = |(facts, condition): (Facts, Condition)| {
-        facts.is_behind_new_leader && facts.stalls.commit >= LIMIT && condition.is_fit()
+        facts.stalls.receive.min(facts.stalls.commit) >= LIMIT && condition.is_fit()
     };
     assert!(all().any(is_fit));
 }

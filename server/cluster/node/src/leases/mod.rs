@@ -126,7 +126,7 @@ impl Leases {
                 let _ = Box::pin(clock::timeout(RETRY_INTERVAL, replicated)).await;
             }
         };
-        clock::timeout(self.consensus.election_timeout(), ask)
+        clock::timeout(self.request_timeout, ask)
             .await
             .unwrap_or(LeaseAnswer::Unavailable)
     }
@@ -140,7 +140,7 @@ impl Leases {
             let term = self.consensus.status.leading_term()?;
             Some(self.replica.leases.time_to_live(term, id))
         };
-        let answer = clock::timeout(self.consensus.election_timeout(), ask).await;
+        let answer = clock::timeout(self.request_timeout, ask).await;
         answer.ok().flatten().unwrap_or(LeaseAnswer::Unavailable)
     }
 
@@ -159,10 +159,16 @@ impl Leases {
                     Box::pin(self.stopping.unless_raised(found)).await;
                     continue;
                 };
-                match clock::timeout(self.consensus.election_timeout(), ask(leader)).await {
-                    Ok(LeaseAnswer::Alive(times)) => return Ok(Some(times)),
-                    Ok(LeaseAnswer::Gone) => return Ok(None),
-                    Ok(LeaseAnswer::Unavailable | LeaseAnswer::Replicate) | Err(_) => {}
+                // An answer can take several round trips, so only a change of the leader ends the wait.
+                match self
+                    .consensus
+                    .leaders
+                    .while_led_by(leader, ask(leader))
+                    .await
+                {
+                    Some(LeaseAnswer::Alive(times)) => return Ok(Some(times)),
+                    Some(LeaseAnswer::Gone) => return Ok(None),
+                    Some(LeaseAnswer::Unavailable | LeaseAnswer::Replicate) | None => {}
                 }
                 let pause = clock::sleep(RETRY_INTERVAL);
                 Box::pin(self.consensus.leaders.while_led_by(leader, pause)).await;

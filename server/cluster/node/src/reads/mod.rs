@@ -9,7 +9,7 @@ use std::{
 };
 
 use quorate_core::probe;
-use quorate_ids::{Index, Term};
+use quorate_ids::{Index, MemberId, Term};
 use quorate_proto::peer::ReadIndexRequest;
 use quorate_replication::{
     peers::Peers,
@@ -25,11 +25,6 @@ use super::{NodeError, NodeMetrics, RETRY_INTERVAL, Setup};
 
 /// How often canceled reads are removed while there is no leader.
 const CLEAN_INTERVAL: Duration = Duration::from_secs(1);
-
-/// How many election timeouts a member waits for the leader's answer before it asks again, possibly
-/// another leader. An answer takes up to three round trips, because a heartbeat may already be on
-/// its way.
-const ROUND_ELECTIONS: u32 = 2;
 
 type Reader = oneshot::Sender<Round>;
 
@@ -249,11 +244,15 @@ impl Reads {
     /// Gets one confirmation, from this member or from its leader.
     async fn round(&self) -> Option<Round> {
         let leader = self.consensus.leaders.current().leader?;
-        let limit = self.consensus.election_timeout() * ROUND_ELECTIONS;
+        // Raft does not answer at all while it waits for its disk.
+        let answer = clock::timeout(self.request_timeout, self.ask(leader));
+        let answer = self.consensus.leaders.while_led_by(leader, answer).await?;
+        answer.ok()?
+    }
+
+    async fn ask(&self, leader: MemberId) -> Option<Round> {
         if leader == self.consensus.member_id() {
-            // Raft does not answer at all while it waits for its disk.
-            let confirmed = clock::timeout(limit, self.consensus.reads.read_index()).await;
-            let ReadIndex { term, index } = confirmed.ok()?.ok()?;
+            let ReadIndex { term, index } = self.consensus.reads.read_index().await.ok()?;
             let basis = Basis::leads(term);
             return Some(Round { index, basis });
         }
@@ -263,10 +262,9 @@ impl Reads {
             member_id: self.consensus.member_id().get(),
             term: self.consensus.log.saved_term().get(),
         };
-        let answer = clock::timeout(limit, rpc.read_index(request));
-        let response = self.consensus.leaders.while_led_by(leader, answer).await?;
+        let response = rpc.read_index(request).await.ok()?;
         Some(Round {
-            index: Index(response.ok()?.ok()?.into_inner().index),
+            index: Index(response.into_inner().index),
             basis: Basis::Asked { sent },
         })
     }

@@ -1,7 +1,8 @@
 //! Handles a full disk, and a state that has reached its quota or would outgrow the memory. The member
 //! raises its NOSPACE alarm for the cluster, refuses writes that need space until all members have
 //! applied the alarm, and clears it when there is enough space again. A member with a full disk raises
-//! no alarm while the [`others`] can do without it, and a serving learner never does.
+//! no alarm while the [`others`] can do without it, and a serving learner never does. While the others serve, such a
+//! member sends its gRPC clients away, because Go's client avoids only the members that it cannot connect to.
 //!
 //! [`room`] decides about the alarm. A member never clears one that a client has raised. The leader clears the
 //! alarm of a member that was removed, or that the cluster does without.
@@ -29,7 +30,7 @@ use quorate_core::{
 };
 use quorate_ids::MemberId;
 use quorate_replication::{raft::Consensus, replica::Replica};
-use quorate_runtime::{Changes, Signal, clock};
+use quorate_runtime::{Changes, Signal, Switch, clock};
 use quorate_storage::Space;
 
 use self::{
@@ -72,6 +73,8 @@ pub(super) struct SpaceGuard {
     full_disk: Mutex<DiskSpace>,
     /// Announces each check of the disk.
     judged: Changes,
+    /// See [`Node::sends_clients_away`](super::Node::sends_clients_away).
+    pub(super) sends_clients_away: Switch,
     /// Space on the disk.
     space: Space,
     quota: Quota,
@@ -104,6 +107,7 @@ impl SpaceGuard {
             reads,
             full_disk: Mutex::new(DiskSpace::Unjudged),
             judged: Changes::default(),
+            sends_clients_away: Switch::default(),
             space,
             quota: Quota::new(setup.options.quota_bytes),
             memory: Quota::new(Some(setup.options.state_memory_bytes_max)),
@@ -200,12 +204,13 @@ impl SpaceGuard {
         let verdict = others.judge(self.space.is_out()).await;
         let before = mem::replace(&mut *self.full_disk(), verdict);
         self.judged.announce();
+        (self.sends_clients_away).set(verdict == DiskSpace::FailsAlone && others.serve());
         if before != verdict && verdict == DiskSpace::FailsAlone {
             probe!(DiskFullAlone);
             tracing::warn!(
                 code = "disk-full",
-                "the disk is full, and the other members go on without this one; free space, extend the \
-                 disk, or replace the member"
+                "the disk is full, and the other members go on without this one, which sends its gRPC \
+                 clients to them; free space, extend the disk, or replace the member"
             );
         }
     }

@@ -36,6 +36,8 @@ pub(super) struct Others {
     /// How many more checks may find no majority with space before the alarm is raised. At 0, it is raised.
     credit: u32,
     leader: Option<ReportedLeader>,
+    /// Whether another member had a leader and no NOSPACE alarm at the last check.
+    is_served: bool,
 }
 
 impl Others {
@@ -45,6 +47,7 @@ impl Others {
             asked_at: None,
             credit: 0,
             leader: None,
+            is_served: false,
         }
     }
 
@@ -72,6 +75,11 @@ impl Others {
         self.leader.as_ref()
     }
 
+    /// Whether the clients of this member would be served by another one, as far as the last check has shown.
+    pub(super) fn serve(&self) -> bool {
+        self.is_served
+    }
+
     /// A voter also counts if only another one reaches it.
     async fn ask(&mut self) -> bool {
         let (survey, (others, is_voter)) = (&self.survey, self.survey.voters());
@@ -92,6 +100,7 @@ impl Others {
             .iter()
             .filter_map(|(report, _)| as_leader(report))
             .max_by_key(|it| it.term);
+        self.is_served = answers.iter().any(|(report, _)| serves(report));
         let found = answers.iter().flat_map(|(_, found)| found);
         let able: BTreeSet<u64> = found
             .filter(|it| it.has_room)
@@ -99,6 +108,10 @@ impl Others {
             .collect();
         !is_voter || able.len() >= majority(others.len() + 1)
     }
+}
+
+fn serves(report: &ReportResponse) -> bool {
+    report.leader != 0 && !report.alarms.iter().any(|it| it == "NOSPACE")
 }
 
 fn as_leader(report: &ReportResponse) -> Option<ReportedLeader> {

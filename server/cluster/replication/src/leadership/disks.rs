@@ -4,6 +4,10 @@
 //! syncs, and sends it with its requests. A member whose syncs take much longer for some seconds is
 //! *slow*: it should not lead, and starts an election only if no other member wins one. A member that
 //! each majority needs is never slow, and neither are members with equal disks.
+//!
+//! A hand-over does not help if the slowness follows the leader. For example, under a CPU limit, the busiest member
+//! is throttled, and so its syncs seem to take long. Therefore a slow leader tells its successor how slow it was. The
+//! successor counts as slow only if it is much slower than that, so hand-overs that do not help soon stop.
 
 use std::time::Duration;
 
@@ -20,6 +24,9 @@ const EVIDENCE_NEEDED: Duration = Duration::from_secs(3);
 
 /// Without any syncs, the recovery takes this many times as long.
 const IDLE_FACTOR: u32 = 10;
+
+/// A hand-over has helped if the syncs of the successor are fast for this time without a break.
+const RELIEF_NEEDED: Duration = Duration::from_secs(5);
 
 /// A log is stalled if one batch takes this long.
 const STALL: Duration = Duration::from_secs(3);
@@ -47,9 +54,53 @@ pub(super) struct Disks {
     /// How long syncs were slow, less the time in which they were not.
     evidence: Duration,
     is_slow: bool,
+    /// Set from the hand-over of a slow leader until it is known to have helped.
+    predecessor: Option<SlowPredecessor>,
+}
+
+#[derive(Clone, Copy)]
+struct SlowPredecessor {
+    sync: Duration,
+    /// For how long the syncs of this member have been fast.
+    relief: Duration,
+    /// Whether this member has logged that it is just as slow as the leader.
+    has_warned: bool,
 }
 
 impl Disks {
+    pub(super) fn leader_was_slow(&mut self, sync: Duration) {
+        self.predecessor = Some(SlowPredecessor {
+            sync,
+            relief: Duration::ZERO,
+            has_warned: false,
+        });
+    }
+
+    /// The sync time of this member if it is slow, or that of its slow predecessor; otherwise zero.
+    pub(super) fn slow_leader_sync(&self) -> Duration {
+        let own = self.is_slow.then_some(self.own_sync);
+        let inherited = self.predecessor.map(|it| it.sync);
+        own.max(inherited).unwrap_or_default()
+    }
+
+    /// Whether this member leads, and is about as slow as its predecessor was. A log that hangs is never excused.
+    fn is_slow_like_predecessor(&self, cx: &Context) -> bool {
+        let limit = |it: SlowPredecessor| STALL.min(it.sync.saturating_mul(SLOW_FACTOR));
+        cx.facts.leads && self.predecessor.is_some_and(|it| self.own_sync < limit(it))
+    }
+
+    /// Forgets the predecessor once its hand-over has helped. `is_slow` is `None` while the log is idle.
+    fn judge_hand_over(&mut self, is_slow: Option<bool>) {
+        if let Some(predecessor) = &mut self.predecessor {
+            predecessor.relief = match is_slow {
+                Some(true) => Duration::ZERO,
+                Some(false) => predecessor.relief + DiskFacts::INTERVAL,
+                None => predecessor.relief + DiskFacts::INTERVAL / IDLE_FACTOR,
+            };
+        }
+        self.predecessor.take_if(|it| it.relief >= RELIEF_NEEDED);
+    }
+
     pub(super) fn is_slow(&self) -> bool {
         self.is_slow
     }
@@ -68,13 +119,22 @@ impl Disks {
         if cx.facts.leads {
             cx.majority_sync = self.majority_sync(cx);
         }
-        self.evidence = match sync.map(|sync| is_slow_sync(cx, sync)) {
+        let is_slow_now = sync.map(|sync| is_slow_sync(cx, sync));
+        self.judge_hand_over(is_slow_now);
+        self.evidence = match is_slow_now {
             Some(true) => EVIDENCE_NEEDED.min(self.evidence + tick),
             Some(false) => self.evidence.saturating_sub(tick),
             None => self.evidence.saturating_sub(tick / IDLE_FACTOR),
         };
         let was_slow = self.is_slow;
         self.is_slow = self.evidence == EVIDENCE_NEEDED || was_slow && !self.evidence.is_zero();
+        if self.is_slow && !was_slow && self.is_slow_like_predecessor(cx) {
+            self.is_slow = false;
+            if let Some(predecessor) = self.predecessor.as_mut().filter(|it| !it.has_warned) {
+                predecessor.has_warned = true;
+                cx.act(Action::Log(Notice::SlownessFollowsLeader(self.own_sync)));
+            }
+        }
         probe!(DiskSlow if self.is_slow && !was_slow);
         let trouble = DiskTrouble::of(cx.facts.disk.waiting, self.slowness(cx));
         match (was_slow, self.is_slow, trouble) {

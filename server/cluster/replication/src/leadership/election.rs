@@ -4,6 +4,11 @@
 //! voter, and the winner needs two more before its first message. On slow disks, each election would end
 //! before its result is known. So no time counts here while this member saves a vote or waits for one,
 //! and afterwards it gives the others as much time as it has needed itself.
+//!
+//! If a round trip takes longer than the random part of the timer, several members ask for pre-votes at the same
+//! time, and all would split the vote. So a member that has granted a pre-vote to a better candidate *yields*: for one
+//! election timeout, it neither campaigns nor counts its own pre-votes. It yields only once in a term, because the
+//! better candidate may be unable to win, for example if it gets no answers.
 
 use std::time::Duration;
 
@@ -39,6 +44,8 @@ pub(super) struct Elections {
     candidacies: (Term, u32),
     /// Whether a candidate had a shorter log than this member, since this member last had a leader.
     pub(super) has_seen_shorter_log: bool,
+    /// The last term in which this member has yielded, and until when.
+    yielded: Option<(Term, Instant)>,
 }
 
 impl Elections {
@@ -48,7 +55,22 @@ impl Elections {
             spread: spread(cx),
             candidacies: (Term(0), 0),
             has_seen_shorter_log: false,
+            yielded: None,
         }
+    }
+
+    /// Records that this member has granted a pre-vote to a better candidate.
+    pub(super) fn yield_to_better(&mut self, cx: &Context) {
+        let term = cx.facts.saved_term;
+        if self.yielded.is_none_or(|it| it.0 < term) {
+            self.yielded = Some((term, cx.now + cx.timeout()));
+        }
+    }
+
+    /// Until when this member leaves the election to a better candidate. A vote in a later term ends that.
+    pub(super) fn yields_until(&self, cx: &Context) -> Option<Instant> {
+        let (term, until) = self.yielded?;
+        (term == cx.facts.saved_term).then_some(until)
     }
 
     /// Whether the others seem unable to elect a leader without this member as the candidate.
@@ -92,7 +114,8 @@ impl Elections {
         let heard_at = cx.contact.heard_at(facts.saved_term);
         let due = (self.tried_at + retry)
             .max(saved_at + retry + took.min(timeout))
-            .max(heard_at.map_or(self.tried_at, |at| at + timeout + self.spread));
+            .max(heard_at.map_or(self.tried_at, |at| at + timeout + self.spread))
+            .max(self.yields_until(cx).unwrap_or(self.tried_at));
         probe!(ElectionAfterSlowVote if due <= cx.now && took > timeout / 2);
         Some(due)
     }

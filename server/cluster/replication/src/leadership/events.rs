@@ -23,6 +23,10 @@ pub(crate) enum Event {
     Heard(LeaderRequest),
     /// A member with a shorter log has asked for a pre-vote.
     ShorterCandidate,
+    /// This member has granted a pre-vote to one with a longer log, or with the same log and a higher ID.
+    BetterCandidate,
+    /// A leader hands over, and its syncs or those of its predecessor took this long.
+    LeaderWasSlow(Duration),
     /// A follower has answered an append request, even if with a refusal.
     Answered(MemberId, Report),
     AppendTimedOut(MemberId),
@@ -176,6 +180,8 @@ pub(crate) struct Facts {
     pub(crate) last: Option<LogPosition>,
     pub(crate) committed: Index,
     pub(crate) applied: Index,
+    /// Whether an entry is being applied, and needs only CPU time at the moment.
+    pub(crate) is_computing: bool,
     /// On a leader, when it has sent the newest request that a majority has answered.
     pub(crate) quorum_acknowledged_at: Option<Instant>,
     /// On a leader, how far each member is, including the leader.

@@ -27,7 +27,7 @@ use super::{
 /// stream.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(100));
 
-/// How long a candidate waits for answers, and for a better one to give up the leader, in election timeouts.
+/// How long a candidate waits for further answers after the first one, and for a better one to give up the leader, in election timeouts.
 const WAIT_ELECTIONS: f64 = 0.2;
 
 #[derive(Default)]

@@ -111,6 +111,8 @@ impl Machine {
             Event::StreamClosed(term) => self.failover.stream_closed(cx, term),
             Event::Heard(request) => self.heard(&request),
             Event::ShorterCandidate => self.elections.has_seen_shorter_log = true,
+            Event::BetterCandidate => self.elections.yield_to_better(cx),
+            Event::LeaderWasSlow(sync) => self.disks.leader_was_slow(sync),
             Event::Answered(id, report) => {
                 self.priorities.reported(cx, id, report.candidacy);
                 cx.answered(id, report);
@@ -260,6 +262,16 @@ impl Machine {
         request.is_granted(&self.cx, now)
     }
 
+    /// Whether this member must ignore the pre-votes that it gets, because a better candidate is campaigning.
+    pub(crate) fn yields(&self, now: Instant) -> bool {
+        self.elections.yields_until(&self.cx) > Some(now)
+    }
+
+    /// What this member tells the others when it hands over; see [`Event::LeaderWasSlow`]. Zero if no leader was slow.
+    pub(crate) fn slow_leader_sync(&self) -> Duration {
+        self.disks.slow_leader_sync()
+    }
+
     /// The bytes that have arrived at a follower, according to its last answer.
     pub(crate) fn received_bytes(&self, id: MemberId) -> Option<u64> {
         Some(self.cx.peer(id).report()?.received_bytes)
@@ -288,7 +300,6 @@ impl Machine {
             has_just_heard_leader: cx.has_just_heard_leader(),
             is_cut_off: self.leader_port.is_cut_off,
             stalls: self.stalls.get(),
-            is_behind_new_leader: self.stalls.is_behind_new_leader(cx),
             disk_slowness: self.disks.slowness(cx),
             priority: cx.options.priority,
             followers: followers.collect(),

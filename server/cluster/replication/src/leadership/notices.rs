@@ -14,6 +14,7 @@ pub(crate) enum Notice {
     TransferImpossible(Term),
     DiskSlow(DiskTrouble),
     DiskRecovered,
+    SlownessFollowsLeader(Duration),
     SuccessorAwaited(MemberId, Duration),
 }
 
@@ -43,9 +44,16 @@ impl Notice {
                 code = "disk-slow",
                 %trouble,
                 "the disk is much slower than those of the other members, so this member avoids \
-                 leadership; check the disk, and what else uses it"
+                 leadership; check the disk, what else uses it, and the CPU limit of this member"
             ),
             Self::DiskRecovered => tracing::info!("the disk no longer counts as slow"),
+            Self::SlownessFollowsLeader(sync) => tracing::warn!(
+                code = "every-leader-slow",
+                sync_ms = sync.as_millis(),
+                "this leader syncs about as slowly as the one that has handed over to it, so another \
+                 hand-over would not help; the usual cause is a CPU limit that the leader reaches, so \
+                 raise the limit or lower the load"
+            ),
             Self::SuccessorAwaited(id, wait) => tracing::info!(
                 successor = format!("{id:x}"),
                 in_s = wait.as_secs(),

@@ -2,7 +2,8 @@
 //! that, since they need no disk.
 //!
 //! Followers send with their answers how many bytes have arrived, so a large entry on a slow link makes progress.
-//! These bytes confirm no read and no keep-alive.
+//! These bytes confirm no read and no keep-alive. Likewise, a member that computes the effect of an entry is busy,
+//! and not stalled, however long that takes: all members have to do the same work, so no other would serve better.
 
 use std::time::Duration;
 
@@ -30,7 +31,7 @@ pub fn stall_limit(election_timeout: Duration) -> Duration {
 pub struct Stalls {
     /// The leader has them, but no majority stores them. Followers learn this from the leader.
     pub commit: Duration,
-    /// The leader has committed them, but they do not reach the log of this member.
+    /// A leader has committed them, but they do not reach the log of this member.
     pub receive: Duration,
     /// This member knows that they are committed, but does not apply them.
     pub apply: Duration,
@@ -47,8 +48,11 @@ pub(super) struct StallWatch {
     /// The commit index at which a snapshot could not be stored.
     failed_at: Option<Index>,
     previous: Previous,
-    /// What the leader has sent last.
-    leader: LeaderProgress,
+    /// The highest index that any leader has committed or applied, as far as this member knows. It stays committed in
+    /// all later terms, although a new leader may send no commit index until an entry of its own is committed.
+    known_committed: Index,
+    /// [`Stalls::commit`] as the leader has sent it last.
+    leader_commit_stall: Duration,
 }
 
 /// What was known at the previous tick.
@@ -58,13 +62,6 @@ struct Previous {
     committed: Index,
     inflow_bytes: u64,
     failed_snapshots: u64,
-}
-
-#[derive(Default)]
-struct LeaderProgress {
-    committed: Index,
-    applied: Index,
-    commit_stall: Duration,
 }
 
 #[derive(Default)]
@@ -89,7 +86,7 @@ impl Stage {
 impl StallWatch {
     pub(super) fn get(&self) -> Stalls {
         Stalls {
-            commit: self.commit.idle.max(self.leader.commit_stall),
+            commit: self.commit.idle.max(self.leader_commit_stall),
             receive: self.receive.idle,
             apply: self.apply.idle,
         }
@@ -100,17 +97,10 @@ impl StallWatch {
         self.commit.idle
     }
 
-    pub(super) fn is_behind_new_leader(&self, cx: &Context) -> bool {
-        self.leader.committed == Index(0) && self.leader.applied > cx.facts.applied
-    }
-
     /// Records a request of the leader, whether or not Raft gets to it.
     pub(super) fn heard(&mut self, request: &LeaderRequest) {
-        self.leader = LeaderProgress {
-            committed: request.committed.max(self.leader.committed),
-            applied: request.applied.max(self.leader.applied),
-            commit_stall: request.note.commit_stall,
-        };
+        self.known_committed = (self.known_committed).max(request.committed.max(request.applied));
+        self.leader_commit_stall = request.note.commit_stall;
     }
 
     pub(super) fn measure(&mut self, cx: &mut Context) {
@@ -126,7 +116,7 @@ impl StallWatch {
         }
         // A member that cannot save its vote hears a leader of which its Raft does not know.
         if cx.leadership() != previous.leadership || !cx.has_just_heard_leader() {
-            self.leader = LeaderProgress::default();
+            self.leader_commit_stall = Duration::ZERO;
         }
         self.previous = Previous {
             leadership: cx.leadership(),
@@ -140,9 +130,12 @@ impl StallWatch {
         let steps = || (committed, steps_towards_commit(cx, committed));
         self.commit
             .tick((facts.leads && has_uncommitted).then(steps));
-        let is_behind = self.leader.committed > committed;
+        let is_behind = self.known_committed > committed;
         (self.receive).tick(is_behind.then_some((committed, self.received_bytes)));
-        (self.apply).tick((committed > applied).then_some((applied, 0)));
+        let mark = (committed > applied).then_some((applied, 0));
+        if !facts.is_computing || mark != self.apply.mark {
+            self.apply.tick(mark);
+        }
     }
 }
 

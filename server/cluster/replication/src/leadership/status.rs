@@ -33,9 +33,6 @@ pub struct LeadershipStatus {
     pub is_cut_off: bool,
     /// How long entries have made no progress.
     pub stalls: Stalls,
-    /// Whether the leader sends no commit index, but has applied entries that this member has not. In openraft, a new
-    /// leader may send none until an entry of its own term is committed, so [`Stalls::receive`] misses these entries.
-    pub is_behind_new_leader: bool,
     pub(crate) disk_slowness: Option<DiskTrouble>,
     /// `--leader-priority`.
     pub priority: u32,

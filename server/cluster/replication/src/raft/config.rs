@@ -11,10 +11,8 @@ use super::convert::millis;
 /// Maximum time for the transfer and installation of a snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// How long the answer to a heartbeat may take, in election timeouts. The next heartbeat waits for it.
-///
-/// openraft uses its heartbeat interval as this limit. On links between continents, a round trip takes longer than the
-/// default `--heartbeat-interval`, and etcd works there. So openraft's interval serves only as the limit.
+/// openraft's heartbeat interval, in election timeouts. Its timer is off, but it logs a heartbeat as failed after this
+/// time, and a leader that has removed itself waits this long for its successor.
 const HEARTBEAT_TIMEOUT_ELECTIONS: f64 = 0.4;
 
 /// Options of [`Consensus`](super::Consensus).

@@ -140,6 +140,7 @@ impl Consensus {
             reads: ReadIndexes {
                 raft: raft.clone(),
                 status: status.clone(),
+                network: network.clone(),
                 auditor: auditor.clone(),
             },
             auditor,

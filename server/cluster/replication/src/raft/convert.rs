@@ -371,6 +371,7 @@ pub(super) fn transfer_to_wire(
         from_leader: Some(vote_to_wire(request.from_leader())),
         to: request.to_node_id().get(),
         last_log_id: request.last_log_id().copied().map(log_id_to_wire),
+        ..peer::TransferLeaderRequest::default()
     }
 }
 

@@ -167,6 +167,7 @@ impl Driver {
             last: log.progress().last,
             committed: status.committed_index(),
             applied: self.network.replica.applied_index.get(),
+            is_computing: self.network.replica.is_computing(),
             quorum_acknowledged_at: status.quorum_silence().map(|silence| now - silence),
             has_had_leader: log.has_had_leader(),
             has_diverged: self.verdict.is_reached(),

@@ -27,6 +27,7 @@ mod checkpoint_builder;
 mod checkpointing;
 mod committed;
 mod config;
+mod confirmations;
 mod consensus;
 mod convert;
 mod decoded;

@@ -12,12 +12,14 @@ use openraft::{
     },
 };
 use quorate_ids::MemberId;
+use quorate_proto::peer;
 use quorate_runtime::{backoff::jitter, clock};
 use quorate_storage::Storage;
 use tonic::Status;
 
 use super::{
     config::ConsensusOptions,
+    confirmations::Confirmations,
     convert,
     leaders::SharedMachine,
     log_store::LogStore,
@@ -38,6 +40,7 @@ use crate::{
 };
 
 mod append;
+mod heartbeats;
 mod lent;
 
 /// Pause between two attempts to reach a peer.
@@ -50,6 +53,7 @@ pub(super) struct Network {
     pub(super) log_store: LogStore,
     pub(super) machine: Arc<SharedMachine>,
     pub(super) acknowledged: Acknowledged,
+    pub(super) confirmations: Confirmations,
     pub(super) transfers: Transfers,
     pub(super) purges: Purges,
     pub(super) tap: Tap,
@@ -79,6 +83,7 @@ impl Network {
             machine: SharedMachine::new(Machine::new(rules, clock::now())),
             acknowledged: Acknowledged::shown_by(log_store.saved_vote()),
             log_store,
+            confirmations: Confirmations::default(),
             transfers: Transfers::new(storage.state_files()),
             purges: Purges::default(),
             tap,
@@ -107,7 +112,7 @@ impl RaftNetworkFactory<TypeConfig> for LinkFactory {
     async fn new_heartbeat_client(&mut self, target: MemberId, node: &()) -> Link {
         let link = self.new_client(target, node).await;
         Link {
-            heartbeats: Some(append::Heartbeats::default()),
+            heartbeats: Some(heartbeats::Heartbeats::default()),
             ..link
         }
     }
@@ -120,7 +125,7 @@ pub(super) struct Link {
     metrics: Arc<PeerMetrics>,
     peer: TracedPeer,
     /// Set if this client sends only heartbeats.
-    heartbeats: Option<append::Heartbeats>,
+    heartbeats: Option<heartbeats::Heartbeats>,
 }
 
 type RpcError = RPCError<TypeConfig>;
@@ -204,7 +209,8 @@ impl NetVote<TypeConfig> for Link {
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let request = convert::vote_request_to_wire(&request);
         let call = self.peer.pre_vote(request);
-        let response = self.counted(within(option.hard_ttl(), "pre-vote", call).await)?;
+        let mut response = self.counted(within(option.hard_ttl(), "pre-vote", call).await)?;
+        response.granted &= !self.network.machine.lock().yields(clock::now());
         convert::vote_response_from_wire(response).map_err(malformed)
     }
 }
@@ -215,7 +221,10 @@ impl NetTransferLeader<TypeConfig> for Link {
         request: TransferLeaderRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RpcError> {
-        let request = convert::transfer_to_wire(&request);
+        let request = peer::TransferLeaderRequest {
+            slow_sync_us: convert::micros(self.network.machine.lock().slow_leader_sync()),
+            ..convert::transfer_to_wire(&request)
+        };
         let call = self.peer.transfer_leader(request);
         let response = within(option.hard_ttl(), "leader transfer", call).await?;
         if !response.declined.is_empty() {

@@ -1,8 +1,8 @@
 //! Carries out the probes of the [leadership machine](crate::leadership).
 
-use std::time::Duration;
+use std::{future, time::Duration};
 
-use futures_util::future::join_all;
+use futures_util::{StreamExt as _, future::join_all, stream::FuturesUnordered};
 use openraft::raft::VoteRequest;
 use quorate_ids::{MemberId, Term};
 use quorate_proto::peer::{self, VersionRequest};
@@ -20,7 +20,7 @@ pub(super) async fn ask(network: &Network, probe: Probe) -> ProbeResult {
     let (peers, election_timeout) = (&network.peers, network.election_timeout);
     match probe {
         Probe::Ports(leader) => {
-            (peers.others().into_iter()).for_each(PeerClient::prepare_transfers);
+            (peers.others().into_iter()).for_each(PeerClient::keep_connected);
             let is_answered = match leader.and_then(|id| peers.get(id)) {
                 Some(leader) => answers(&leader, election_timeout).await,
                 None => true,
@@ -40,13 +40,10 @@ pub(super) async fn ask(network: &Network, probe: Probe) -> ProbeResult {
             voters,
             timeout,
         } => {
-            let ask = async |id| {
-                clock::timeout(timeout, pre_vote(network, id, term, last))
-                    .await
-                    .ok()?
-            };
-            let answers = join_all(voters.into_iter().map(ask)).await;
-            let answers = answers.into_iter().flatten().collect();
+            let asked = voters
+                .into_iter()
+                .map(|id| pre_vote(network, id, term, last));
+            let answers = gather(asked.collect(), election_timeout, timeout).await;
             ProbeResult::PreVotes { term, answers }
         }
         Probe::Links(voters) => {
@@ -55,6 +52,22 @@ pub(super) async fn ask(network: &Network, probe: Probe) -> ProbeResult {
             ProbeResult::Links(links.into_iter().flatten().collect())
         }
     }
+}
+
+/// Waits up to `first_limit` for the first answer, however long the links are, and then up to `rest_limit` for the
+/// others. So a silent member costs only that time.
+async fn gather<T>(
+    calls: FuturesUnordered<impl Future<Output = Option<T>>>,
+    first_limit: Duration,
+    rest_limit: Duration,
+) -> Vec<T> {
+    let mut calls = calls.filter_map(future::ready);
+    let (mut answers, mut deadline) = (Vec::new(), clock::now() + first_limit);
+    while let Ok(Some(answer)) = clock::timeout_at(deadline, calls.next()).await {
+        answers.push(answer);
+        deadline = deadline.min(clock::now() + rest_limit);
+    }
+    answers
 }
 
 /// Whether a member answers a call, even if with a refusal.

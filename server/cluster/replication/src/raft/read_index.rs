@@ -5,9 +5,11 @@
 //! read began. This is certain if a majority was still in the leader's term afterwards. A member
 //! shows this in one of two ways:
 //!
-//! * It answers a request or a snapshot that was sent after the read began.
+//! * It answers a request that was sent after the read began. [`confirmations`](super::confirmations) counts these.
 //! * It asks for the read index itself, with its term. So no heartbeat is needed if both members
 //!   together are a majority, as in a cluster of three.
+
+use std::sync::Arc;
 
 use openraft::{ReadPolicy, errors::RaftError};
 use quorate_ids::{Index, MemberId, Term};
@@ -15,8 +17,10 @@ use quorate_runtime::BoxFuture;
 
 use super::{
     applier::Raft,
+    confirmations::Round,
     convert,
     members::is_majority,
+    network::Network,
     status::RaftStatus,
     traffic::{Auditor, Basis},
     types::{LogId, Membership},
@@ -45,29 +49,42 @@ pub enum ReadIndexError {
 pub struct ReadIndexes {
     pub(super) raft: Raft,
     pub(super) status: RaftStatus,
+    pub(super) network: Arc<Network>,
     pub(super) auditor: Auditor,
 }
 
 impl ReadIndexes {
     /// Returns the index that must be applied before a linearizable read. After this call began, a
-    /// majority has confirmed that this member leads.
+    /// majority has confirmed that this member leads. The caller must limit the time: if this member is replaced
+    /// meanwhile, the call may never return.
     pub fn read_index(&self) -> BoxFuture<'_, Result<ReadIndex, ReadIndexError>> {
         Box::pin(async move {
             if self.status.is_stopped() {
                 return Err(ReadIndexError::Stopped);
             }
-            // This sends the heartbeats.
+            let round = self.network.confirmations.begin();
+            // This sends the heartbeats. openraft also counts late answers, so its result alone confirms nothing.
             match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
                 Ok(linearizer) => {
                     // Its term is that of the confirmed leader.
                     let log_id = *linearizer.read_log_id().log_id();
                     let (term, index) = (convert::term_of(&log_id), convert::entry_index(&log_id));
+                    self.confirmed(term, round).await;
                     Ok(ReadIndex { term, index })
                 }
                 Err(RaftError::APIError(_)) => Err(ReadIndexError::NotLeader),
                 Err(RaftError::Fatal(_)) => Err(ReadIndexError::Stopped),
             }
         })
+    }
+
+    /// Waits until a majority has accepted requests of this term that were sent after the round began.
+    async fn confirmed(&self, term: Term, round: Round) {
+        let confirmations = &self.network.confirmations;
+        let counts =
+            |id| id == self.status.member_id || confirmations.has_confirmed(id, term, round);
+        let is_confirmed = || self.status.is_majority(counts);
+        confirmations.until(is_confirmed).await;
     }
 
     /// Returns the index for the reads of a follower, if no other member has to be asked. `term` must

@@ -146,6 +146,8 @@ impl RaftService {
         let request = convert::vote_request_from_wire(request)?;
         let answer = self.raft.pre_vote(request.clone()).await;
         let answer = answer.map_err(stopped)?;
+        let own_rank = (answer.last_log_id, self.network.peers.member_id());
+        let is_better = (request.last_log_id, request.vote.leader_id.voted_for) > own_rank;
         let request = PreVoteRequest {
             term: convert::term_of_vote(&request.vote),
             own_term: convert::term_of_vote(&answer.vote),
@@ -157,10 +159,15 @@ impl RaftService {
         if request.has_shorter_log && !is_early {
             machine.record(Event::ShorterCandidate);
         }
-        let machine = machine.lock();
+        let granted = machine.lock().grants_pre_vote(clock::now(), &request);
+        // An early election has a ranking of its own.
+        if granted && is_better && !is_early {
+            machine.record(Event::BetterCandidate);
+        }
+        let has_slow_disk = machine.lock().is_last_resort();
         Ok(peer::VoteResponse {
-            granted: machine.grants_pre_vote(clock::now(), &request),
-            has_slow_disk: machine.is_last_resort(),
+            granted,
+            has_slow_disk,
             ..convert::vote_response_to_wire(&answer)
         })
     }
@@ -171,6 +178,10 @@ impl RaftService {
         &self,
         request: peer::TransferLeaderRequest,
     ) -> Result<peer::TransferLeaderResponse, Status> {
+        if request.slow_sync_us > 0 {
+            let sync = Duration::from_micros(request.slow_sync_us);
+            self.network.machine.record(Event::LeaderWasSlow(sync));
+        }
         let request = convert::transfer_from_wire(request)?;
         let answer = self
             .raft

@@ -12,7 +12,7 @@ use quorate_ids::{Index, MemberId, Term};
 use super::{
     applier::{Failure, Raft},
     convert,
-    members::LastChange,
+    members::{LastChange, is_majority},
     runtime::Instant,
     types::TypeConfig,
 };
@@ -76,6 +76,12 @@ impl RaftStatus {
         metrics.membership_config.membership().voter_ids().collect()
     }
 
+    /// Whether the members that count are a majority of those voters.
+    pub(super) fn is_majority(&self, counts: impl Fn(MemberId) -> bool) -> bool {
+        let metrics = self.server.borrow_watched();
+        is_majority(metrics.membership_config.membership(), counts)
+    }
+
     /// Returns the last change of the members. It may not be committed yet.
     pub fn last_member_change(&self) -> LastChange {
         LastChange(*self.server.borrow_watched().membership_config.log_id())
@@ -97,6 +103,7 @@ impl RaftStatus {
     }
 
     /// If this member leads, returns for each other member the age of the newest request that it has answered.
+    /// On a long link, this is the time since its last answer; see `network/heartbeats.rs`.
     pub fn silences(&self) -> BTreeMap<MemberId, Duration> {
         let metrics = self.data.borrow_watched();
         let heard = metrics.heartbeat.iter().flatten();

@@ -54,6 +54,11 @@ impl Apart {
 }
 
 impl Replica {
+    /// Whether an entry is being applied on another thread, and waits neither for the disk nor for a repair.
+    pub(crate) fn is_computing(&self) -> bool {
+        self.is_computing.load(Ordering::Relaxed)
+    }
+
     /// Applies an entry on another thread.
     ///
     /// The copy would bring back history that compaction removes in the meantime, so compaction is held. A
@@ -67,16 +72,24 @@ impl Replica {
         let state = self.with_state(StateMachine::clone);
         let (observer, own) = (self.observer.clone(), proposal.clone());
         let (events_max, keys_min) = (self.unpacked_events_max, self.inline_keys_max);
+        let is_computing = self.is_computing.clone();
         let apply = move |load: Load<'_>| {
+            is_computing.store(true, Ordering::Relaxed);
+            let load = &mut |reference| {
+                is_computing.store(false, Ordering::Relaxed);
+                load(reference).inspect(|_| is_computing.store(true, Ordering::Relaxed))
+            };
             observer.iter().for_each(|it| it.applying(&own.entry));
             let mut copy = state.clone();
             let effects = Effects::of(&mut copy, &own, events_max, load)?;
             let apart = Apart::of(&effects, &copy);
             let changes = effects.applied.events.len() + effects.omitted;
+            task::note_work(changes);
             let removal = Removal::step(&mut copy, keys_min + COMPACTED_PER_CHANGE * changes);
             Ok((copy, effects, apart, removal))
         };
         let computed = self.values.compute(apply).await;
+        self.is_computing.store(false, Ordering::Relaxed);
         let completed = computed.map(|(changed, effects, apart, removal)| {
             let mut state = self.state.write().expect("apply does not panic");
             let applied = self.complete(&proposal.entry, effects, &changed);
@@ -99,6 +112,8 @@ impl Replica {
             // This may free many events, so do it on this thread, too.
             drop(matching);
         };
+        self.is_computing.store(true, Ordering::Relaxed);
         task::run_blocking(publish).await;
+        self.is_computing.store(false, Ordering::Relaxed);
     }
 }

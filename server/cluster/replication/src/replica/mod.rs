@@ -129,6 +129,8 @@ pub struct Replica {
     replaced: Changes,
     /// Whether compaction must wait, because a modified copy is about to replace the state.
     is_compaction_held: AtomicBool,
+    /// See [`Self::is_computing`].
+    is_computing: Arc<AtomicBool>,
 }
 
 /// What a [`Replica`] needs beside its state.
@@ -195,6 +197,7 @@ impl Replica {
             memory_bytes_max,
             replaced: Changes::default(),
             is_compaction_held: AtomicBool::new(false),
+            is_computing: Arc::default(),
         };
         replica.with_state(|state| replica.note_state(state));
         replica
@@ -249,7 +252,7 @@ impl Replica {
         self.clock.applied(applied.time_ms);
         self.leases.applied(term, &applied);
         if let Some(effect) = token_effect.and_then(|effect| effect.after(&applied.result)) {
-            self.auth.applied(index.get(), effect);
+            self.auth.applied(term.get(), index.get(), effect);
         }
         if let Some(keys) = apart.as_ref().and_then(|it| it.changed_keys.as_ref()) {
             self.watches.publish_range(applied.revision, keys);

@@ -67,7 +67,7 @@ impl ConsulServer {
         config: &ConsulConfig,
         node: &Arc<Node>,
         thread: &Workers,
-        PortSignals { ready, stop }: &PortSignals,
+        PortSignals { ready, stop, .. }: &PortSignals,
     ) -> Arc<Self> {
         let server = Arc::new(Self {
             node: node.clone(),

@@ -98,7 +98,7 @@ impl NameServer {
         node: &Arc<Node>,
         ports: Vec<Port>,
         connections: &ConnectionLimit,
-        PortSignals { ready, stop }: &PortSignals,
+        PortSignals { ready, stop, .. }: &PortSignals,
     ) -> io::Result<Arc<Self>> {
         let state = State {
             catalog: Catalog::new(config.settings.clone()),

@@ -7,6 +7,7 @@
 //! Waiting writes get their turns in batches. One that would overtake all of them is from a quiet flow. It
 //! does not wait for the next batch, but uses the window's reserve.
 
+mod drain;
 mod scheduler;
 mod window;
 
@@ -127,14 +128,14 @@ impl<T> Turns<T> {
             window, waiting, ..
         } = &mut *self.inner();
         if waiting_max > 0 && waiting.len() == 0 && window.has_room() {
-            return Admission::Now(self.turn(window.take(write.cost), None), item);
+            return Admission::Now(self.turn(window.take(write.cost, clock::now()), None), item);
         }
         let path = (write.user.map(str::to_owned), (write.connection, ()));
         let is_next = waiting.push(path, write.cost, item);
         if is_next
             && waiting_max > 0
             && waiting.len() > 1
-            && window.has_reserve()
+            && window.has_reserve(write.cost)
             && let Some((cost, item)) = waiting.pop()
         {
             return Admission::Now(self.turn(window.take_reserve(cost), None), item);
@@ -157,7 +158,7 @@ impl<T> Turns<T> {
             && let Some((cost, item)) = inner.waiting.pop()
         {
             if let Some(item) = filter(item) {
-                granted.push((self.turn(inner.window.take(cost), Some(now)), item));
+                granted.push((self.turn(inner.window.take(cost, now), Some(now)), item));
             }
         }
         granted
@@ -215,10 +216,9 @@ impl<T> Turn<T> {
 impl<T> Drop for Turn<T> {
     fn drop(&mut self) {
         let turns = &self.turns;
+        let applied_at = self.was_applied.get_mut().then(clock::now);
         let mut inner = turns.inner();
-        inner
-            .window
-            .release(self.share, *self.was_applied.get_mut());
+        inner.window.release(self.share, applied_at);
         turns.notify_if_due(inner);
     }
 }

@@ -14,7 +14,7 @@ const ROUND: Duration = Duration::from_millis(100);
 
 /// The settings of member 1. Those that begin with `*.` are the defaults for `2.`, `3.` and so on.
 const DEFAULTS: &str = "voters=3 priority=1 term=2 leader=none candidate=no diverged=no called=yes last=10 \
-    committed=10 applied=10 saving-vote=no sync=1ms write-hangs=0s failed-snapshots=0 inflow=no fit=yes trouble=none \
+    committed=10 applied=10 saving-vote=no computing=no sync=1ms write-hangs=0s failed-snapshots=0 inflow=no fit=yes trouble=none \
     sends=yes leader-committed=10 leader-applied=10 majority-sync=1ms port=open probes=end print=changes \
     *.answers=yes *.sync=1ms *.cut-off=no *.priority=1 *.fit=yes *.stored=all *.inflow=no *.can-store=yes \
     *.pre-vote=no *.last=10 *.reaches=all";
@@ -111,6 +111,8 @@ impl World {
             "stream-closes" => self.record(Event::StreamClosed(term)),
             "vote-saved-after" => self.facts.votes.saved = Some((self.now, duration(rest))),
             "shorter-candidate" => self.record(Event::ShorterCandidate),
+            "better-candidate" => self.record(Event::BetterCandidate),
+            "leader-was-slow" => self.record(Event::LeaderWasSlow(duration(rest))),
             "call-fails" => {
                 self.facts.replication.entry(id()).or_default().failed_at = Some(self.now)
             }
@@ -278,6 +280,7 @@ impl World {
             last: position(self.number("last")),
             committed: Index(self.number("committed")),
             applied: Index(self.number("applied")),
+            is_computing: self.is("computing"),
             quorum_acknowledged_at: times[(times.len() - 1) / 2],
             has_had_leader: self.number("last") > 1,
             has_diverged: self.is("diverged"),
@@ -343,6 +346,9 @@ impl World {
         match action {
             Action::Heartbeat if is_verbose => self.print("heartbeat"),
             Action::Log(Notice::LeaderUnreachable(_)) => self.print("warn about the port"),
+            Action::Log(Notice::SlownessFollowsLeader(_)) => {
+                self.print("warn that every leader is slow")
+            }
             Action::Heartbeat | Action::Log(_) => {}
             Action::Campaign => self.print("campaign"),
             Action::CampaignEarly(_) => self.print("campaign at once"),
@@ -424,7 +430,8 @@ impl World {
         };
         match what.split_once(' ').unwrap_or((what, "")) {
             ("stalls", _) => format!("{:?}", status.stalls),
-            ("behind-new-leader", _) => status.is_behind_new_leader.to_string(),
+            ("yields", _) => self.machine.yields(self.now).to_string(),
+            ("slow-leader-sync", _) => format!("{:?}", self.machine.slow_leader_sync()),
             ("leader-changes", _) => status.leader_changes.to_string(),
             ("successor", _) => format!("{:?}", status.successor.map(MemberId::get)),
             ("candidacy", _) => format!("{:?}", self.machine.report(self.now).candidacy.unwrap()),

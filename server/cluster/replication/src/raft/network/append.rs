@@ -10,7 +10,6 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use openraft::{
     LogIdOptionExt as _, OptionalSend,
     base::{BoxFuture, BoxStream},
-    errors::{RPCError, Unreachable},
     network::{NetStreamAppend, RPCOption},
     raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
@@ -20,85 +19,26 @@ use quorate_net::Meter;
 use quorate_proto::peer;
 use quorate_runtime::clock::{self, Instant};
 use quorate_storage::Progress;
-use tokio::sync::mpsc;
 use tonic::Status;
 
 use super::{Link, Network, RpcError, lent::lend, malformed, timed_out, unreachable};
 use crate::{
     leadership::{Event, Report},
     peers::PeerMetrics,
-    raft::{convert, types::TypeConfig, workarounds::deposing},
+    raft::{confirmations::Round, convert, types::TypeConfig, workarounds::deposing},
 };
 
-type Append = AppendEntriesRequest<TypeConfig>;
-
-/// How long a stream is used for heartbeats. Only a new one goes to a changed URL, and is refused if
-/// this member was removed.
-const HEARTBEAT_STREAM_LIFETIME: Duration = Duration::from_secs(1);
+pub(super) type Append = AppendEntriesRequest<TypeConfig>;
 
 /// How often a stream that gets no answers is examined.
 const TICK: Duration = Duration::from_millis(100);
-
-/// Keeps a stream open between heartbeats. openraft asks for a new one each time, which would cost
-/// more than the heartbeat itself, and linearizable reads cause thousands per second.
-#[derive(Default)]
-pub(super) struct Heartbeats(Mutex<Option<HeartbeatStream>>);
-
-struct HeartbeatStream {
-    requests: mpsc::UnboundedSender<Append>,
-    answers: BoxStream<'static, AppendAnswer>,
-    opened: Instant,
-}
-
-impl HeartbeatStream {
-    fn open(link: &Link, first: Append) -> Self {
-        let (requests, mut later) = mpsc::unbounded_channel();
-        let later = stream::poll_fn(move |cx| later.poll_recv(cx));
-        let answers = link.open(stream::iter([first]).chain(later));
-        Self {
-            requests,
-            answers,
-            opened: clock::now(),
-        }
-    }
-
-    fn is_usable(&self) -> bool {
-        !self.requests.is_closed() && self.opened.elapsed() < HEARTBEAT_STREAM_LIFETIME
-    }
-}
-
-impl Heartbeats {
-    /// The stream, if all its requests have been answered.
-    fn idle(&self) -> MutexGuard<'_, Option<HeartbeatStream>> {
-        self.0.lock().expect("no holder of this lock panics")
-    }
-
-    /// If this is cancelled, the stream is dropped. Otherwise, a late answer would count for the next
-    /// heartbeat.
-    async fn send(&self, link: &Link, heartbeat: Append) -> AppendAnswer {
-        let idle = self.idle().take().filter(HeartbeatStream::is_usable);
-        let mut stream = match idle {
-            Some(stream) => {
-                // If the stream has ended, so do its answers.
-                let _ = stream.requests.send(heartbeat);
-                stream
-            }
-            None => HeartbeatStream::open(link, heartbeat),
-        };
-        let ended = || RPCError::Unreachable(Unreachable::from_string("the stream has ended"));
-        let answer = stream.answers.next().await.ok_or_else(ended)??;
-        if answer.is_ok() {
-            *self.idle() = Some(stream);
-        }
-        Ok(answer)
-    }
-}
 
 /// A request that the peer has not answered.
 #[derive(Clone, Copy)]
 struct Request {
     sent_at: Instant,
     term: Term,
+    round: Round,
     /// The first entry that the peer may lack.
     next_index: u64,
     has_entries: bool,
@@ -137,7 +77,7 @@ impl NetStreamAppend<TypeConfig> for Link {
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, AppendAnswer>, RpcError>>
     where
         S: Stream<Item = Append> + OptionalSend + Unpin + 'static,
@@ -146,14 +86,7 @@ impl NetStreamAppend<TypeConfig> for Link {
         Box::pin(async move {
             let answers: BoxStream<'s, _> = match &link.heartbeats {
                 None => Box::pin(lend(input, |input| link.open(input))),
-                Some(heartbeats) => {
-                    // openraft sends no further heartbeat until this one has ended.
-                    let limit = option.hard_ttl();
-                    Box::pin(input.then(move |request| async move {
-                        let answer = clock::timeout(limit, heartbeats.send(link, request)).await;
-                        answer.unwrap_or_else(|_| Err(timed_out("heartbeat")))
-                    }))
-                }
+                Some(heartbeats) => Box::pin(input.then(|it| heartbeats.send(link, it))),
             };
             Ok(answers)
         })
@@ -162,7 +95,7 @@ impl NetStreamAppend<TypeConfig> for Link {
 
 impl Link {
     /// Starts to send requests. Returns their answers, in order.
-    fn open(
+    pub(super) fn open(
         &self,
         input: impl Stream<Item = Append> + Send + 'static,
     ) -> BoxStream<'static, AppendAnswer> {
@@ -191,6 +124,7 @@ impl Link {
             sent.sent(Request {
                 sent_at: clock::now(),
                 term,
+                round: network.confirmations.current(),
                 next_index,
                 has_entries,
             });
@@ -239,7 +173,7 @@ struct AppendAnswers<A> {
     unanswered: Unanswered,
 }
 
-type AppendAnswer = Result<AppendResult<TypeConfig>, RpcError>;
+pub(super) type AppendAnswer = Result<AppendResult<TypeConfig>, RpcError>;
 
 impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswers<A> {
     /// Waits for the next answer as long as its request makes progress.
@@ -317,6 +251,9 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
                 .observe_time(heartbeat.sent_at.elapsed());
         }
         let mut result = convert::appended_from_wire(answer).map_err(malformed)?;
+        if let (Ok(_) | Err(AppendError::Conflict { .. }), Some(request)) = (&result, request) {
+            (network.confirmations).note(peer_id, request.term, request.round);
+        }
         match (&mut result, request) {
             (Ok(matched), Some(Request { term, .. })) => {
                 let last = matched.as_ref().map(convert::log_position);

@@ -1,0 +1,95 @@
+//! Limits the bytes of the writes in flight to what the links between the members drain in a short time. Has no clock
+//! and no I/O.
+//!
+//! The log has one order, so the renewal of a lease waits behind all writes in flight. On a slow link, a few
+//! megabytes would delay it until the lease has ended. Writes that wait for their turn delay nobody.
+//!
+//! Each applied write shows how long the bytes before it took. If that was longer than the shortest write plus
+//! [`QUEUE_TIME`], the limit shrinks in proportion. Otherwise it may grow in the same way.
+
+use std::time::Duration;
+
+/// How much longer than the fastest write a write may take because of the bytes before it.
+const QUEUE_TIME: Duration = Duration::from_millis(750);
+
+/// The limit before any write was measured.
+const INITIAL_BYTES: u64 = 512 << 10;
+
+/// The lowest limit. It leaves room for a few hundred small writes, however slow the members are.
+const BYTES_MIN: u64 = 64 << 10;
+
+pub(super) struct Drain {
+    limit_bytes: u64,
+    /// The time of the fastest write so far, which is the part that no queue explains.
+    shortest: Duration,
+    /// The time of the last applied write.
+    pub(super) latest: Duration,
+}
+
+impl Default for Drain {
+    fn default() -> Self {
+        Self {
+            limit_bytes: INITIAL_BYTES,
+            shortest: Duration::MAX,
+            latest: Duration::ZERO,
+        }
+    }
+}
+
+impl Drain {
+    /// A write may begin while fewer bytes than this are in flight.
+    pub(super) fn limit_bytes(&self) -> u64 {
+        self.limit_bytes
+    }
+
+    /// Records that a write was applied after `time`. It began with `bytes` in flight, including its own.
+    pub(super) fn measured(&mut self, bytes: u64, time: Duration) {
+        (self.shortest, self.latest) = (self.shortest.min(time), time);
+        let target = self.shortest + QUEUE_TIME;
+        let fitting = u128::from(bytes) * target.as_micros() / time.as_micros().max(1);
+        let fitting = u64::try_from(fitting).unwrap_or(u64::MAX);
+        self.limit_bytes = match time > target {
+            true => self.limit_bytes.min(fitting.max(BYTES_MIN)),
+            false => self.limit_bytes.max(fitting),
+        };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Keeps a link full for ten rounds. Returns the bytes in flight at the end, and the time that they take.
+    fn saturate(drain: &mut Drain, round_trip_ms: u64, bytes_per_s: u64) -> (u64, Duration) {
+        let time = |bytes: u64| Duration::from_millis(round_trip_ms + bytes * 1_000 / bytes_per_s);
+        drain.measured(100, time(100));
+        for _ in 0..10 {
+            let bytes = drain.limit_bytes().min(10 << 20);
+            drain.measured(bytes, time(bytes));
+        }
+        let bytes = drain.limit_bytes().min(10 << 20);
+        (bytes, time(bytes))
+    }
+
+    #[test]
+    fn a_slow_link_gets_a_short_queue_also_after_it_was_fast() {
+        let mut drain = Drain::default();
+        assert_eq!(saturate(&mut drain, 1, 1_000_000_000).0, 10 << 20);
+        let (_, time) = saturate(&mut drain, 1, 1_000_000);
+        assert!((700..800).contains(&time.as_millis()), "{time:?}");
+    }
+
+    #[test]
+    fn a_long_link_is_filled() {
+        let (bytes, _) = saturate(&mut Drain::default(), 1_000, 100_000_000);
+        assert_eq!(bytes, 10 << 20);
+    }
+
+    #[test]
+    fn small_writes_have_room_after_a_long_pause() {
+        let mut drain = Drain::default();
+        drain.measured(100, Duration::from_millis(1));
+        drain.measured(100, Duration::from_secs(60));
+        assert_eq!(drain.limit_bytes(), BYTES_MIN);
+    }
+}

@@ -1,0 +1,80 @@
+//! If members only shut down gracefully or lose power, one at a time, every request gets an answer with its outcome,
+//! unless its own member has lost power. A member that shuts down finishes its pending requests first, but not the
+//! renewals, whose streams last as long as their clients want.
+
+use super::{MS, USUAL_PACE, is_owed};
+use crate::{
+    history::{History, Incident, Operation, Outcome, ProcessEvent, Request, What, reason},
+    oracles::{Finding, seconds, troubles::Troubles},
+};
+
+/// A new member answers no ping until its cluster has a leader and has served it. If that takes this long, a client
+/// may give its connection up.
+const PING_TIMEOUT_NS: u64 = 4_000 * MS;
+
+/// What a request that requires a leader gets during an election.
+const NO_LEADER: &str = "etcdserver: no leader";
+
+pub(super) fn check(
+    history: &History,
+    troubles: &Troubles,
+    operations: &[Operation<'_>],
+) -> Result<(), Finding> {
+    let (Some(quiet), Some(losses)) = (history.quiet(), power_losses(history)) else {
+        return Ok(());
+    };
+    let patience_ms = USUAL_PACE
+        .request_ms
+        .max(history.pace().map_or(0, |it| it.request_ms));
+    let first_leader = (history.records().iter()).find(|it| matches!(it.what, What::Leader { .. }));
+    for op in operations
+        .iter()
+        .filter(|it| it.invoke_ns < quiet.since_ns && is_owed(it.request))
+    {
+        let Some((end_ns, _, Outcome::Unknown(why))) = op.end else {
+            continue;
+        };
+        let (period, waited_ns) = (op.invoke_ns..=end_ns, end_ns - op.invoke_ns);
+        let has_cause = matches!(op.request, Request::LeaseKeepAlive(_))
+            || why == reason::DEADLINE_EXCEEDED && waited_ns < patience_ms * MS
+            || losses
+                .iter()
+                .any(|it| it.0 == op.member && period.contains(&it.1))
+            || first_leader.is_some_and(|it| op.invoke_ns <= it.at_ns && end_ns >= PING_TIMEOUT_NS)
+            || why == NO_LEADER && troubles.deposing(period).is_some();
+        if !has_cause {
+            let (member, id, time) = (op.member, op.id, seconds(waited_ns));
+            let text =
+                format!("n{member} did not report the outcome of op{id} within {time}: {why}");
+            return Finding::err(text, op.records());
+        }
+    }
+    Ok(())
+}
+
+/// Members that lost power, with the times. `None` if there were other faults, or if more than one
+/// member was down at a time.
+fn power_losses(history: &History) -> Option<Vec<(u64, u64)>> {
+    let mut losses = Vec::new();
+    let mut down = None;
+    for entry in history.records() {
+        let (member, event) = match &entry.what {
+            What::Fault(incident) if !incident.is_cause() => continue,
+            What::Fault(Incident::Process { member, event }) => (*member, event),
+            What::Fault(_) => return None,
+            What::Quiet { .. } => break,
+            _ => continue,
+        };
+        match event {
+            ProcessEvent::IsToldToStop if down.is_none() => down = Some(member),
+            ProcessEvent::LosesPower if down.is_none() => {
+                losses.push((member, entry.at_ns));
+                down = Some(member);
+            }
+            ProcessEvent::HasStopped if down == Some(member) => {}
+            ProcessEvent::StartsAgain if down == Some(member) => down = None,
+            _ => return None,
+        }
+    }
+    Some(losses)
+}
