@@ -21,6 +21,9 @@ const QUEUED_SYNCS: u64 = 40;
 /// A dead leader is replaced within this many election timeouts, apart from the time of the messages and syncs.
 const RETURN_ELECTIONS: u64 = 4;
 
+/// Before it serves, a member finds its leader, catches up, reads, and publishes its client URLs.
+const START_ROUND_TRIPS: u64 = 8;
+
 /// How long the slowest watcher pauses between two responses, in milliseconds. It may do so twice in a row.
 const NAP_MS: u64 = 4_000;
 
@@ -53,6 +56,8 @@ pub struct Pace {
     pub return_ms: u64,
     /// The longest time for a keep-alive while links are throttled; 0 if a single put can take longer.
     pub renewal_ms: u64,
+    /// The time for the messages with which a member that has started becomes ready.
+    pub start_ms: u64,
     /// How long the most expensive command takes. The entries after it wait for that.
     pub work_ms: u64,
     /// Whether a CPU limit stops the busiest member.
@@ -99,6 +104,7 @@ impl Plan {
                 true => workload.lease_ttl_s.min() * 1_000 * 2 / 3,
                 false => 0,
             },
+            start_ms: START_ROUND_TRIPS * round_trip_ms,
             work_ms,
             has_cpu_limit: around.throttled_ms > 0,
         }
@@ -225,6 +231,7 @@ impl Plan {
         let for_ms = self.schedule.run_ms - at_ms;
         let faults = &mut self.schedule.faults;
         if stream.chance(50) {
+            self.surroundings.disk_bytes = Some(stream.between(200_000_000, 600_000_000));
             let target = stream.pick(&[Target::Leader, Target::Follower]);
             faults.push(
                 Fault::FullDisk {

@@ -72,8 +72,8 @@ text_form!(What(write, read) {
 
 text_form!(struct Beginning { how, parent, promised, revision, kvs } = "{} from={} @{} as @{} {}");
 
-text_form!(struct Pace { request_ms, event_ms, return_ms, renewal_ms, work_ms, has_cpu_limit } =
-    "request_ms={} event_ms={} return_ms={} renewal_ms={} work_ms={} cpu_limit={}");
+text_form!(struct Pace { request_ms, event_ms, return_ms, renewal_ms, start_ms, work_ms, has_cpu_limit } =
+    "request_ms={} event_ms={} return_ms={} renewal_ms={} start_ms={} work_ms={} cpu_limit={}");
 
 text_form!(Procedure {
     TakenOver = "taken-over",

@@ -32,6 +32,7 @@ const USUAL_PACE: Pace = Pace {
     event_ms: 12_000,
     return_ms: 15_000,
     renewal_ms: 0,
+    start_ms: 0,
     work_ms: 0,
     has_cpu_limit: false,
 };
@@ -133,8 +134,15 @@ fn excuse(
             _ => None,
         })
     };
+    let started_ns = period
+        .start()
+        .saturating_sub(history.pace().map_or(0, |it| it.start_ms * MS));
+    let is_starting = troubles
+        .faults(started_ns..=*period.end())
+        .any(|it| it.cause == Cause::Start && it.scope.touches(member));
     troubles
         .slowing(member, period)
+        .or(is_starting.then_some(Cause::Start))
         .map(Cause::name)
         .or_else(aftermath)
 }

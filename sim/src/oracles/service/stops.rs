@@ -26,6 +26,7 @@ pub(super) fn check(
     let patience_ms = USUAL_PACE
         .request_ms
         .max(history.pace().map_or(0, |it| it.request_ms));
+    let start_ns = history.pace().map_or(0, |it| it.start_ms * MS);
     let first_leader = (history.records().iter()).find(|it| matches!(it.what, What::Leader { .. }));
     for op in operations
         .iter()
@@ -40,7 +41,8 @@ pub(super) fn check(
             || losses
                 .iter()
                 .any(|it| it.0 == op.member && period.contains(&it.1))
-            || first_leader.is_some_and(|it| op.invoke_ns <= it.at_ns && end_ns >= PING_TIMEOUT_NS)
+            || first_leader
+                .is_some_and(|it| op.invoke_ns <= it.at_ns + start_ns && end_ns >= PING_TIMEOUT_NS)
             || why == NO_LEADER && troubles.deposing(period).is_some();
         if !has_cause {
             let (member, id, time) = (op.member, op.id, seconds(waited_ns));

@@ -89,6 +89,13 @@ impl Troubles {
                     .filter(|it| it.scope != Scope::All && it.scope.separates(from, to))
                     .any(|it| timeout.contains(&record.at_ns) || timeout.contains(&it.to_ns))
             }
+            // A leader with a slow disk asks for a transfer itself, which can begin only when its disk answers.
+            What::Told {
+                member,
+                told: Told::Logs { ref code, .. },
+            } if member == leader.member && code == "disk-slow" => self
+                .faults(record.at_ns..=record.at_ns)
+                .any(|it| it.scope == Scope::Member(member) && timeout.contains(&it.to_ns)),
             _ => false,
         });
         Some(failed?.at_ns.max(*timeout.start()))

@@ -13,8 +13,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use openraft::{
     entry::RaftEntry as _,
     raft::{
-        AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
-        VoteResponse,
+        AppendEntriesRequest, AppendError, AppendResult, ConflictHint, TransferLeaderRequest,
+        VoteRequest, VoteResponse,
     },
 };
 use prost::Message as _;
@@ -291,15 +291,24 @@ fn has_gap(request: &AppendEntriesRequest<TypeConfig>) -> bool {
 
 pub(super) fn appended_to_wire(result: AppendResult<TypeConfig>) -> peer::AppendResponse {
     use peer::append_response::Result as Wire;
+    let mut conflict_hint = Vec::new();
     let result = match result {
         Ok(log_id) => Wire::Matched(peer::Matched {
             log_id: log_id.map(log_id_to_wire),
         }),
-        Err(AppendError::Conflict { log_id, hint: _ }) => Wire::Conflict(log_id_to_wire(log_id)),
+        Err(AppendError::Conflict { log_id, hint }) => {
+            conflict_hint.extend(
+                hint.into_iter()
+                    .flat_map(|it| it.log_ids)
+                    .map(log_id_to_wire),
+            );
+            Wire::Conflict(log_id_to_wire(log_id))
+        }
         Err(AppendError::HigherVote(vote)) => Wire::HigherVote(vote_to_wire(&vote)),
     };
     peer::AppendResponse {
         result: Some(result),
+        conflict_hint,
         ..peer::AppendResponse::default()
     }
 }
@@ -308,12 +317,19 @@ pub(super) fn appended_from_wire(
     wire: peer::AppendResponse,
 ) -> Result<AppendResult<TypeConfig>, Malformed> {
     use peer::append_response::Result as Wire;
+    let hinted: Vec<_> = wire
+        .conflict_hint
+        .into_iter()
+        .map(log_id_from_wire)
+        .collect();
+    // Older releases send no hint.
+    let is_hint = !hinted.is_empty() && hinted.is_sorted_by(|one, next| one.index < next.index);
     Ok(
         match wire.result.ok_or(Malformed("empty append response"))? {
             Wire::Matched(matched) => Ok(matched.log_id.map(log_id_from_wire)),
             Wire::Conflict(log_id) => Err(AppendError::Conflict {
                 log_id: log_id_from_wire(log_id),
-                hint: None,
+                hint: is_hint.then(|| ConflictHint::new(hinted)),
             }),
             Wire::HigherVote(vote) => Err(AppendError::HigherVote(vote_from_wire(Some(vote))?)),
         },
