@@ -129,6 +129,11 @@ impl Client {
         }
     }
 
+    /// Whether a call that fails may be repeated at another endpoint.
+    pub(crate) fn has_choice(&self) -> bool {
+        self.options.retries && self.options.endpoint.is_none() && self.endpoints.count() > 1
+    }
+
     /// Returns the time at which a call that begins now must have ended.
     pub(crate) fn deadline(&self) -> Instant {
         clock::now() + self.options.timeout.min(TIMEOUT_MAX)
@@ -186,8 +191,15 @@ impl Client {
             metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
         }
         let channel = self.endpoints.channel(route.endpoint);
-        let wire = Wire::new(channel, request.method(), metadata, deadline - clock::now());
-        let sent = clock::timeout_at(deadline, request.send_copy(wire)).await;
+        let send = async {
+            // If another endpoint could take the call, it is not given to a member that stays silent.
+            if self.has_choice() && !channel.is_greeted() {
+                Box::pin(channel.greeted()).await?;
+            }
+            let wire = Wire::new(channel, request.method(), metadata, deadline - clock::now());
+            request.send_copy(wire).await
+        };
+        let sent = clock::timeout_at(deadline, send).await;
         let result = sent.unwrap_or_else(|Elapsed| Err(deadline_exceeded()));
         observed.end(result.as_ref().map(|response| &*response.0 as &dyn Any));
         result

@@ -66,9 +66,7 @@ impl Client {
     /// See [`Client::call`].
     pub async fn revoke(&self, lease: i64) -> Result<(), Status> {
         let (options, deadline) = (&self.options, self.deadline());
-        let has_others =
-            options.retries && options.endpoint.is_none() && self.endpoints.count() > 1;
-        let mut patience = match has_others {
+        let mut patience = match self.has_choice() {
             true => REVOKE_PATIENCE.min(options.timeout / 2),
             false => Duration::MAX,
         };

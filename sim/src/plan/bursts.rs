@@ -144,7 +144,9 @@ mod tests {
     use super::{BURST_OPERATIONS, Focus, Plan};
 
     fn light_plans() -> Vec<Plan> {
-        let plans = (0..300).map(|seed| Plan::generate(seed, Focus::Everything));
+        // Plans with lasting faults set their own pace.
+        let plans = (0..).map(|seed| Plan::generate(seed, Focus::Everything));
+        let plans = plans.filter(|it| it.lasting.is_none()).take(300);
         plans.filter(|it| it.workload.bursts.is_some()).collect()
     }
 

@@ -33,7 +33,6 @@ use super::{
     hyper_rt::{Executor, Timer},
     meter::{Meter, Metered},
     net, page,
-    serve::{CLIENT_STREAM_WINDOW_BYTES, STREAM_WINDOW_BYTES},
     transport::Transport,
 };
 
@@ -42,6 +41,13 @@ const BACKOFF_MIN: Duration = Duration::from_millis(20);
 
 /// How long each address of a server is dialed before the next one is dialed, too.
 const HEAD_START: Duration = Duration::from_millis(50);
+
+/// The default flow control window of a stream, which the peer port has. A stream carries at most one window in each
+/// round trip, so this allows 40 MB/s to a member that is 200 ms away.
+pub(super) const STREAM_WINDOW_BYTES: u32 = 8 << 20;
+
+/// The window for clients. A request of the largest default size fits, so it needs no further round trip.
+pub const CLIENT_STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
 /// The largest one that HTTP/2 allows, so that only the windows of the streams limit what is unread. A paused
 /// stream then blocks no other, and its small frames stay below the limit that h2 derives from this window.
@@ -162,6 +168,8 @@ struct Connection {
     sender: http2::SendRequest<Body>,
     /// Position in [`Shared::endpoints`].
     endpoint: usize,
+    /// Raised when the first bytes of the server have arrived.
+    greeted: Signal,
 }
 
 /// State of the connection.
@@ -244,6 +252,26 @@ impl Channel {
         _ = self.0.connection().await;
     }
 
+    /// Dials unless there is a connection, and waits until the server has said anything on it. A member that is not
+    /// ready, or that sends its clients away, accepts connections but stays silent. h2 would send calls to it.
+    ///
+    /// # Errors
+    /// There is no connection, or the server is silent for the time limit of a dial. The error is [`NotSent`].
+    pub async fn greeted(&self) -> Result<(), Status> {
+        let Connection {
+            greeted, endpoint, ..
+        } = self.0.connection().await?;
+        let waited = clock::timeout(self.0.options.connect_timeout, greeted.raised()).await;
+        waited.map_err(|clock::Elapsed| {
+            unsent(&no_connection(&self.0.endpoints[endpoint], &NO_ANSWER))
+        })
+    }
+
+    /// Whether [`Self::greeted`] would succeed at once.
+    pub fn is_greeted(&self) -> bool {
+        matches!(&*self.0.link(), Link::Up(it) if !it.sender.is_closed() && it.greeted.is_raised())
+    }
+
     /// Whether there is a connection.
     pub fn is_up(&self) -> bool {
         matches!(&*self.0.link(), Link::Up(connection) if !connection.sender.is_closed())
@@ -308,6 +336,7 @@ impl Channel {
             let Connection {
                 mut sender,
                 endpoint: at,
+                ..
             } = self.0.connection().await?;
             let endpoint = &self.0.endpoints[at];
             *request.uri_mut() = absolute(endpoint, request.uri())?;
@@ -458,14 +487,21 @@ impl Shared {
     async fn dial(&self) -> Result<Connection, Arc<str>> {
         let (stream, endpoint) = self.connect().await?;
         let silence_max = self.options.keep_alive_interval + self.options.keep_alive_timeout;
-        let stream =
-            Metered::new(Gathered::new(stream), self.meter.clone()).with_silence_max(silence_max);
+        let greeted = Signal::new();
+        let stream = Metered::new(Gathered::new(stream), self.meter.clone());
+        let stream = stream
+            .with_silence_max(silence_max)
+            .with_greeting(greeted.clone());
         let handshake = self.http_settings().handshake(TokioIo::new(stream));
         match clock::timeout(self.options.connect_timeout, handshake).await {
             Ok(Ok((sender, connection))) => {
                 // Errors are reported by the calls on this connection.
                 task::spawn(async { drop(connection.await) });
-                Ok(Connection { sender, endpoint })
+                Ok(Connection {
+                    sender,
+                    endpoint,
+                    greeted,
+                })
             }
             Ok(Err(error)) => Err(no_connection(&self.endpoints[endpoint], &error).into()),
             Err(clock::Elapsed) => Err(no_connection(&self.endpoints[endpoint], &NO_ANSWER).into()),

@@ -61,7 +61,7 @@ pub mod url;
 
 pub use bodies::{RequestBody, ResponseBody};
 pub use calls::{CallMetrics, MethodKind, MethodMetrics};
-pub use channel::{Channel, ChannelOptions, MISDIRECTED_KEY, NotSent};
+pub use channel::{CLIENT_STREAM_WINDOW_BYTES, Channel, ChannelOptions, MISDIRECTED_KEY, NotSent};
 pub use connections::ConnectionLimit;
 pub use endpoint::{Endpoint, EndpointError};
 pub use grpc_status::to_grpc_go_status;
@@ -71,7 +71,7 @@ pub use observer::{CallObserver, EndedCall};
 use real as net;
 pub use security::{CommonName, Security};
 #[cfg(feature = "server")]
-pub use serve::{CLIENT_STREAM_WINDOW_BYTES, Disconnect, PortSignals, ServeOptions, serve};
+pub use serve::{Disconnect, PortSignals, ServeOptions, serve};
 #[cfg(feature = "server")]
 pub use services::{GRPC_REFUSED, GrpcServices, Origin, Services};
 #[cfg(madsim)]

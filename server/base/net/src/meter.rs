@@ -11,7 +11,10 @@ use std::{
     time::Duration,
 };
 
-use quorate_runtime::clock::{self, Elapsed, Instant, Sleep};
+use quorate_runtime::{
+    Signal,
+    clock::{self, Elapsed, Instant, Sleep},
+};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::heads::HeadTimer;
@@ -85,6 +88,7 @@ pub(super) struct Metered<S> {
     meter: Option<Meter>,
     watchdog: Option<Box<Watchdog>>,
     heads: Option<HeadTimer>,
+    greeted: Option<Signal>,
 }
 
 struct Watchdog {
@@ -114,6 +118,7 @@ impl<S> Metered<S> {
             meter,
             watchdog: None,
             heads: None,
+            greeted: None,
         }
     }
 
@@ -121,6 +126,12 @@ impl<S> Metered<S> {
     pub(super) fn with_heads(self, heads: HeadTimer) -> Self {
         let heads = Some(heads);
         Self { heads, ..self }
+    }
+
+    /// Raises this signal when the first read ends, also with an error or with the end of the connection.
+    pub(super) fn with_greeting(self, greeted: Signal) -> Self {
+        let greeted = Some(greeted);
+        Self { greeted, ..self }
     }
 
     /// Lets the connection fail when nothing has arrived, and the meter has not moved, for `limit`.
@@ -168,6 +179,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         let read = Pin::new(&mut this.io).poll_read(cx, buf);
         if buf.filled().len() > before {
             this.heads.iter().for_each(HeadTimer::note_read);
+        }
+        if let Some(greeted) = this.greeted.take_if(|_| read.is_ready()) {
+            greeted.raise();
         }
         let Some(meter) = &this.meter else {
             return read;

@@ -16,6 +16,7 @@ use tracing::{debug, field::display, warn};
 
 use super::{
     authority_fix::AuthorityFix,
+    channel::STREAM_WINDOW_BYTES,
     connections::{CONNECTIONS_WAITING_MAX, ConnectionLimit, Open},
     frames,
     gathered::Gathered,
@@ -45,15 +46,12 @@ const TLS_HANDSHAKE_GRACE: Duration = Duration::from_secs(1);
 /// themselves, so the connection is closed then.
 const AWAY_GRACE: Duration = Duration::from_secs(1);
 
+/// How long a new connection is held then. Nothing reads it, so it would stay for ever after its client has given up,
+/// which Go's client does after 20 s.
+const AWAY_WAIT_MAX: Duration = Duration::from_secs(30);
+
 /// The default of [`ServeOptions::head_timeout`].
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The default flow control window of a stream, which the peer port has. A stream carries at most one window in each
-/// round trip, so this allows 40 MB/s to a member that is 200 ms away.
-pub(super) const STREAM_WINDOW_BYTES: u32 = 8 << 20;
-
-/// The window for clients. A request of the largest default size fits, so it needs no further round trip.
-pub const CLIENT_STREAM_WINDOW_BYTES: u32 = 2 << 20;
 
 /// h2 closes a connection when its unread frames, at 256 bytes each, exceed half of this window. The messages of a
 /// client may have as few as five bytes, and each has a frame of its own. This allows 524,288 small frames: the full
@@ -341,11 +339,15 @@ impl Connection {
         }
         let is_welcome = async {
             ready.raised().await;
-            away.until(false).await;
+            clock::timeout(AWAY_WAIT_MAX, away.until(false)).await
         };
         tokio::select! {
             biased;
-            () = is_welcome => return Ok(Some(Version::HTTP_2)),
+            waited = is_welcome => {
+                if waited.is_ok() {
+                    return Ok(Some(Version::HTTP_2));
+                }
+            }
             () = stop.raised() => {}
         }
         stream.write_all(&frames::NOTHING_HANDLED).await?;

@@ -22,6 +22,10 @@ const PLENTY_BYTES_MIN: u64 = 128 << 20;
 /// With any amount of data, this much beside a checkpoint is plenty. Half of it may be reserved for cleaning.
 const PLENTY_BYTES_MAX: u64 = 512 << 20;
 
+/// How long a report may take, in election timeouts. That covers the longest round trip, and members of 0.3.0, which wait
+/// one election timeout for a whole survey, still get their answer.
+const REPORT_ELECTIONS: f64 = 0.85;
+
 #[derive(Clone)]
 pub(crate) struct Survey {
     replica: Arc<Replica>,
@@ -50,13 +54,16 @@ impl Survey {
         (others, !own.is_empty())
     }
 
-    /// Returns the report of a member, if it answers within an election timeout.
+    /// Returns the report of a member, if it answers in time.
     pub(crate) async fn report_of(&self, id: MemberId) -> Option<ReportResponse> {
         let mut rpc = self.peers.get(id)?.rpc();
         let answer = rpc.report(ReportRequest { hash_revision: 0 });
-        match clock::timeout(self.consensus.election_timeout(), answer)
-            .await
-            .ok()?
+        match clock::timeout(
+            self.consensus.election_timeout().mul_f64(REPORT_ELECTIONS),
+            answer,
+        )
+        .await
+        .ok()?
         {
             Ok(report) => Some(report.into_inner()),
             Err(status) => (status.code() == Code::Unimplemented).then(ReportResponse::default),

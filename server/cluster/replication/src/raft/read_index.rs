@@ -9,11 +9,11 @@
 //! * It asks for the read index itself, with its term. So no heartbeat is needed if both members
 //!   together are a majority, as in a cluster of three.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use openraft::{ReadPolicy, errors::RaftError};
 use quorate_ids::{Index, MemberId, Term};
-use quorate_runtime::BoxFuture;
+use quorate_runtime::{BoxFuture, clock};
 
 use super::{
     applier::Raft,
@@ -25,6 +25,9 @@ use super::{
     traffic::{Auditor, Basis},
     types::{LogId, Membership},
 };
+
+/// A change of the voters can complete a majority without a further answer. This is how soon a read notices that.
+const VOTERS_TICK: Duration = Duration::from_millis(100);
 
 /// Log position that must be applied before a linearizable read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +87,10 @@ impl ReadIndexes {
         let counts =
             |id| id == self.status.member_id || confirmations.has_confirmed(id, term, round);
         let is_confirmed = || self.status.is_majority(counts);
-        confirmations.until(is_confirmed).await;
+        while clock::timeout(VOTERS_TICK, confirmations.until(is_confirmed))
+            .await
+            .is_err()
+        {}
     }
 
     /// Returns the index for the reads of a follower, if no other member has to be asked. `term` must

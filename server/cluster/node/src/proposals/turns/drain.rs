@@ -20,7 +20,7 @@ const BYTES_MIN: u64 = 64 << 10;
 
 pub(super) struct Drain {
     limit_bytes: u64,
-    /// The time of the fastest write so far, which is the part that no queue explains.
+    /// The time of a write that no queue explains: that of the fastest one since the links last became slower.
     shortest: Duration,
     /// The time of the last applied write.
     pub(super) latest: Duration,
@@ -43,7 +43,11 @@ impl Drain {
     }
 
     /// Records that a write was applied after `time`. It began with `bytes` in flight, including its own.
-    pub(super) fn measured(&mut self, bytes: u64, time: Duration) {
+    pub(super) fn measured(&mut self, bytes: u64, was_alone: bool, time: Duration) {
+        // A lower limit cannot help a write that was alone. For example, the leader may be farther away now.
+        if was_alone && time > self.shortest.saturating_add(QUEUE_TIME) {
+            self.shortest = time;
+        }
         (self.shortest, self.latest) = (self.shortest.min(time), time);
         let target = self.shortest + QUEUE_TIME;
         let fitting = u128::from(bytes) * target.as_micros() / time.as_micros().max(1);
@@ -62,10 +66,10 @@ mod tests {
     /// Keeps a link full for ten rounds. Returns the bytes in flight at the end, and the time that they take.
     fn saturate(drain: &mut Drain, round_trip_ms: u64, bytes_per_s: u64) -> (u64, Duration) {
         let time = |bytes: u64| Duration::from_millis(round_trip_ms + bytes * 1_000 / bytes_per_s);
-        drain.measured(100, time(100));
+        drain.measured(100, false, time(100));
         for _ in 0..10 {
             let bytes = drain.limit_bytes().min(10 << 20);
-            drain.measured(bytes, time(bytes));
+            drain.measured(bytes, false, time(bytes));
         }
         let bytes = drain.limit_bytes().min(10 << 20);
         (bytes, time(bytes))
@@ -86,10 +90,20 @@ mod tests {
     }
 
     #[test]
+    fn a_link_that_has_become_long_is_filled_again() {
+        let mut drain = Drain::default();
+        drain.measured(100, true, Duration::from_millis(1));
+        drain.measured(100, false, Duration::from_secs(1));
+        assert_eq!(drain.limit_bytes(), BYTES_MIN);
+        drain.measured(200_000, true, Duration::from_secs(1));
+        assert!(drain.limit_bytes() > 200_000);
+    }
+
+    #[test]
     fn small_writes_have_room_after_a_long_pause() {
         let mut drain = Drain::default();
-        drain.measured(100, Duration::from_millis(1));
-        drain.measured(100, Duration::from_secs(60));
+        drain.measured(100, false, Duration::from_millis(1));
+        drain.measured(100, false, Duration::from_secs(60));
         assert_eq!(drain.limit_bytes(), BYTES_MIN);
     }
 }

@@ -87,9 +87,11 @@ impl Window {
 
     /// `applied_at` is `None` if the write has failed or was cancelled.
     pub(super) fn release(&mut self, share: Share, applied_at: Option<Instant>) {
-        if let Some(((begun_at, bytes), applied_at)) = share.begun.zip(applied_at) {
+        if let Some(((begun_at, in_flight), applied_at)) = share.begun.zip(applied_at) {
             self.stalled_since = None;
-            self.drain.measured(bytes, applied_at - begun_at);
+            let was_alone = in_flight == bytes(share.cost);
+            self.drain
+                .measured(in_flight, was_alone, applied_at - begun_at);
         }
         if share.generation != self.generation {
             return;
@@ -139,8 +141,8 @@ mod tests {
     fn after_a_slow_write_one_large_write_fills_the_window_and_gets_no_reserve() {
         const LARGE: u64 = WRITE_COST + 200_000;
         let mut window = Window::new(10 << 20);
-        for (cost, time) in [(WRITE_COST, Duration::ZERO), (LARGE, 2 * PATIENCE)] {
-            let share = window.take(cost, Instant::START);
+        let shares = [WRITE_COST + 100, LARGE].map(|cost| window.take(cost, Instant::START));
+        for (share, time) in shares.into_iter().zip([Duration::ZERO, 2 * PATIENCE]) {
             window.release(share, Some(Instant::START + time));
         }
         assert!(window.has_room());
