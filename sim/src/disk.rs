@@ -23,9 +23,11 @@ use crate::plan::{FileKind, Span, Stream};
 mod damage;
 mod folder;
 mod rot;
+mod space;
 mod values;
 
 pub use rot::Rot;
+pub use space::Occupied;
 pub use values::BadReads;
 
 /// How the paths of log segments and of checkpoints begin.
@@ -39,8 +41,7 @@ const SEGMENT_HEADER_BYTES: u64 = 512;
 #[derive(Clone)]
 pub struct SimDisk {
     content: MemoryDisk,
-    /// `None` for a disk without a limit.
-    size_bytes: Option<u64>,
+    space: Arc<Mutex<space::Space>>,
     timing: Arc<Mutex<Timing>>,
     health: Arc<Mutex<Health>>,
 }
@@ -106,17 +107,10 @@ impl SimDisk {
         };
         Self {
             content: MemoryDisk::new(move |below| crashes.between(0, below - 1)),
-            size_bytes: None,
+            space: Arc::default(),
             timing: Arc::new(Mutex::new(timing)),
             health: Arc::new(Mutex::new(health)),
         }
-    }
-
-    /// Limits the size of all files together.
-    #[must_use]
-    pub fn with_size(self, size_bytes: Option<u64>) -> Self {
-        self.content.set_capacity_bytes(size_bytes);
-        Self { size_bytes, ..self }
     }
 
     /// Simulates a power failure: unsynced data is lost or torn. Kill the member first. Its pending
@@ -216,15 +210,6 @@ impl SimDisk {
         } else {
             Failure::Other
         }
-    }
-
-    /// Limits how many bytes all files together may still grow by; `None` leaves only the size of the disk. With
-    /// `copies`, overwriting needs space, too, as on copy-on-write file systems.
-    pub fn set_room_bytes(&self, room_bytes: Option<u64>, copies: bool) {
-        self.content.set_copies_on_write(copies);
-        let capacity = room_bytes.map(|room| self.content.used_bytes() + room);
-        self.content
-            .set_capacity_bytes(capacity.or(self.size_bytes));
     }
 
     fn health(&self) -> MutexGuard<'_, Health> {

@@ -1,11 +1,12 @@
 //! The store for the members' backups, and clusters that are restored from it.
 
 use std::{
+    collections::BTreeMap,
     error::Error,
     io,
     ops::Range,
     sync::{
-        Arc, Mutex,
+        Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     time::{Duration, UNIX_EPOCH},
@@ -28,7 +29,7 @@ use quorate_runtime::BoxFuture;
 
 use super::{Flags, Start, options};
 use crate::{
-    disk::SimDisk,
+    disk::{Occupied, SimDisk},
     history::{FIRST_LINEAGE, Incident, What},
     plan::{Plan, Stream},
     recorder::Recorder,
@@ -58,6 +59,14 @@ pub struct BackupStore {
     random: Mutex<Stream>,
     recorder: Recorder,
     restores: AtomicU64,
+    /// The room that each file takes on the disk of the member that has written it.
+    occupied: Mutex<BTreeMap<String, Occupied>>,
+}
+
+/// The store as one member uses it. A backup needs room on the disk of that member, as one in a local folder does.
+pub(super) struct SharedDisk {
+    pub(super) store: Arc<BackupStore>,
+    pub(super) disk: SimDisk,
 }
 
 impl BackupStore {
@@ -68,7 +77,12 @@ impl BackupStore {
             random: Mutex::new(Stream::new(plan.seed, "backup-store")),
             recorder: recorder.clone(),
             restores: AtomicU64::new(0),
+            occupied: Mutex::default(),
         }
+    }
+
+    fn occupied(&self) -> MutexGuard<'_, BTreeMap<String, Occupied>> {
+        self.occupied.lock().expect("lock is not poisoned")
     }
 
     fn draw(&self, max: u64) -> u64 {
@@ -296,7 +310,36 @@ impl Store for BackupStore {
     fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
         Box::pin(async move {
             self.operate().await?;
+            self.occupied().remove(name);
             self.files.remove(name).await
         })
+    }
+}
+
+impl Store for SharedDisk {
+    fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
+        self.store.list()
+    }
+
+    fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
+        if self.store.plan.surroundings.disk_bytes.is_none() {
+            return self.store.write(name, parts);
+        }
+        Box::pin(async move {
+            let parts: Vec<Vec<u8>> = parts.collect::<io::Result<_>>()?;
+            let room = (self.disk).occupy(parts.iter().map(|it| it.len() as u64).sum())?;
+            let parts = Box::new(parts.into_iter().map(Ok));
+            self.store.write(name, parts).await?;
+            self.store.occupied().insert(name.to_owned(), room);
+            Ok(())
+        })
+    }
+
+    fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
+        self.store.read(name, range)
+    }
+
+    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        self.store.remove(name)
     }
 }

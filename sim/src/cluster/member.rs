@@ -19,6 +19,7 @@ use quorate_runtime::Signal;
 use super::{
     Flags, Lineage, Remedy, Start,
     audit_log::AuditFile,
+    backups::SharedDisk,
     confirmations::MemberAudit,
     gauges::Gauges,
     holdings, logging,
@@ -408,7 +409,8 @@ impl Life {
             }
         };
         if let Some(backup) = &config.backup {
-            let scheduled = server.schedule_backups(backup, lineage.backups.clone());
+            let (store, disk) = (lineage.backups.clone(), self.disk.clone());
+            let scheduled = server.schedule_backups(backup, Arc::new(SharedDisk { store, disk }));
             scheduled.expect("simulated threads always start");
         }
         // A repair has fetched a newer one.

@@ -93,7 +93,7 @@ fn warning(code: &str) -> Option<Reason> {
 
 fn error(code: &str) -> Option<Reason> {
     Some(match code {
-        "backup-failed" => Reason::Timeout(&[BackupStore]),
+        "backup-failed" => Reason::Timeout(&[BackupStore, FullDisk]),
         "out-of-space" => Reason::Recent(&[FullDisk]),
         "refusal-not-recorded" | "snapshot-not-stored" => {
             Reason::Recent(&[FailedWrite, FailedSync, FullDisk])

@@ -5,7 +5,7 @@ use clap::ValueEnum;
 
 use super::{
     Cluster, Fault, Limits, MemberStep, Plan, Schedule, Sharing, Span, Stream, Surroundings,
-    Target, Workload,
+    Target, Workload, crossing,
     lifecycle::MACHINES,
     mix::{self, ppm},
     series::{Outages, Restarts},
@@ -40,6 +40,9 @@ const LASTING_PERCENT: u64 = 4;
 
 /// Share of the rest that are those of [`Focus::Surroundings`], in percent.
 const SURROUNDINGS_PERCENT: u64 = 6;
+
+/// Share of the rest that [cross several focuses](crossing), in percent.
+const CROSSED_PERCENT: u64 = 25;
 
 /// The faults to generate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -86,6 +89,8 @@ pub enum Focus {
     Generations,
     /// Members that are far apart, short of CPU, on small disks or behind crowded links, with few faults.
     Surroundings,
+    /// The plan of one focus, with faults of others.
+    Crossed,
 }
 
 impl Plan {
@@ -101,8 +106,25 @@ impl Plan {
             Focus::Everything if stream(seed, "around").chance(SURROUNDINGS_PERCENT) => {
                 Focus::Surroundings
             }
+            Focus::Everything if stream(seed, "crossed").chance(CROSSED_PERCENT) => Focus::Crossed,
             focus => focus,
         };
+        let host = match focus {
+            Focus::Crossed => crossing::host(&mut stream(seed, "host")),
+            _ => focus,
+        };
+        let mut plan = Self::of_focus(seed, host);
+        if focus == Focus::Crossed {
+            plan.borrow_faults();
+        }
+        if plan.is_light(host) {
+            plan.lighten(host);
+        }
+        plan
+    }
+
+    /// Generates a plan with the ingredients of one focus, whose clients never rest.
+    pub(super) fn of_focus(seed: u64, focus: Focus) -> Self {
         let mut plan = Self {
             seed,
             reaches: None,
@@ -119,7 +141,7 @@ impl Plan {
             schedule: Schedule::default(),
         };
         match focus {
-            Focus::Everything => plan.add_everything(),
+            Focus::Everything | Focus::Crossed => plan.add_everything(),
             Focus::Crashes => plan.add_mix(focus),
             Focus::Founding if has_volumes(seed) => plan.add_lost_volumes(),
             Focus::Founding => plan.add_founding(),
@@ -146,9 +168,6 @@ impl Plan {
         if focus == Focus::Anything && sharing.chance(SHARING_PERCENT) {
             plan.add_priorities_and_quotas(sharing);
             plan.schedule.faults.sort_by_key(|timed| timed.at_ms);
-        }
-        if plan.is_light(focus) {
-            plan.lighten(focus);
         }
         plan.schedule.quiet_ms = QUIET_MS.max(QUIET_ELECTIONS * plan.cluster.election_ms);
         plan
@@ -289,7 +308,8 @@ fn cluster(stream: &mut Stream, focus: Focus, has_volumes: bool) -> Cluster {
         | Focus::Recipes
         | Focus::Upgrades
         | Focus::Production
-        | Focus::Anything => {}
+        | Focus::Anything
+        | Focus::Crossed => {}
         Focus::Crashes => (members, fsync_max) = (3, 8_000),
         Focus::Founding if has_volumes => members = members.max(3),
         Focus::Founding => members = 5,
@@ -353,6 +373,7 @@ mod tests {
             !plan.has_procedures()
                 && plan.lasting.is_none()
                 && *plan != Plan::generate(plan.seed, Focus::Anything)
+                && *plan != Plan::generate(plan.seed, Focus::Crossed)
         });
         plans.take(seeds)
     }

@@ -11,6 +11,7 @@ mod bursts;
 mod check;
 mod connections;
 mod crash_at;
+mod crossing;
 mod failover;
 mod fault;
 mod generate;

@@ -34,7 +34,7 @@ pub struct Surroundings {
     /// How many bytes a connection takes before the other side has read them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub send_buffer_bytes: Option<u64>,
-    /// The size of each member's disk.
+    /// The size of each member's disk. The backups that a member writes need room on it, too.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_bytes: Option<u64>,
     /// For this many of each 100 milliseconds, a CPU limit stops the member that is the busiest at the time.

@@ -204,7 +204,9 @@ mod tests {
 
     #[test]
     fn clients_and_operations_are_sometimes_left_out_and_sometimes_frequent() {
-        let plans = (0..300).map(|seed| Plan::generate(seed, Focus::Everything));
+        let plans = (0..).map(|seed| Plan::generate(seed, Focus::Everything));
+        // Programs take the place of most clients.
+        let plans = plans.filter(|plan| plan.programs.is_none()).take(300);
         let workloads: Vec<Workload> = plans.map(|plan| plan.workload).collect();
         let percent = |has: &dyn Fn(&Workload) -> bool| {
             workloads.iter().filter(|workload| has(workload)).count() / 3

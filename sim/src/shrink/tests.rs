@@ -185,9 +185,14 @@ fn faults_of_removed_members_affect_the_remaining_ones() {
             // Such plans keep their members.
             continue;
         }
-        plan.schedule
-            .faults
-            .retain(|timed| !timed.fault.is_damage());
+        // Damage needs other members, so the shrinker skips such reductions as invalid.
+        plan.schedule.faults.retain(|timed| {
+            !timed.fault.is_damage()
+                && !matches!(
+                    timed.fault,
+                    Fault::DamageLog { .. } | Fault::RotValues { .. }
+                )
+        });
         for members in 1..plan.cluster.members {
             let mut reduced = plan.clone();
             members::reduce(&mut reduced, members);

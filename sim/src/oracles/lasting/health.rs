@@ -6,7 +6,7 @@
 
 use super::{MS, Polled, bounds, committed, is_throttled, latest, leader, polls_of};
 use crate::{
-    history::{History, What},
+    history::{History, Told, What},
     oracles::{
         Finding, Tally, seconds,
         troubles::{Cause, Troubles},
@@ -87,7 +87,15 @@ fn check_readiness(
         && troubles
             .faults(period.clone())
             .all(|it| it.cause == Cause::Throttle);
-    match troubles.slowing(member, period).filter(|_| !is_only_busy) {
+    // A member that stays the busiest one after its hand-over is still throttled, and finds its syncs slow.
+    let mut reports = history
+        .reports()
+        .filter(|it| it.1 <= now.at_ns && it.2 == member);
+    let is_throttled = now.poll.is_healthy
+        && history.pace().is_some_and(|it| it.has_cpu_limit)
+        && reports.any(|it| matches!(it.3, Told::Logs { code, .. } if code == "disk-slow"));
+    let cause = troubles.slowing(member, period).filter(|_| !is_only_busy);
+    match cause.or(is_throttled.then_some(Cause::SlowDisk)) {
         Some(cause) => {
             tally.excuse(cause.name(), 1);
             Ok(())

@@ -40,7 +40,8 @@ pub(super) fn check(
             || why == reason::DEADLINE_EXCEEDED && waited_ns < patience_ms * MS
             || losses
                 .iter()
-                .any(|it| it.0 == op.member && period.contains(&it.1))
+                // On a long link, the connection breaks some time after the loss.
+                .any(|it| it.0 == op.member && it.1 <= end_ns && op.invoke_ns <= it.1 + start_ns)
             || first_leader
                 .is_some_and(|it| op.invoke_ns <= it.at_ns + start_ns && end_ns >= PING_TIMEOUT_NS)
             || why == NO_LEADER && troubles.deposing(period).is_some();
