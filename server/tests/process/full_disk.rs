@@ -53,6 +53,12 @@ impl<'a> Mounted<'a> {
     pub(crate) fn resize(&self, mib: u32) {
         assert!(mount(&["-o", &format!("remount,size={mib}m")], self.0));
     }
+
+    fn leave_free(&self, mib: u64) {
+        let found = rustix::fs::statvfs(self.0).expect("mounted");
+        let used_mib = ((found.f_blocks - found.f_bfree) * found.f_frsize) >> 20;
+        self.resize(u32::try_from(used_mib + mib).expect("a small disk"));
+    }
 }
 
 impl Drop for Mounted<'_> {

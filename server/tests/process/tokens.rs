@@ -192,7 +192,7 @@ fn restarted_member_requires_authentication_for_local_reads() {
         // The member may have stored that the entry is committed before it was killed.
         let knows = refused.message() == "etcdserver: user name is empty";
         assert!(
-            knows || refused.code() == Code::DeadlineExceeded,
+            knows || refused.message() == "etcdserver: request timed out",
             "{refused}"
         );
     });

@@ -205,6 +205,7 @@ impl Examination<'_> {
                 .then_some(())
         };
         tokio::select! {
+            biased;
             answer = call => answer,
             Some(()) = is_full => Err(Status::unavailable(DISK_FULL)),
         }

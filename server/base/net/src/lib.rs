@@ -13,6 +13,7 @@ mod authority_fix;
 mod bodies;
 mod calls;
 mod channel;
+mod channel_options;
 mod connections;
 mod deadline;
 #[cfg(feature = "server")]
@@ -61,7 +62,8 @@ pub mod url;
 
 pub use bodies::{RequestBody, ResponseBody};
 pub use calls::{CallMetrics, MethodKind, MethodMetrics};
-pub use channel::{CLIENT_STREAM_WINDOW_BYTES, Channel, ChannelOptions, MISDIRECTED_KEY, NotSent};
+pub use channel::{Channel, MISDIRECTED_KEY, NotSent};
+pub use channel_options::{CLIENT_STREAM_WINDOW_BYTES, ChannelOptions};
 pub use connections::ConnectionLimit;
 pub use endpoint::{Endpoint, EndpointError};
 pub use grpc_status::to_grpc_go_status;

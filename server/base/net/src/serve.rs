@@ -16,7 +16,7 @@ use tracing::{debug, field::display, warn};
 
 use super::{
     authority_fix::AuthorityFix,
-    channel::STREAM_WINDOW_BYTES,
+    channel_options::STREAM_WINDOW_BYTES,
     connections::{CONNECTIONS_WAITING_MAX, ConnectionLimit, Open},
     frames,
     gathered::Gathered,

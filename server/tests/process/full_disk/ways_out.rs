@@ -92,7 +92,8 @@ fn one_of_three_members_fails_alone() {
 #[test]
 fn the_alarm_of_a_full_log_is_raised_and_cleared_after_an_election_and_a_restart() {
     const ROOMY_MIB: u32 = 2000;
-    const TIGHT_MIB: u32 = 400;
+    // Less than the others count as plenty of space.
+    const TIGHT_MIB: u64 = 100;
     run(async |directory| {
         let (second, third) = (directory.join("m2"), directory.join("m3"));
         let Some(needed) = Mounted::new(&second, ROOMY_MIB) else {
@@ -118,12 +119,12 @@ fn the_alarm_of_a_full_log_is_raised_and_cleared_after_an_election_and_a_restart
         let other = cluster.members[1 - leader].id().await;
         let moved = cluster.members[leader].client().move_leader(other).await;
         moved.expect("both have the log");
-        needed.resize(TIGHT_MIB);
+        needed.leave_free(TIGHT_MIB);
         alarm_is(&client, true).await;
         needed.resize(ROOMY_MIB);
         alarm_is(&client, false).await;
 
-        needed.resize(TIGHT_MIB);
+        needed.leave_free(TIGHT_MIB);
         alarm_is(&client, true).await;
         cluster.members[2].kill();
         needed.resize(ROOMY_MIB);

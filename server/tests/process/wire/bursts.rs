@@ -18,7 +18,7 @@ use crate::harness::{Cluster, FAST_ALONE, Observed as _, eventually, put, run};
 #[test]
 fn a_client_that_does_not_read_is_stopped_and_later_gets_all_answers() {
     // Of five bytes, and more than the windows of both directions hold.
-    const REQUESTS_MAX: usize = 70_000;
+    const REQUESTS_MAX: usize = 450_000;
     run(async |directory| {
         let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
         let connection = connect(cluster.members[0].client_port(), 64 << 10).await;
@@ -38,7 +38,7 @@ fn a_client_that_does_not_read_is_stopped_and_later_gets_all_answers() {
                 timeout(SILENCE, poll_fn(|cx| requests.poll_capacity(cx))).await
             {
                 more.expect("still open").expect("still connected");
-            } else if sent > 50_000 {
+            } else if sent > 400_000 {
                 break;
             }
         }

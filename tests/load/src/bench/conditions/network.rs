@@ -133,6 +133,8 @@ fn device(node: usize, holder: Option<&Process>) -> Result<Arc<Tun>, LoadError> 
         "link set lo up".to_owned(),
         format!("address add {}/24 dev {name}", address(node)),
         format!("link set {name} txqueuelen 10000 up"),
+        // Linux's default. BBR, which some hosts prefer, needs ten seconds to notice that a link has become longer.
+        format!("route replace 10.77.0.0/24 dev {name} congctl cubic"),
     ] {
         execute(&format!("nsenter --target={pid} --net ip {arguments}"), &[])?;
     }

@@ -5,12 +5,20 @@
 //! megabytes would delay it until the lease has ended. Writes that wait for their turn delay nobody.
 //!
 //! Each applied write shows how long the bytes before it took. If that was longer than the shortest write plus
-//! [`QUEUE_TIME`], the limit shrinks in proportion. Otherwise it may grow in the same way.
+//! a *queue time*, the limit shrinks in proportion. Otherwise it may grow in the same way.
+//!
+//! All members fill the same links, and none knows the limits of the others. With equal queue times, the leader would
+//! take most of the bandwidth, because its writes have the shortest way. The writes of a follower would then wait until
+//! they time out. So the queue time of a member grows with the time for which its writes have waited for their turns.
 
 use std::time::Duration;
 
-/// How much longer than the fastest write a write may take because of the bytes before it.
-const QUEUE_TIME: Duration = Duration::from_millis(750);
+/// How much longer than the fastest write a write may take because of the bytes before it, if no write waits.
+const QUEUE_TIME: Duration = Duration::from_millis(500);
+
+/// The queue time grows by the wait of a write divided by this, up to a maximum.
+const WAIT_DIVISOR: u32 = 6;
+const QUEUE_TIME_MAX: Duration = Duration::from_millis(1_250);
 
 /// The limit before any write was measured.
 const INITIAL_BYTES: u64 = 512 << 10;
@@ -24,6 +32,8 @@ pub(super) struct Drain {
     shortest: Duration,
     /// The time of the last applied write.
     pub(super) latest: Duration,
+    /// For how long the write that began last had waited for its turn.
+    pub(super) waited: Duration,
 }
 
 impl Default for Drain {
@@ -32,6 +42,7 @@ impl Default for Drain {
             limit_bytes: INITIAL_BYTES,
             shortest: Duration::MAX,
             latest: Duration::ZERO,
+            waited: Duration::ZERO,
         }
     }
 }
@@ -45,11 +56,11 @@ impl Drain {
     /// Records that a write was applied after `time`. It began with `bytes` in flight, including its own.
     pub(super) fn measured(&mut self, bytes: u64, was_alone: bool, time: Duration) {
         // A lower limit cannot help a write that was alone. For example, the leader may be farther away now.
-        if was_alone && time > self.shortest.saturating_add(QUEUE_TIME) {
+        if was_alone && time > self.shortest.saturating_add(QUEUE_TIME_MAX) {
             self.shortest = time;
         }
         (self.shortest, self.latest) = (self.shortest.min(time), time);
-        let target = self.shortest + QUEUE_TIME;
+        let target = self.shortest + QUEUE_TIME_MAX.min(QUEUE_TIME + self.waited / WAIT_DIVISOR);
         let fitting = u128::from(bytes) * target.as_micros() / time.as_micros().max(1);
         let fitting = u64::try_from(fitting).unwrap_or(u64::MAX);
         self.limit_bytes = match time > target {
@@ -80,12 +91,24 @@ mod tests {
         let mut drain = Drain::default();
         assert_eq!(saturate(&mut drain, 1, 1_000_000_000).0, 10 << 20);
         let (_, time) = saturate(&mut drain, 1, 1_000_000);
-        assert!((700..800).contains(&time.as_millis()), "{time:?}");
+        assert!((450..550).contains(&time.as_millis()), "{time:?}");
+    }
+
+    #[test]
+    fn writes_that_have_waited_get_a_longer_queue_up_to_a_limit() {
+        for (waited_s, expected_ms) in [(3, 950..1_050), (60, 1_200..1_300)] {
+            let mut drain = Drain {
+                waited: Duration::from_secs(waited_s),
+                ..Drain::default()
+            };
+            let (_, time) = saturate(&mut drain, 1, 1_000_000);
+            assert!(expected_ms.contains(&time.as_millis()), "{time:?}");
+        }
     }
 
     #[test]
     fn a_long_link_is_filled() {
-        let (bytes, _) = saturate(&mut Drain::default(), 1_000, 100_000_000);
+        let (bytes, _) = saturate(&mut Drain::default(), 800, 100_000_000);
         assert_eq!(bytes, 10 << 20);
     }
 
@@ -93,9 +116,9 @@ mod tests {
     fn a_link_that_has_become_long_is_filled_again() {
         let mut drain = Drain::default();
         drain.measured(100, true, Duration::from_millis(1));
-        drain.measured(100, false, Duration::from_secs(1));
+        drain.measured(100, false, Duration::from_secs(2));
         assert_eq!(drain.limit_bytes(), BYTES_MIN);
-        drain.measured(200_000, true, Duration::from_secs(1));
+        drain.measured(200_000, true, Duration::from_secs(2));
         assert!(drain.limit_bytes() > 200_000);
     }
 

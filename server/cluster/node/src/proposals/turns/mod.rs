@@ -63,7 +63,8 @@ pub(super) struct Turns<T> {
 
 struct Inner<T> {
     window: Window,
-    waiting: Scheduler<Option<String>, ConnectionId, T>,
+    /// Each write has the time at which it has asked for its turn.
+    waiting: Scheduler<Option<String>, ConnectionId, (Instant, T)>,
     busiest: Option<Busiest>,
 }
 
@@ -127,22 +128,25 @@ impl<T> Turns<T> {
         let Inner {
             window, waiting, ..
         } = &mut *self.inner();
+        let now = clock::now();
         if waiting_max > 0 && waiting.len() == 0 && window.has_room() {
-            return Admission::Now(self.turn(window.take(write.cost, clock::now()), None), item);
+            window.note_wait(Duration::ZERO);
+            return Admission::Now(self.turn(window.take(write.cost, now), None), item);
         }
         let path = (write.user.map(str::to_owned), (write.connection, ()));
-        let is_next = waiting.push(path, write.cost, item);
+        let is_next = waiting.push(path, write.cost, (now, item));
         if is_next
             && waiting_max > 0
             && waiting.len() > 1
             && window.has_reserve(write.cost)
-            && let Some((cost, item)) = waiting.pop()
+            && let Some((cost, (_, item))) = waiting.pop()
         {
             return Admission::Now(self.turn(window.take_reserve(cost), None), item);
         }
         let refused = (waiting.len() > waiting_max)
             .then(|| waiting.evict())
-            .flatten();
+            .flatten()
+            .map(|(_, item)| item);
         Admission::Queued { refused }
     }
 
@@ -155,9 +159,10 @@ impl<T> Turns<T> {
     pub(super) fn grant(self: &Arc<Self>, filter: impl Fn(T) -> Option<T>) -> Vec<(Turn<T>, T)> {
         let (mut inner, mut granted, now) = (self.inner(), Vec::new(), clock::now());
         while inner.window.has_room()
-            && let Some((cost, item)) = inner.waiting.pop()
+            && let Some((cost, (asked_at, item))) = inner.waiting.pop()
         {
             if let Some(item) = filter(item) {
+                inner.window.note_wait(now - asked_at);
                 granted.push((self.turn(inner.window.take(cost, now), Some(now)), item));
             }
         }
@@ -184,11 +189,13 @@ impl<T> Turns<T> {
     /// Removes the queued writes that are over, and returns them. Call this regularly.
     pub(super) fn tick(&self, now: Instant, is_over: impl Fn(&T) -> bool) -> Vec<T> {
         let (mut inner, mut over) = (self.inner(), Vec::new());
-        inner.waiting.remove(&is_over, &mut over);
+        inner
+            .waiting
+            .remove(&|it: &(Instant, T)| is_over(&it.1), &mut over);
         inner.note_busiest(now);
         inner.window.give_up_lost_writes(now);
         self.notify_if_due(inner);
-        over
+        over.into_iter().map(|(_, item)| item).collect()
     }
 
     /// Number of writes that wait for a turn.

@@ -72,6 +72,11 @@ impl Window {
         }
     }
 
+    /// Tells for how long the next write has waited for its turn.
+    pub(super) fn note_wait(&mut self, waited: Duration) {
+        self.drain.waited = waited;
+    }
+
     pub(super) fn take(&mut self, cost: u64, now: Instant) -> Share {
         if self.used == 0 {
             self.stalled_since = None;
