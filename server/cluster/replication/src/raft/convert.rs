@@ -411,6 +411,23 @@ pub(super) fn checkpoint_membership(meta: &[u8]) -> Result<peer::StoredMembershi
 mod tests {
     use super::*;
 
+    /// Without the hint, a leader needs several round trips to find the last entry that a follower shares.
+    #[test]
+    fn a_conflict_keeps_its_hint_unless_that_is_out_of_order() {
+        let received = |indexes: [u64; 2]| {
+            let mut wire = appended_to_wire(Err(AppendError::Conflict {
+                log_id: log_id(Term(2), 9),
+                hint: Some(ConflictHint::new(vec![log_id(Term(1), indexes[0])])),
+            }));
+            (wire.conflict_hint).push(log_id_to_wire(log_id(Term(1), indexes[1])));
+            match appended_from_wire(wire) {
+                Ok(Err(AppendError::Conflict { hint, .. })) => hint.map(|it| it.log_ids.len()),
+                _ => panic!("the conflict was lost"),
+            }
+        };
+        assert_eq!([[3, 7], [7, 3]].map(received), [Some(2), None]);
+    }
+
     #[test]
     fn detects_gaps_at_any_position() {
         let request = |prev: Option<u64>, indexes: &[u64]| AppendEntriesRequest {

@@ -149,7 +149,8 @@ pub(super) const ROWS: &[Row] = &[
         title: "a member 200 ms away follows 8 MB/s",
         load: "-clients=8 -value-bytes=100000 -rate=80",
         watched: Some(Follower),
-        before: &[Distant(Follower, 200)],
+        // TCP needs many seconds to adapt to a link that becomes longer, so the member connects anew.
+        before: &[Distant(Follower, 200), Restart(Follower), Wait(5)],
         ..USUAL
     },
     Row {

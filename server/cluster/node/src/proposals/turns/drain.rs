@@ -14,14 +14,21 @@
 use std::time::Duration;
 
 /// How much longer than the fastest write a write may take because of the bytes before it, if no write waits.
-const QUEUE_TIME: Duration = Duration::from_millis(500);
+const QUEUE_TIME: Duration = Duration::from_millis(400);
 
 /// The queue time grows by the wait of a write divided by this, up to a maximum.
-const WAIT_DIVISOR: u32 = 6;
-const QUEUE_TIME_MAX: Duration = Duration::from_millis(1_250);
+const WAIT_DIVISOR: u32 = 5;
+const QUEUE_TIME_MAX: Duration = Duration::from_millis(1_100);
+
+/// Less than half of the usual time limit of a request.
+const URGENT_WAIT: Duration = Duration::from_secs(3);
 
 /// The limit before any write was measured.
 const INITIAL_BYTES: u64 = 512 << 10;
+
+/// The time of the fastest write before any was measured. If a member starts while the links are crowded, it never sees
+/// a write without a queue.
+const INITIAL_SHORTEST: Duration = Duration::from_millis(400);
 
 /// The lowest limit. It leaves room for a few hundred small writes, however slow the members are.
 const BYTES_MIN: u64 = 64 << 10;
@@ -40,7 +47,7 @@ impl Default for Drain {
     fn default() -> Self {
         Self {
             limit_bytes: INITIAL_BYTES,
-            shortest: Duration::MAX,
+            shortest: INITIAL_SHORTEST,
             latest: Duration::ZERO,
             waited: Duration::ZERO,
         }
@@ -53,10 +60,18 @@ impl Drain {
         self.limit_bytes
     }
 
+    /// Whether the writes wait so long that they may soon time out. Then one more may begin than the limit allows. The
+    /// limit alone could not recover, because a write that times out is never measured.
+    pub(super) fn is_urgent(&self) -> bool {
+        self.waited >= URGENT_WAIT
+    }
+
     /// Records that a write was applied after `time`. It began with `bytes` in flight, including its own.
     pub(super) fn measured(&mut self, bytes: u64, was_alone: bool, time: Duration) {
-        // A lower limit cannot help a write that was alone. For example, the leader may be farther away now.
-        if was_alone && time > self.shortest.saturating_add(QUEUE_TIME_MAX) {
+        // No queue explains this time. For example, the leader may be farther away now. If writes wait, the links are
+        // probably crowded, and the members must not take each other's queues for distance.
+        let is_calm = was_alone && self.waited.is_zero();
+        if is_calm && time > self.shortest.saturating_add(QUEUE_TIME_MAX) {
             self.shortest = time;
         }
         (self.shortest, self.latest) = (self.shortest.min(time), time);
@@ -91,12 +106,12 @@ mod tests {
         let mut drain = Drain::default();
         assert_eq!(saturate(&mut drain, 1, 1_000_000_000).0, 10 << 20);
         let (_, time) = saturate(&mut drain, 1, 1_000_000);
-        assert!((450..550).contains(&time.as_millis()), "{time:?}");
+        assert!((350..450).contains(&time.as_millis()), "{time:?}");
     }
 
     #[test]
     fn writes_that_have_waited_get_a_longer_queue_up_to_a_limit() {
-        for (waited_s, expected_ms) in [(3, 950..1_050), (60, 1_200..1_300)] {
+        for (waited_s, expected_ms) in [(2, 750..850), (60, 1_050..1_150)] {
             let mut drain = Drain {
                 waited: Duration::from_secs(waited_s),
                 ..Drain::default()
@@ -108,8 +123,19 @@ mod tests {
 
     #[test]
     fn a_long_link_is_filled() {
-        let (bytes, _) = saturate(&mut Drain::default(), 800, 100_000_000);
+        let (bytes, _) = saturate(&mut Drain::default(), 500, 100_000_000);
         assert_eq!(bytes, 10 << 20);
+    }
+
+    #[test]
+    fn the_queue_of_other_members_is_not_taken_for_distance() {
+        let mut drain = Drain {
+            waited: Duration::from_secs(3),
+            ..Drain::default()
+        };
+        drain.measured(200_000, true, Duration::from_secs(2));
+        drain.measured(200_000, true, Duration::from_secs(2));
+        assert!(drain.limit_bytes() < 200_000);
     }
 
     #[test]

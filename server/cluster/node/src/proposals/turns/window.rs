@@ -20,6 +20,8 @@ pub(super) struct Window {
     reserve_used: u64,
     /// The part of `used` that is not the fixed cost of each write.
     used_bytes: u64,
+    /// The bytes of the write that began last.
+    last_bytes: u64,
     drain: Drain,
     /// How often writes were given up. Shares from before that do not count.
     generation: u64,
@@ -50,7 +52,9 @@ impl Window {
 
     /// Whether a write may begin, whatever its cost.
     pub(super) fn has_room(&self) -> bool {
-        self.used < self.size && self.used_bytes < self.drain.limit_bytes()
+        let extra_bytes = self.last_bytes * u64::from(self.drain.is_urgent());
+        self.used < self.size
+            && self.used_bytes.saturating_sub(extra_bytes) < self.drain.limit_bytes()
     }
 
     /// Whether waiting writes should begin. One half of the window is refilled while the other is committed.
@@ -82,7 +86,8 @@ impl Window {
             self.stalled_since = None;
         }
         self.used += cost;
-        self.used_bytes += bytes(cost);
+        self.last_bytes = bytes(cost);
+        self.used_bytes += self.last_bytes;
         Share {
             cost,
             generation: self.generation,
@@ -154,5 +159,11 @@ mod tests {
         window.take(LARGE, Instant::START);
         assert!(!window.has_room() && !window.has_reserve(LARGE));
         assert!(window.has_reserve(WRITE_COST + 100));
+
+        // Only writes that may soon time out get one more place.
+        window.note_wait(5 * PATIENCE);
+        assert!(window.has_room());
+        window.take(LARGE, Instant::START);
+        assert!(!window.has_room());
     }
 }
