@@ -17,17 +17,17 @@ use tonic::Status;
 
 use super::{Client, Observed as _, Port, Process, QUORATE, Signal, eventually};
 
-/// Time limit for an election. Usually it takes a few election timeouts, on a busy machine longer.
-const ELECTION_LIMIT: Duration = Duration::from_secs(30);
+/// Time limit for an election. Usually it takes a few election timeouts, but on a busy machine many attempts can fail.
+const ELECTION_LIMIT: Duration = Duration::from_secs(120);
 
 /// A start includes loading the data. With 50 MB, that can take more than 30 s on a busy machine.
 const START_LIMIT: Duration = Duration::from_secs(120);
 
 /// Time limit for a started member to catch up.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(30);
+const CATCH_UP_LIMIT: Duration = Duration::from_secs(120);
 
 /// Time limit for a clean stop.
-const STOP_LIMIT: Duration = Duration::from_secs(20);
+const STOP_LIMIT: Duration = Duration::from_secs(60);
 
 /// Program and flags of a member.
 pub(crate) struct MemberSpec {

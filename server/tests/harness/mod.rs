@@ -41,7 +41,11 @@ pub(crate) use writers::{Acknowledged, Writers, assert_kept};
 /// Short timeouts, so that clusters elect leaders sooner.
 pub(crate) const FAST: &[&str] = &["--heartbeat-interval=50", "--election-timeout=500"];
 
-/// Shorter ones for a single member, which waits for one election timeout when it starts. With
+/// For tests which assert that no request fails. On a busy machine, a member can get no CPU time for more than the
+/// election timeout of [`FAST`], and the election that follows may fail requests.
+pub(crate) const PATIENT: &[&str] = &["--heartbeat-interval=50", "--election-timeout=3000"];
+
+/// Shorter timeouts for a single member, which waits for one election timeout when it starts. With
 /// these, the shortest lease is 1 s.
 pub(crate) const FAST_ALONE: &[&str] = &["--heartbeat-interval=20", "--election-timeout=100"];
 

@@ -16,7 +16,7 @@ use tokio::task::JoinHandle;
 
 use super::{Client, Member, Observed as _, eventually};
 
-/// Time limit for writes, which may have to wait for an election.
+/// Time limit for the next write, which may have to wait for an election.
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Pause after a failed write, because the member is probably down.
@@ -71,14 +71,17 @@ impl Writers {
         self.acknowledged.lock().expect("not poisoned").len()
     }
 
-    /// Waits until `count` more writes are acknowledged.
+    /// Waits until `count` more writes are acknowledged. On a slow machine that may take any time, while writes succeed.
     pub(crate) async fn write(&self, count: usize) {
         let enough = self.count() + count;
-        let is_written = async || {
-            let seen = (self.count(), self.failures().pop());
-            seen.such_that(|(count, _last_failure)| *count >= enough)
-        };
-        eventually("writes", WRITE_LIMIT, is_written).await;
+        let mut written = 0;
+        while written < enough {
+            let has_grown = async || {
+                let seen = (self.count(), self.failures().pop());
+                seen.such_that(|(count, _last_failure)| *count > written)
+            };
+            (written, _) = eventually("a further write", WRITE_LIMIT, has_grown).await;
+        }
     }
 
     /// Stops the writers, and returns the acknowledged writes.

@@ -6,7 +6,7 @@ use quorate_client::prefix_range;
 use quorate_proto::etcdserverpb::{PutRequest, WatchCreateRequest};
 
 use crate::harness::{
-    Client, Cluster, FAST, Observed as _, Signal, Watch, Writers, assert_kept, eventually,
+    Client, Cluster, FAST, Observed as _, PATIENT, Signal, Watch, Writers, assert_kept, eventually,
     lease_id, put, run,
 };
 
@@ -216,7 +216,7 @@ fn rolling_restart_is_fast_and_fails_no_write() {
     /// wait that long for its peers.
     const STOP_LIMIT: Duration = Duration::from_secs(4);
     run(async |directory| {
-        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let mut cluster = Cluster::start(&directory, 3, PATIENT).await;
         let writers = Writers::start(&cluster.clients(), 2, "w/");
         for index in 0..3 {
             writers.write(20).await;

@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
     fs,
     io::{self, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     sync::Mutex,
     thread,
 };
@@ -61,18 +61,32 @@ fn differences(
         for _ in 0..AT_ONCE {
             scope.spawn(|| {
                 while let Some(scenario) = next() {
-                    let place = directory.join(scenario.name());
-                    let start = |settings: &_| GrpcExecutor::start(program, &place, settings);
-                    if let Some(difference) = scenario.difference(program.name(), start) {
+                    if let Some(difference) = difference(scenario, program, directory) {
                         let mut found = found.lock().expect("not poisoned");
                         found.insert(scenario.name(), difference);
-                    } else {
-                        // Even new servers have large files, and there are many of them.
-                        fs::remove_dir_all(&place).expect("remove the directory");
                     }
                 }
             });
         }
     });
     found.into_inner().expect("not poisoned")
+}
+
+/// Runs one scenario. Quorate has one attempt, but etcd has two, because some of its answers depend on timing. For
+/// example, it does not fragment the events that are ready before it has confirmed their watcher.
+fn difference(scenario: &Recorded, program: &Program, directory: &Path) -> Option<String> {
+    let attempt = |place: PathBuf| {
+        let start = |settings: &_| GrpcExecutor::start(program, &place, settings);
+        let difference = scenario.difference(program.name(), start);
+        if difference.is_none() {
+            // Even new servers have large files, and there are many of them.
+            fs::remove_dir_all(&place).expect("remove the directory");
+        }
+        difference
+    };
+    let first = attempt(directory.join(scenario.name()))?;
+    match program {
+        Program::Quorate => Some(first),
+        Program::Etcd(_) => attempt(directory.join(scenario.name() + "-again")),
+    }
 }

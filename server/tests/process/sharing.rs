@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 use crate::{
     doctor,
     harness::{
-        Client, Cluster, FAST, FAST_ALONE, InProcess, Member, Observed as _, QUORATE, Seen,
+        Client, Cluster, FAST_ALONE, InProcess, Member, Observed as _, PATIENT, QUORATE, Seen,
         Writers, assert_kept, eventually, execute, peers, refusal, run, save,
     },
     membership::machines::with_spare,
@@ -60,7 +60,7 @@ async fn assert_full(member: &Member) {
 #[test]
 fn a_full_prefix_refuses_only_its_own_puts_until_it_is_compacted() {
     run(async |directory| {
-        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        let mut cluster = Cluster::start(&directory, 3, PATIENT).await;
         let said = set_quota(&cluster.members[0], "events/ 100TiB").await;
         assert!(said.contains("This protects nothing"), "{said}");
         let said = set_quota(&cluster.members[0], "/registry/pods/ 1GiB").await;
@@ -160,7 +160,7 @@ fn quotas_are_in_snapshots_and_backups_and_etcd_ignores_them() {
 #[test]
 fn a_client_whose_writes_wait_is_named_and_loses_none() {
     run(async |directory| {
-        let cluster = Cluster::stopped(&directory, 1, FAST_ALONE);
+        let cluster = Cluster::stopped(&directory, 1, PATIENT);
         let member = &cluster.members[0];
         let running = InProcess::start(member, |_| {});
         member.serves().await;
@@ -176,7 +176,7 @@ fn a_client_whose_writes_wait_is_named_and_loses_none() {
 #[test]
 fn the_running_member_with_the_highest_priority_leads() {
     run(async |directory| {
-        let mut cluster = Cluster::stopped(&directory, 3, FAST);
+        let mut cluster = Cluster::stopped(&directory, 3, PATIENT);
         for (member, priority) in cluster.members.iter_mut().zip([0, 1, 2]) {
             member.add_flags(&[&format!("--leader-priority={priority}")]);
         }

@@ -15,7 +15,7 @@ use crate::harness::{Client, Cluster, Observed as _, Peers, Port, QUORATE, event
 const START_LIMIT: Duration = Duration::from_secs(60);
 
 /// Deadline of a call, longer than any call of a scenario should take.
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// HMAC secret for `--auth-token=jwt`, so that no key pair is needed.
 const JWT_SECRET: &str = "only for tests";

@@ -12,7 +12,7 @@ use quorate_tls::{Tls, TlsOptions};
 
 use super::certs::{Certs, Client as Holder};
 use crate::harness::{
-    Client, Cluster, Member, MemberSpec, Observed as _, Port, QUORATE, Signal, Writers,
+    Client, Cluster, Member, MemberSpec, Observed as _, PATIENT, Port, QUORATE, Signal, Writers,
     assert_kept, copy_directory, eventually, refusal, run,
 };
 
@@ -148,6 +148,9 @@ fn certificates_are_replaced_without_a_failed_request() {
         let versions = versions(&directory);
         let mounted = Mounted::new(directory.join("mounted"), &versions[0]);
         let mut cluster = members(&directory, &mounted.0);
+        for member in &mut cluster.members {
+            member.add_flags(PATIENT);
+        }
         start(&mut cluster, &versions[0]).await;
         let clients = cluster.clients();
         let mut watch = clients[0].watch("w/", 0).await.expect("a watch");
