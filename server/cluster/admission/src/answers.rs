@@ -31,16 +31,9 @@ impl Admission {
         let (member_id, directory_id) =
             (MemberId(request.member_id), DirectoryId(request.instance));
         if caller == Relation::Same {
-            self.note_address(member_id, &request.address).await;
+            self.note_address(member_id, &request.address);
         }
-        let in_identity = self
-            .directory
-            .lock()
-            .await
-            .identity()
-            .founders
-            .get(&member_id)
-            .copied();
+        let in_identity = self.founders().get(&member_id).copied();
         let origin_state = self.origin_state();
         let own = Peer {
             origin_state,
@@ -67,8 +60,9 @@ impl Admission {
             (Reply::NoteInIdentity, _) => {
                 let mut directory = self.directory.lock().await;
                 let noted = directory.record_founder(member_id, directory_id).await;
-                let noted = noted.map_err(|error| Status::unavailable(error.to_string()));
-                (true, Some(noted?))
+                let noted = noted.map_err(|error| Status::unavailable(error.to_string()))?;
+                self.founders().insert(member_id, noted);
+                (true, Some(noted))
             }
             (Reply::NoteInState, Some(node)) => (false, note(node, request).await?),
         };

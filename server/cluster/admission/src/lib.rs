@@ -13,10 +13,11 @@
 //!   that has begun a second cluster ([`displaced`]).
 
 use std::{
+    collections::BTreeMap,
     io,
     net::IpAddr,
     sync::{
-        Arc, OnceLock,
+        self, Arc, OnceLock,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::Duration,
@@ -74,7 +75,11 @@ pub struct Admission {
     cluster_id: ClusterId,
     member_id: MemberId,
     directory_id: DirectoryId,
-    directory: Mutex<Directory>,
+    /// Stays locked while the disk hangs. So an introduction must be answered without it, or an older copy of the
+    /// caller's directory would take part meanwhile.
+    directory: Arc<Mutex<Directory>>,
+    /// A copy of the founders' directory IDs that `directory` has stored.
+    founders: sync::Mutex<BTreeMap<MemberId, DirectoryId>>,
     /// Whether the member was already admitted, so that its directory is not empty.
     is_member: bool,
     /// Without the address.
@@ -110,7 +115,8 @@ impl Admission {
             member_id: directory.identity().owner.member_id,
             directory_id: directory.identity().directory_id,
             is_member: directory.identity().is_member,
-            directory: Mutex::new(directory),
+            founders: directory.identity().founders.clone().into(),
+            directory: Arc::new(Mutex::new(directory)),
             introduction: peer::IntroduceRequest {
                 member_id: attributes.member_id,
                 instance: attributes.instance,
@@ -267,7 +273,7 @@ impl Admission {
             Ok(response) => {
                 self.contacts.established(peer_id);
                 let response = response.into_inner();
-                self.note_address(peer_id, &response.address).await;
+                self.note_address(peer_id, &response.address);
                 let Ok(origin_state) = response.origin.parse() else {
                     return Some(Err(Refusal::Other.into()));
                 };
@@ -288,16 +294,23 @@ impl Admission {
         }
     }
 
-    /// Uses and stores the address that a peer has announced. When this member has a new one, too, the two
-    /// could otherwise find each other only with DNS.
-    async fn note_address(&self, peer_id: MemberId, address: &str) {
+    /// Uses the address that a peer has announced, and stores it in the background. When this member has a new one,
+    /// too, the two could otherwise find each other only with DNS.
+    fn note_address(&self, peer_id: MemberId, address: &str) {
         if self.peers.note_address(peer_id, address.parse().ok()) {
-            let mut directory = self.directory.lock().await;
-            if let Err(error) = directory.save_addresses(self.peers.addresses()).await {
-                // The log of the storage reports the problem with the disk.
-                tracing::debug!(%error, "cannot save the addresses of other members");
-            }
+            let (directory, peers) = (self.directory.clone(), self.peers.clone());
+            task::spawn(async move {
+                let mut directory = directory.lock().await;
+                if let Err(error) = directory.save_addresses(peers.addresses()).await {
+                    // The log of the storage reports the problem with the disk.
+                    tracing::debug!(%error, "cannot save the addresses of other members");
+                }
+            });
         }
+    }
+
+    fn founders(&self) -> sync::MutexGuard<'_, BTreeMap<MemberId, DirectoryId>> {
+        self.founders.lock().expect("no holder of this lock panics")
     }
 
     fn check_not_removed(&self) -> Result<(), AdmissionError> {

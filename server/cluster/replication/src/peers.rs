@@ -16,7 +16,6 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use http::{Response, uri::Authority};
 use quorate_core::members::Members;
 use quorate_founding::OriginState;
@@ -24,8 +23,8 @@ use quorate_ids::{ClusterId, MemberId};
 use quorate_net::{Channel, ChannelOptions, Endpoint, Meter, url::Url};
 use quorate_proto::{
     peer::{
-        Neighbour, SurveyRequest, generations_client::GenerationsClient, peer_client,
-        takeover_client::TakeoverClient,
+        Neighbour, SurveyRequest, VersionRequest, generations_client::GenerationsClient,
+        peer_client, takeover_client::TakeoverClient,
     },
     refusal::Refusal,
 };
@@ -84,7 +83,8 @@ pub struct Dialer {
     routes: Routes,
 }
 
-/// The connections to one peer. Each is established when it is first used, and again after it was lost.
+/// The connections to one peer. Each is established when it is first used or found missing, and again after
+/// it was lost.
 #[derive(Clone)]
 pub struct PeerClient {
     name: Arc<str>,
@@ -366,11 +366,6 @@ impl Peers {
         others.map(|(_, client)| client.clone()).collect()
     }
 
-    /// Dials the members to which this one has no connection, and waits for the outcomes.
-    pub async fn connect_all(&self) {
-        join_all(self.others().iter().map(|peer| peer.channel.connect())).await;
-    }
-
     /// Returns the client for a member if it is known.
     pub fn get(&self, id: MemberId) -> Option<PeerClient> {
         self.clients().get(&id).cloned()
@@ -505,11 +500,21 @@ impl PeerClient {
     pub(crate) fn keep_connected(self) {
         if !self.channel.is_up() || !self.transfers.is_up() {
             task::spawn(async move {
-                self.channel.connect().await;
+                self.connect(&self.channel).await;
                 if self.channel.is_up() {
-                    self.transfers.connect().await;
+                    self.connect(&self.transfers).await;
                 }
             });
+        }
+    }
+
+    /// Opens a missing connection with a call. If an outdated address leads to another member, that member refuses the
+    /// call, and the channel drops the connection. An unused one would stay until a failover needs it.
+    ///
+    /// The call has no time limit, because the channel closes a connection that stays silent.
+    async fn connect(&self, channel: &Channel) {
+        if !channel.is_up() {
+            _ = self.rpc_on(channel).version(VersionRequest {}).await;
         }
     }
 

@@ -1,6 +1,6 @@
 //! The page `/metrics`, compressed if the client accepts that.
 
-use std::{io::Write as _, sync::Arc, time::Duration};
+use std::{io::Write as _, sync::Arc};
 
 use axum::{
     Router,
@@ -10,12 +10,9 @@ use axum::{
 };
 use flate2::{Compression, write::GzEncoder};
 use http::{HeaderMap, header};
-use quorate_runtime::{clock, metrics::Page, task};
+use quorate_runtime::{metrics::Page, task};
 
 use crate::metrics::Metrics;
-
-/// How long the page waits for connections to other members. One that takes longer shows on the next page.
-const CONNECT_PATIENCE: Duration = Duration::from_millis(200);
 
 /// As in etcd, it is served for any method.
 pub(super) fn page(metrics: Arc<Metrics>) -> Router {
@@ -25,8 +22,6 @@ pub(super) fn page(metrics: Arc<Metrics>) -> Router {
 }
 
 async fn answer(State(metrics): State<Arc<Metrics>>, request: Request) -> Response {
-    // Followers need no connection to each other, but `etcd_network_active_peers` is to show whether they can have one.
-    _ = clock::timeout(CONNECT_PATIENCE, metrics.node.peers().connect_all()).await;
     let (kind, text) = (
         [(header::CONTENT_TYPE, Page::CONTENT_TYPE)],
         metrics.render(),
