@@ -204,8 +204,8 @@ fn without_space_a_passing_instance_outlasts_an_outage_and_a_failing_one_is_remo
         logs(&directory, "is registered").await;
         let member = &mut cluster.members[0];
         assert!(member.stop().await.success());
-        fs::write(directory.join("register.log"), "").expect("emptied");
         logs(&directory, "cannot be updated").await;
+        fs::write(directory.join("register.log"), "").expect("emptied");
         member.add_flags(&["--quota-backend-bytes=1"]);
         member.start();
         logs(&directory, "is registered").await;

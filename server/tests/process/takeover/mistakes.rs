@@ -6,8 +6,8 @@ use quorate_proto::etcdserverpb::DeleteRangeRequest;
 
 use super::{Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, export, switch};
 use crate::harness::{
-    Acknowledged, Client, Member, QUORATE, Writers, assert_kept, copy_directory, eventually,
-    execute, run,
+    Acknowledged, Client, Member, PATIENT, QUORATE, Writers, assert_kept, copy_directory,
+    eventually, execute, run,
 };
 
 async fn write(members: &[Member], prefix: &str) -> Acknowledged {
@@ -240,7 +240,8 @@ fn a_member_that_is_left_from_an_earlier_takeover_is_named() {
 fn four_of_five_serve_although_one_of_the_first_three_has_failed() {
     let Some(etcd) = Etcd::find() else { return };
     run(async |directory| {
-        let mut cluster = etcd.start(&directory, 5, &[]).await;
+        // Three of five members have no one to spare, so none of them may miss an election timeout.
+        let mut cluster = etcd.start(&directory, 5, PATIENT).await;
         cluster.members[..3].iter_mut().for_each(switch);
         let acknowledged = write(&cluster.members[..3], "w/").await;
         let mut failed = cluster.members.remove(0);
