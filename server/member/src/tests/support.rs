@@ -87,7 +87,10 @@ impl Member {
             audit_log: flags.contains(&AUDIT_FLAG).then(start_log),
             on_fatal: Arc::new(|reason| panic!("the member has to stop: {reason}")),
         };
-        let tuning = Tuning::production().expect("random numbers");
+        let tuning = Tuning {
+            log: log_options(),
+            ..Tuning::production().expect("random numbers")
+        };
         let server = crate::start(&config, disk.clone(), tuning, hooks)
             .await
             .expect("the member starts");
@@ -134,6 +137,15 @@ impl Member {
     }
 }
 
+/// The disks of all scenarios stay in memory until the process ends. With the segments of production, they would need
+/// gigabytes.
+fn log_options() -> LogOptions {
+    LogOptions {
+        segment_bytes: 256 << 10,
+        ..LogOptions::new(1)
+    }
+}
+
 /// Marks the data directory as that of an admitted member, so that it does not wait for others.
 async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
     let cluster = config.initial.cluster().expect("consistent flags");
@@ -147,7 +159,7 @@ async fn take_part(config: &Config, disk: Arc<MemoryDisk>) {
         .expect("a new directory");
     let on_fatal = Arc::new(|error: &StorageError| panic!("{error}"));
     let storage = directory
-        .open(LogOptions::new(1), ValueOptions::default(), on_fatal)
+        .open(log_options(), ValueOptions::default(), on_fatal)
         .await;
     let storage = storage.expect("a new directory");
     // A member serves without a leader only if it has once caught up with one.
