@@ -33,7 +33,7 @@ impl Admission {
         if caller == Relation::Same {
             self.note_address(member_id, &request.address);
         }
-        let in_identity = self.founders().get(&member_id).copied();
+        let in_identity = self.stored().founders.get(&member_id).copied();
         let origin_state = self.origin_state();
         let own = Peer {
             origin_state,
@@ -61,7 +61,7 @@ impl Admission {
                 let mut directory = self.directory.lock().await;
                 let noted = directory.record_founder(member_id, directory_id).await;
                 let noted = noted.map_err(|error| Status::unavailable(error.to_string()))?;
-                self.founders().insert(member_id, noted);
+                self.stored().founders.insert(member_id, noted);
                 (true, Some(noted))
             }
             (Reply::NoteInState, Some(node)) => (false, note(node, request).await?),

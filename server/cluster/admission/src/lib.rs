@@ -75,11 +75,9 @@ pub struct Admission {
     cluster_id: ClusterId,
     member_id: MemberId,
     directory_id: DirectoryId,
-    /// Stays locked while the disk hangs. So an introduction must be answered without it, or an older copy of the
-    /// caller's directory would take part meanwhile.
+    /// Stays locked while the disk is slow or hangs.
     directory: Arc<Mutex<Directory>>,
-    /// A copy of the founders' directory IDs that `directory` has stored.
-    founders: sync::Mutex<BTreeMap<MemberId, DirectoryId>>,
+    stored: sync::Mutex<Stored>,
     /// Whether the member was already admitted, so that its directory is not empty.
     is_member: bool,
     /// Without the address.
@@ -96,6 +94,13 @@ pub struct Admission {
     takes_part: Signal,
     /// Raised when this member has to give way to another cluster.
     displaced: Signal,
+}
+
+/// A copy of what peers ask about the data directory, so that no answer waits for the disk. A peer takes silence for a
+/// member that is down. It would then take part with an older copy of its directory, or take over etcd without this member.
+struct Stored {
+    founders: BTreeMap<MemberId, DirectoryId>,
+    chosen: Option<Mark>,
 }
 
 impl Admission {
@@ -115,7 +120,10 @@ impl Admission {
             member_id: directory.identity().owner.member_id,
             directory_id: directory.identity().directory_id,
             is_member: directory.identity().is_member,
-            founders: directory.identity().founders.clone().into(),
+            stored: sync::Mutex::new(Stored {
+                founders: directory.identity().founders.clone(),
+                chosen: directory.chosen(),
+            }),
             directory: Arc::new(Mutex::new(directory)),
             introduction: peer::IntroduceRequest {
                 member_id: attributes.member_id,
@@ -209,7 +217,10 @@ impl Admission {
 
     /// Stores the end of etcd's log that the cluster continues.
     pub async fn record_chosen(&self, chosen: Mark) -> Result<(), StorageError> {
-        self.directory.lock().await.record_chosen(chosen).await
+        let mut directory = self.directory.lock().await;
+        directory.record_chosen(chosen).await?;
+        self.stored().chosen = Some(chosen);
+        Ok(())
     }
 
     /// Stores the origin that a cluster of an earlier release gets with its new cluster version.
@@ -309,8 +320,8 @@ impl Admission {
         }
     }
 
-    fn founders(&self) -> sync::MutexGuard<'_, BTreeMap<MemberId, DirectoryId>> {
-        self.founders.lock().expect("no holder of this lock panics")
+    fn stored(&self) -> sync::MutexGuard<'_, Stored> {
+        self.stored.lock().expect("no holder of this lock panics")
     }
 
     fn check_not_removed(&self) -> Result<(), AdmissionError> {

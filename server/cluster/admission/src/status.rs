@@ -15,9 +15,9 @@ use super::Admission;
 
 impl Admission {
     /// Returns the status of this member. `log` is that of etcd, if the members choose one of their logs.
-    pub async fn status(&self, node: Option<&Arc<Node>>, log: Option<EtcdLog>) -> Status {
+    pub fn status(&self, node: Option<&Arc<Node>>, log: Option<EtcdLog>) -> Status {
         let members = node.map(|node| node.members()).filter(|it| !it.is_empty());
-        let directory = self.directory.lock().await;
+        let stored = self.stored();
         let origin_state = self.origin_state();
         // A founder that has stored its origin but never started Raft waits for its peers to admit it.
         // If it reported `NotStarted`, peers with `--auto-join` would wait for it too: a deadlock.
@@ -28,7 +28,7 @@ impl Admission {
             RaftState::NotStarted if has_only_origin => RaftState::Founding,
             raft => raft,
         };
-        let mut directories = directory.identity().founders.clone();
+        let mut directories = stored.founders.clone();
         let listed = members.iter().flat_map(Members::iter);
         directories.extend(
             listed.filter_map(|it| Some((MemberId(it.id), DirectoryId::unless_zero(it.instance)?))),
@@ -41,7 +41,7 @@ impl Admission {
             directories,
             log,
             members,
-            chosen: directory.chosen(),
+            chosen: stored.chosen,
             raft,
         }
     }

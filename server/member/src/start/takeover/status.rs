@@ -180,7 +180,7 @@ impl takeover_server::Takeover for TakeoverStatus {
                 log,
                 admission,
                 stage,
-            } => admission.status(stage.any_node(), log.clone()).await,
+            } => admission.status(stage.any_node(), log.clone()),
         };
         Ok(Response::new(status_to_wire(&status, claim.member_id)))
     }
