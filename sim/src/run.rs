@@ -209,15 +209,19 @@ mod simulated {
         }
         let is_done = || clients.have_stopped() && pending.iter().all(JoinHandle::is_finished);
         let usual_ms = quiet_ms + longest_ms(&plan);
-        let mut last_ms = usual_ms;
+        // With a small window, a client needs minutes for a few large values. The run lasts while they arrive.
+        let is_large = plan.workload.large.is_some();
+        let event_ms = plan.schedule.quiet_ms.max(plan.pace().event_ms);
+        let after_event_ms = || {
+            let next_ms = elapsed_ms() + event_ms * u64::from(is_large);
+            next_ms.clamp(usual_ms, usual_ms + LARGE_EVENTS_MAX_MS)
+        };
+        let mut last_ms = after_event_ms();
         while !(is_done() && has_settled()) && elapsed_ms() < last_ms {
             let positions = recorder.watch_positions();
             sleep(SETTLED_POLL).await;
-            // With a small window, a client needs minutes for a few large values. The run lasts while they arrive.
-            let is_large = plan.workload.large.is_some();
             if is_large && is_done() && recorder.watch_positions() != positions {
-                let next_ms = elapsed_ms() + plan.schedule.quiet_ms;
-                last_ms = next_ms.clamp(usual_ms, usual_ms + LARGE_EVENTS_MAX_MS);
+                last_ms = after_event_ms();
             }
         }
         lineage.backups.restore_everything().await;

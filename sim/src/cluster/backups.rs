@@ -5,10 +5,7 @@ use std::{
     error::Error,
     io,
     ops::Range,
-    sync::{
-        Arc, Mutex, MutexGuard,
-        atomic::{AtomicU64, Ordering::Relaxed},
-    },
+    sync::{Arc, Mutex, MutexGuard},
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -58,7 +55,6 @@ pub struct BackupStore {
     plan: Plan,
     random: Mutex<Stream>,
     recorder: Recorder,
-    restores: AtomicU64,
     /// The room that each file takes on the disk of the member that has written it.
     occupied: Mutex<BTreeMap<String, Occupied>>,
 }
@@ -76,7 +72,6 @@ impl BackupStore {
             plan: plan.clone(),
             random: Mutex::new(Stream::new(plan.seed, "backup-store")),
             recorder: recorder.clone(),
-            restores: AtomicU64::new(0),
             occupied: Mutex::default(),
         }
     }
@@ -201,7 +196,7 @@ impl BackupStore {
             loaded => loaded?,
         };
         data.bump_revision(BUMP_REVISION);
-        let number = FIRST_RESTORED + self.restores.fetch_add(1, Relaxed);
+        let number = FIRST_RESTORED + self.recorder.next_restore();
         let node = Handle::current()
             .create_node()
             .ip(options::ip(number))

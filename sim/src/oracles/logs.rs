@@ -21,6 +21,9 @@ use crate::history::{DiskFault, History, Incident, Request, Severity, Told};
 /// How long a member may wait for something before it reports the failure.
 const PATIENCE_NS: u64 = 12_000_000_000;
 
+/// The error of a dial during the fault `no-new-connections`. Nothing else in the simulator causes it.
+const NOT_RESOLVED: &str = "the name cannot be resolved";
+
 /// What explains a message.
 #[derive(Clone, Copy)]
 enum Reason {
@@ -177,6 +180,7 @@ impl Message<'_> {
                 troubles.slowing(member, recently).is_some()
                     || troubles.faults(now).any(|it| is_own(it, kinds))
             }
+            Reason::Peer if self.text.contains(NOT_RESOLVED) => true,
             Reason::Peer => {
                 let peer = self.peer();
                 troubles.faults(now).any(|it| {

@@ -32,6 +32,7 @@ struct Inner {
     history: History,
     ops: u64,
     watches: u64,
+    restores: u64,
     quiet: bool,
     lineages: BTreeMap<u64, Known>,
     /// The lineage of the last record, if there are several.
@@ -326,6 +327,13 @@ impl Recorder {
         let mut inner = self.inner();
         inner.watches += 1;
         inner.watches
+    }
+
+    /// Counts a restore of a backup. Returns how many have begun before it, in all lineages.
+    pub fn next_restore(&self) -> u64 {
+        let mut inner = self.inner();
+        inner.restores += 1;
+        inner.restores - 1
     }
 
     /// Notes that an open watch expects revision `next` next.

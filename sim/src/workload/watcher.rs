@@ -191,7 +191,9 @@ impl Watcher {
         if self.stream.chance(DROP_PERCENT) {
             return Some(WatchEnd::Closed);
         }
-        if self.stream.chance(self.slow_percent) {
+        // A run does not wait for a stream without a watch, so that stream would count as left over at its end.
+        let has_watch = self.subscriptions.iter().any(|it| it.state != State::Idle);
+        if self.stream.chance(self.slow_percent) && has_watch {
             let napping = self.stream.chance(NAP_PERCENT);
             let time = if napping { NAP_MS } else { SLOW_MS };
             sleep(Duration::from_millis(self.stream.within(time))).await;

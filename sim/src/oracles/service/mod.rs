@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use self::due::Due;
 use super::{
     Finding, Tally,
-    lasting::voters,
+    lasting::{leader, voters},
     ledger::Ledger,
     seconds, stall,
     troubles::{Cause, Period, Troubles},
@@ -25,6 +25,9 @@ const MS: u64 = 1_000_000;
 
 /// The repair of damaged values, and the pause after a snapshot that did not fit, take up to 15 s by a slow clock.
 const AFTERMATH_NS: u64 = 19_000 * MS;
+
+/// A read of a damaged value waits 2 s for its repair, by a clock that may be slow.
+const REPAIR_WAIT_NS: u64 = 2_500 * MS;
 
 /// The pace of a history that names none, for example of a real cluster. A member reports a timeout sooner.
 const USUAL_PACE: Pace = Pace {
@@ -55,8 +58,8 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
                 pace.request_ms,
             ),
         };
-        // A login begins again after each change of the users.
-        let is_late = waited_ns > limit_ms * MS && !matches!(op.request, Request::Login { .. });
+        let limit_ns = limit_ms * MS * attempts(op, &operations);
+        let is_late = waited_ns > limit_ns && waited_ns > limit_ns + repair_wait_ns(history, op);
         let failure = failure(op);
         let is_impatient = !is_late && failure == Some(reason::DEADLINE_EXCEEDED);
         let is_damaged = failure.is_some_and(|it| it.starts_with(reason::DAMAGED_VALUE));
@@ -97,6 +100,29 @@ fn is_owed(request: &Request) -> bool {
     !matches!(request, Request::Queue(_))
 }
 
+/// A login begins again after each change of the users. Other requests have one attempt.
+fn attempts(op: &Operation<'_>, all: &[Operation<'_>]) -> u64 {
+    let ends_ns = |it: &Operation<'_>| it.end.map_or(u64::MAX, |end| end.0);
+    let changes = all
+        .iter()
+        .filter(|it| matches!(it.request, Request::Auth(_)));
+    let meanwhile = changes.filter(|it| it.invoke_ns <= ends_ns(op) && op.invoke_ns <= ends_ns(it));
+    match op.request {
+        Request::Login { .. } => 1 + meanwhile.count() as u64,
+        _ => 1,
+    }
+}
+
+/// If its member has values that no other one could repair, a request may wait for their repair before it fails.
+fn repair_wait_ns(history: &History, op: &Operation<'_>) -> u64 {
+    let mut own = history
+        .reports()
+        .filter(|it| it.1 <= op.invoke_ns && it.2 == op.member);
+    let has_lost_values =
+        own.any(|it| matches!(it.3, Told::Logs { code, .. } if code == "values-not-repaired"));
+    REPAIR_WAIT_NS * u64::from(has_lost_values)
+}
+
 /// The error of a request that was not served. A refusal is an answer, unless it is one of the connection.
 fn failure<'a>(op: &Operation<'a>) -> Option<&'a str> {
     match op.end?.2 {
@@ -126,8 +152,11 @@ fn excuse(
     let recent = period.start().saturating_sub(AFTERMATH_NS)..=*period.end();
     let mut reports = history.reports().filter(|it| recent.contains(&it.1));
     let aftermath = || {
+        let is_needed = |it| it == member || leader(history, *period.start()) == Some(it);
         reports.find_map(|(.., own, told)| match told {
-            Told::Logs { code, .. } if code == "value-file-damaged" => Some("damage"),
+            Told::Logs { code, .. } if code == "value-file-damaged" && is_needed(own) => {
+                Some("damage")
+            }
             Told::Logs { code, .. } if code == "snapshot-not-stored" && own == member => {
                 Some("disk")
             }
@@ -141,7 +170,7 @@ fn excuse(
         .faults(started_ns..=*period.end())
         .any(|it| it.cause == Cause::Start && it.scope.touches(member));
     troubles
-        .slowing(member, period)
+        .slowing(member, period.clone())
         .or(is_starting.then_some(Cause::Start))
         .map(Cause::name)
         .or_else(aftermath)

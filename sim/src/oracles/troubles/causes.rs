@@ -97,6 +97,13 @@ impl Cause {
         )
     }
 
+    /// Whether members may need new connections afterwards.
+    pub(super) fn can_disconnect(self) -> bool {
+        use Cause::{ClockSkip, Network, Operator, Pause, Reset, Throttle};
+        self.ends_process()
+            || [Pause, ClockSkip, Network, Throttle, Reset, Operator].contains(&self)
+    }
+
     pub(super) fn ends_process(self) -> bool {
         matches!(self, Self::Start | Self::PowerLoss | Self::Stop)
     }

@@ -143,14 +143,15 @@ impl<'a> Faults<'a> {
         }
     }
 
-    /// While members cannot open connections, any other fault may break some until that ends.
+    /// While members cannot open connections, one that another fault breaks stays broken.
     fn prolong_broken_connections(&mut self) {
         let begin = Incident::ConnectionFails(ConnectionFault::NoNewOnes);
         for (record, entry) in self.records.iter().enumerate() {
             if matches!(&entry.what, What::Fault(it) if *it == begin) {
                 let end_ns = end_ns(self.records, &begin, record);
                 let period = entry.at_ns..=end_ns.unwrap_or(u64::MAX);
-                for trouble in self.troubles.iter_mut().filter(|it| it.overlaps(&period)) {
+                let breaks = |it: &&mut Trouble| it.overlaps(&period) && it.cause.can_disconnect();
+                for trouble in self.troubles.iter_mut().filter(breaks) {
                     trouble.to_ns = trouble
                         .to_ns
                         .max(period.end().saturating_add(Cause::Network.echo_ns()));
