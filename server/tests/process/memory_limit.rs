@@ -92,6 +92,8 @@ fn a_member_frees_its_keys_for_a_snapshot_that_does_not_fit_beside_them() {
     /// About 50 MB.
     const KEYS: usize = 6_200;
     const RELEASED: &str = "the snapshot does not fit beside";
+    /// A checkpoint of this size can take most of a minute on a busy machine, and may have to wait for another one.
+    const LIMIT: Duration = Duration::from_secs(300);
     run(async |directory| {
         let flags = [MEMORY_LIMIT, "--snapshot-catchup-entries=1"];
         let mut cluster = Cluster::start(&directory, 3, &flags).await;
