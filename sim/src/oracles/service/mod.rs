@@ -43,6 +43,7 @@ const USUAL_PACE: Pace = Pace {
 pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding> {
     let (troubles, operations) = (Troubles::of(history), history.operations());
     let pace = history.pace().unwrap_or(USUAL_PACE);
+    let outline = outline(history);
     stops::check(history, &troubles, &operations)?;
     let due = Due::new(history, &troubles, &operations, pace);
     for op in operations.iter().filter(|it| is_owed(it.request)) {
@@ -54,7 +55,7 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         let (excuse, limit_ms) = match is_renewal && only_throttles {
             true => (None, pace.renewal_ms),
             false => (
-                excuse(history, &troubles, op.member, period),
+                excuse(&outline, &troubles, op.member, period),
                 pace.request_ms,
             ),
         };
@@ -83,7 +84,7 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         );
         return Finding::err(text, op.records());
     }
-    check_events(history, &troubles, pace, tally)?;
+    check_events(history, &outline, &troubles, pace, tally)?;
     check_end(history)
 }
 
@@ -132,7 +133,26 @@ fn failure<'a>(op: &Operation<'a>) -> Option<&'a str> {
     }
 }
 
-/// Why a member need not serve in this period.
+/// The few records that [`excuse`] needs. It searches them for each of up to a million deliveries.
+fn outline(history: &History) -> History {
+    use What::{Cluster, Leader, Members, Started};
+    let mut outline = History::default();
+    for record in history.records() {
+        let is_needed = match &record.what {
+            What::Told { told, .. } => matches!(told, Told::Logs { .. }),
+            other => matches!(
+                other,
+                Cluster { .. } | What::Pace(_) | Started { .. } | Members { .. } | Leader { .. }
+            ),
+        };
+        if is_needed {
+            outline.push(record.at_ns, record.what.clone());
+        }
+    }
+    outline
+}
+
+/// Why a member need not serve in this period. `history` is an [`outline`].
 fn excuse(
     history: &History,
     troubles: &Troubles,
@@ -179,6 +199,7 @@ fn excuse(
 /// A stream delivers one response after the other, so the wait for an event begins with the previous response.
 fn check_events(
     history: &History,
+    outline: &History,
     troubles: &Troubles,
     pace: Pace,
     tally: &mut Tally,
@@ -203,7 +224,7 @@ fn check_events(
             continue;
         };
         let since_ns = change.seen_ns.max(previous_ns).min(entry.at_ns);
-        if let Some(reason) = excuse(history, troubles, open.member, since_ns..=entry.at_ns) {
+        if let Some(reason) = excuse(outline, troubles, open.member, since_ns..=entry.at_ns) {
             tally.excuse(reason, 1);
         } else if entry.at_ns - since_ns > pace.event_ms * MS {
             let (number, late) = (change.number, seconds(entry.at_ns - since_ns));
