@@ -84,6 +84,10 @@ func connect(endpoints []string) *clientv3.Client {
 // write puts one value after the other, at most at its share of -rate. Now and then, it also changes its mark.
 func (o *observations) write(client *clientv3.Client, caller int) {
 	value, mark, marked := strings.Repeat("v", *valueBytes), servicePrefix+strconv.Itoa(caller), time.Time{}
+	if *rate > 0 {
+		// The writers begin one after the other. Otherwise they would write in bursts, with gaps in between.
+		time.Sleep(time.Duration(float64(caller) / *rate * float64(time.Second)))
+	}
 	for {
 		began := time.Now()
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)

@@ -73,6 +73,9 @@ impl Network {
             let advice = "the conditions need a network namespace of their own; use ci/conditions";
             return Err(LoadError(advice.to_owned()));
         }
+        // The clients use their connections in turn. TCP would send each large put as slowly as the first one.
+        fs::write("/proc/sys/net/ipv4/tcp_slow_start_after_idle", "0")
+            .map_err(LoadError::system("configure TCP for the clients"))?;
         let (links, mut namespaces) = (Arc::<Links>::default(), Vec::new());
         for _ in 0..members {
             let holder = launch(Command::new("unshare").args(["--net", "sleep", "infinity"]))?;

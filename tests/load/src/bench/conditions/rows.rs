@@ -84,6 +84,10 @@ const LARGE_VALUES: &str = "-clients=2 -value-bytes=100000 -rate=3";
 /// etcd needs new space only when its files grow.
 const FILLING: &str = "-clients=8 -value-bytes=50000 -rate=200";
 
+/// For rows in which a member accepts requests and never answers. A few writers would soon all wait for that member, so
+/// the gap would show their timeout, and not whether the other members serve.
+const MANY_WRITERS: &str = "-clients=100 -value-bytes=1000 -rate=200";
+
 const LIGHT: &str = "-clients=3 -value-bytes=100 -rate=2";
 
 pub(super) const ROWS: &[Row] = &[
@@ -123,6 +127,7 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         title: "round trips of 330 ms, the leader freezes",
+        load: MANY_WRITERS,
         before: &[Distant(All, 330)],
         during: &[Wait(10), Freeze(Leader)],
         ..USUAL
@@ -198,11 +203,13 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         title: "a follower's syncs hang",
+        load: MANY_WRITERS,
         during: &[HangSyncs(Follower)],
         ..USUAL
     },
     Row {
         title: "the leader's syncs hang",
+        load: MANY_WRITERS,
         during: &[HangSyncs(Leader)],
         ..USUAL
     },
@@ -213,11 +220,13 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         title: "the link between the leader and a follower is cut",
+        load: MANY_WRITERS,
         during: &[CutBetween(Leader, Follower)],
         ..USUAL
     },
     Row {
         title: "the leader is cut off",
+        load: MANY_WRITERS,
         during: &[Cut(Leader)],
         ..USUAL
     },
