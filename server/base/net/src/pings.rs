@@ -4,6 +4,10 @@
 //! configured for connections with an open stream, and two hours for others. If the server has sent
 //! HEADERS or DATA since the last ping, the ping is allowed and all strikes are cleared. The
 //! connection is closed when it exceeds [`STRIKES_MAX`].
+//!
+//! Unlike in grpc-go, a stream that was opened since the last ping counts as open. When a call ends a long silence,
+//! Go's client pings after the HEADERS of the call, but hyper pings before them. Without this rule, a client in Rust
+//! would lose its connection after three calls that had timed out.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -27,6 +31,8 @@ pub(super) struct Pings {
     last_stream: u32,
     /// Whether HEADERS or DATA were sent since the last ping.
     has_answered: bool,
+    /// Whether the client has opened a stream since the last ping.
+    has_called: bool,
     last: Option<Instant>,
     strikes: u32,
 }
@@ -38,6 +44,7 @@ impl Pings {
             open: VecDeque::new(),
             last_stream: 0,
             has_answered: false,
+            has_called: false,
             last: None,
             strikes: 0,
         }
@@ -55,6 +62,7 @@ impl Pings {
             HEADERS if head.stream > self.last_stream => {
                 self.last_stream = head.stream;
                 self.open.push_back(head.stream);
+                self.has_called = true;
             }
             RST_STREAM => self.ended(head.stream),
             PING if !head.has(ACK) => return self.pinged(clock::now()),
@@ -85,11 +93,12 @@ impl Pings {
 
     fn pinged(&mut self, now: Instant) -> bool {
         let last = self.last.replace(now);
+        let has_called = std::mem::take(&mut self.has_called);
         if std::mem::take(&mut self.has_answered) {
             self.strikes = 0;
             return false;
         }
-        let min_time = match self.open.is_empty() {
+        let min_time = match self.open.is_empty() && !has_called {
             true => IDLE_MIN_TIME,
             false => self.min_time,
         };
@@ -158,6 +167,17 @@ mod tests {
         assert_eq!(allowed(&mut pings, &[0, two_hours, two_hours]), 3);
         let mut pings = Pings::new(FIVE_SECONDS);
         assert_eq!(allowed(&mut pings, &[0, 6000, 6000, 6000]), 3);
+    }
+
+    #[test]
+    fn a_ping_before_each_unanswered_call_is_allowed_at_the_minimum_interval() {
+        let mut pings = Pings::new(FIVE_SECONDS);
+        for call in 0..10 {
+            assert!(!pings.pinged(Instant::START + call * FIVE_SECONDS));
+            pings.received(head(HEADERS, 0, 2 * call + 1));
+            pings.received(head(RST_STREAM, 0, 2 * call + 1));
+        }
+        assert_eq!(pings.strikes, 0);
     }
 
     #[test]
