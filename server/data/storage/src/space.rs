@@ -63,8 +63,8 @@ impl Space {
             probe!(DiskFull);
             tracing::error!(
                 code = "out-of-space",
-                "{error}; out of space: writes are refused until space is freed; reads, deletes \
-                 and compaction continue"
+                "{error}; out of space: this member refuses writes until space is freed; the other \
+                 members go on if they have room"
             );
         }
     }

@@ -58,8 +58,8 @@ fn hashes(cluster: &Cluster<'_>) -> Option<Finding> {
     };
     const UNCOMPARED: Check = Check {
         name: "hashes-not-compared",
-        cause: "A member lags, a compaction came in between, or this user does not have the role root.",
-        next_step: "Try again when no member lags. With authentication, use the role root.",
+        cause: "A member lags or has a full disk, a compaction came in between, or this user does not have the role root.",
+        next_step: "Try again when no member lags or is full. With authentication, use the role root.",
     };
     let hashes = cluster
         .reports()

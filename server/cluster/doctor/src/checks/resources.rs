@@ -100,7 +100,7 @@ fn nearly_full(
 fn disk_space(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "little-disk-space",
-        cause: "The log and the next checkpoint need room. With a full disk, writes are refused.",
+        cause: "The log and the next checkpoint need room. A member with a full disk refuses writes, and stops those of the cluster unless a majority has room.",
         next_step: "Free space on the file system of the data directory, or enlarge it.",
     };
     let full = cluster.details().filter_map(|(name, details)| {
