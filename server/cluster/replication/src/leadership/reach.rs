@@ -46,9 +46,13 @@ impl Quorum {
         let is_silent = term.is_some() && term == self.led_term && lacks_majority;
         self.silent_checks = if is_silent { self.silent_checks + 1 } else { 0 };
         self.led_term = term;
-        if self.silent_checks >= SILENCE_ELECTIONS * CHECKS_PER_ELECTION {
-            probe!(LeaderResigns);
+        let checks_max = SILENCE_ELECTIONS * CHECKS_PER_ELECTION;
+        if self.silent_checks == checks_max {
             cx.act(Action::Log(Notice::MajoritySilent(cx.facts.term)));
+        }
+        // A leader whose disk hangs cannot resign, so this may be repeated for a long time.
+        if self.silent_checks >= checks_max {
+            probe!(LeaderResigns);
             cx.act(Action::Resign(cx.facts.term));
         }
     }
