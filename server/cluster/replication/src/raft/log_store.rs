@@ -30,9 +30,12 @@ use super::{
 #[cfg(not(madsim))]
 pub(super) mod tests;
 
-/// Maximum size of the entries in one append request to a follower, and in one step of a replay. A
-/// larger entry is sent or replayed alone.
+/// Maximum size of the entries in one step of a replay. A larger entry is replayed alone.
 pub(super) const READ_BYTES_MAX: usize = 1 << 20;
+
+/// Maximum size of the entries in one append request. A larger entry is sent alone. A follower acknowledges only whole
+/// requests, so on a slow link, the first entry of a large request would wait for all others.
+const APPEND_BYTES_MAX: usize = 256 << 10;
 
 /// The log as Raft writes and reads it. Clones share everything.
 #[derive(Clone)]
@@ -242,7 +245,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     /// Used for replication.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, READ_BYTES_MAX).await
+        self.read(start, end, APPEND_BYTES_MAX).await
     }
 
     /// Used to apply entries. Reads the log in parts, because a large log may not fit into memory.
