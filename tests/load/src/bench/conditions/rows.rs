@@ -146,7 +146,8 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         title: "a client 200 ms away puts 1 MB",
-        load: "-clients=1 -value-bytes=1000000",
+        // TCP needs several seconds for the first put on each of the three connections.
+        load: "-clients=1 -value-bytes=1000000 -warmup=15s",
         before: &[ClientsAway(200)],
         ..USUAL
     },
