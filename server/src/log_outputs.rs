@@ -13,6 +13,8 @@ use std::{
 
 use percent_encoding::percent_decode_str;
 use quorate_config::cli::Options;
+use quorate_tools::placement;
+use rustix::fs::{Access, access};
 use tracing_subscriber::fmt::MakeWriter;
 
 use following::FollowedFile;
@@ -105,6 +107,15 @@ impl LogOutputs {
         Ok(Self { log, audit })
     }
 
+    /// Checks that the files could be opened. Creates none.
+    ///
+    /// # Errors
+    /// [`LogError::Open`].
+    pub(crate) fn check(&self) -> Result<(), LogError> {
+        self.log.iter().try_for_each(|it| it.check(false))?;
+        self.audit.iter().try_for_each(|it| it.check(true))
+    }
+
     /// Whether a person reads the log on a terminal.
     pub(crate) fn is_terminal(&self) -> bool {
         match self.log[..] {
@@ -145,6 +156,30 @@ impl Output {
             Self::File(path, _) => Some(std::path::absolute(path).unwrap_or_else(|_| path.clone())),
             Self::Stderr | Self::Stdout => None,
         }
+    }
+
+    /// The directories above the file are created for the audit log, and for any log that is rotated.
+    fn check(&self, is_audit_log: bool) -> Result<(), LogError> {
+        let Self::File(path, rotation) = self else {
+            return Ok(());
+        };
+        let check = || {
+            let path = std::path::absolute(path)?;
+            match path.metadata() {
+                Ok(found) if found.is_dir() => return Err(io::ErrorKind::IsADirectory.into()),
+                Ok(_) => return Ok(access(&path, Access::WRITE_OK)?),
+                Err(_) => {}
+            }
+            let parent = path.parent().unwrap_or(&path);
+            if !is_audit_log && rotation.is_none() {
+                parent.metadata()?;
+            }
+            placement::check_directory_can_be_used(parent)
+        };
+        check().map_err(|error| LogError::Open {
+            path: path.clone(),
+            error,
+        })
     }
 
     fn open(

@@ -29,7 +29,7 @@ use quorate_tools::{
         ConfigCommand, DoctorCommand, MemberCommand, Subcommand, completions, help, manual,
         short_help,
     },
-    commands,
+    commands::{self, Candidate},
     output::{self, print},
 };
 
@@ -155,15 +155,25 @@ fn doctor(mut command: DoctorCommand) -> ExitCode {
         return exit(commands::doctor(command));
     };
     let arguments = iter::once("quorate".into()).chain(flags);
-    let config = match with_sources(|sources| cli::parse::<OsString>(arguments, sources)) {
-        Ok(Invocation::Run { options, warnings }) => Config::new(*options)
-            .map(|it| (it, warnings))
+    let candidate = match with_sources(|sources| cli::parse::<OsString>(arguments, sources)) {
+        Ok(Invocation::Run { options, warnings }) => check_options(*options)
+            .map(|config| Candidate {
+                limits: process::check_limits(&config),
+                config,
+                warnings,
+            })
             .map_err(|it| it.to_string()),
         Ok(Invocation::Help) => return success(help()),
         Ok(Invocation::Print(text)) => return success(text),
         Err(error) => Err(error.to_string()),
     };
-    exit(commands::before_takeover(command, config))
+    exit(commands::before_takeover(command, candidate))
+}
+
+/// Makes the checks of the flags that precede a start. Changes nothing.
+fn check_options(options: cli::Options) -> tools::Result<Config> {
+    LogOutputs::new(&options)?.check()?;
+    Ok(Config::new(options)?)
 }
 
 /// Runs `quorate config show` or `quorate config check`.
@@ -178,17 +188,16 @@ fn configuration(command: ConfigCommand) -> ExitCode {
             Err(error) => refuse(&error, error.exit_code()),
         },
         ConfigCommand::Check(given) => {
-            let config = |options| -> tools::Result<Config> {
-                LogOutputs::new(&options)?;
-                let config = Config::new(options)?;
+            let check = |(options, warnings): (_, Vec<String>)| -> tools::Result<Vec<String>> {
+                let config = check_options(options)?;
                 RootPassword::read(config.root_password_file.as_deref())?;
-                Ok(config)
+                Ok([warnings, config.warnings].concat())
             };
             let checked = cli::check(given.flags, sources)
                 .map_err(Into::into)
-                .and_then(config);
-            finish(checked.map(|config| {
-                for warning in &config.warnings {
+                .and_then(check);
+            finish(checked.map(|warnings| {
+                for warning in &warnings {
                     let _ = writeln!(io::stderr(), "warning: {warning}");
                 }
                 print("the configuration is valid\n");

@@ -167,6 +167,15 @@ fn lock_memory() -> Result<(), StartError> {
     Ok(())
 }
 
+/// Makes the checks of a start that concern the limits of this process. With `--memory-mlock`, its memory stays locked.
+pub(crate) fn check_limits(config: &Config) -> Result<(), StartError> {
+    client_connections(raise_file_limit(), config)?;
+    match config.locks_memory {
+        true => lock_memory(),
+        false => Ok(()),
+    }
+}
+
 /// Logs all panics, and exits after one in a background task, so that a service manager restarts the
 /// member. One in a request ends only that request.
 fn handle_panics() {
@@ -271,7 +280,7 @@ async fn run_member(
             tracing::info!(signal = name, "stopped during startup");
             return Ok(());
         }
-        started = start => started?,
+        started = start => started.map_err(|it| it.with_advice_for_copies(&config.data_dir))?,
     };
     placement::mark_as_used(&config.data_dir);
     if let Some((backup, store)) = backup.zip(store) {

@@ -13,9 +13,10 @@ mod tests;
 mod traces;
 
 pub use metrics::Metrics;
-pub use quorate_admission::{AdmissionError, runs_etcd_with_data};
+pub use quorate_admission::{AdmissionError, Listener, PROXY_REMEDY};
 pub use running::RunningMember;
 pub use start::{
-    Hooks, Preview, RestoreError, RestoredMember, RootPassword, RootPasswordError, Source,
-    StartError, Starting, TakeoverError, Tuning, Volume, load_credentials, preview, start,
+    Hooks, LISTENER_TIMEOUT, Preview, RestoreError, RestoredMember, RootPassword,
+    RootPasswordError, Source, StartError, Starting, TakeoverError, TriedPort, Tuning, Volume,
+    load_credentials, preview, start, try_ports,
 };

@@ -52,6 +52,7 @@ pub(crate) struct Member {
     process: Option<Process>,
     working_directory: Option<PathBuf>,
     value_limits: Option<String>,
+    variables: Vec<(String, String)>,
 }
 
 impl Member {
@@ -76,6 +77,7 @@ impl Member {
             process: None,
             working_directory: None,
             value_limits: env::var(VALUE_LIMITS).ok(),
+            variables: Vec::new(),
         }
     }
 
@@ -92,6 +94,11 @@ impl Member {
     /// Sets the working directory for the next starts.
     pub(crate) fn run_in(&mut self, directory: &Path) {
         self.working_directory = Some(directory.to_owned());
+    }
+
+    /// Sets an environment variable for the next starts.
+    pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
+        self.variables.push((name.to_owned(), value.to_owned()));
     }
 
     /// From the next start on, no value is stored in a file.
@@ -134,6 +141,11 @@ impl Member {
         process.resident_bytes()
     }
 
+    /// See [`Process::cpu_time`].
+    pub(crate) fn cpu_time(&self) -> Duration {
+        self.process.as_ref().expect("the member runs").cpu_time()
+    }
+
     /// The name and the niceness of each thread of the process.
     pub(crate) fn threads(&self) -> Vec<(String, i32)> {
         self.process.as_ref().expect("the member runs").threads()
@@ -159,7 +171,7 @@ impl Member {
             .place
             .command(Command::new(&self.program), &self.initial_cluster);
         command.envs(self.value_limits.iter().map(|it| (VALUE_LIMITS, it)));
-        command.args(&self.flags);
+        command.envs(self.variables.clone()).args(&self.flags);
         if let Some(directory) = &self.working_directory {
             command.current_dir(directory);
         }

@@ -5,7 +5,7 @@ use std::{
     ffi::OsStr,
     fs,
     io::{self, Write as _},
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
 };
 
@@ -15,6 +15,7 @@ mod commands;
 mod etcdctl;
 pub(crate) mod http2;
 mod in_process;
+mod name_server;
 mod namespace;
 mod peers;
 mod process;
@@ -28,7 +29,8 @@ pub(crate) use cluster::{Cluster, Member, MemberSpec};
 pub(crate) use commands::{creating, execute, save, until_purged};
 pub(crate) use etcdctl::{Etcdctl, assert_same};
 pub(crate) use in_process::InProcess;
-pub(crate) use namespace::is_in_namespace;
+pub(crate) use name_server::NameServer;
+pub(crate) use namespace::{is_in_namespace, replace_system_file};
 pub(crate) use peers::{Peers, peers, programs, version_flags};
 pub(crate) use process::Process;
 pub(crate) use proxy::Proxy;
@@ -70,6 +72,11 @@ pub(crate) fn provide(script: &str, arguments: &[&OsStr]) -> Option<String> {
     let (what, reason) = skipped.split_once(": ").unwrap_or((script, skipped));
     skip(what, reason);
     None
+}
+
+/// Returns `nginx`, `haproxy` or `busybox`, or reports that the test is skipped.
+pub(crate) fn debian_program(name: &str) -> Option<PathBuf> {
+    provide("debian-program", &[name.as_ref()]).map(PathBuf::from)
 }
 
 /// Copies the files of a data directory that is not in use.

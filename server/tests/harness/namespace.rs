@@ -1,6 +1,7 @@
-//! Runs a test again in a network namespace of its own, where it may listen on all addresses.
+//! Runs a test again in a network namespace of its own, where it may listen on all addresses, and replace files
+//! such as `/etc/hosts`.
 
-use std::{env, path::Path, process::Command, thread};
+use std::{env, fs, path::Path, process::Command, thread};
 
 use super::{programs, skip};
 
@@ -23,6 +24,7 @@ pub(crate) fn is_in_namespace() -> bool {
             "--user",
             "--map-root-user",
             "--net",
+            "--mount",
             "sh",
             "-c",
             SETUP,
@@ -54,4 +56,17 @@ pub(crate) fn is_in_namespace() -> bool {
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(said.contains("ok. 1 passed"), "{said}");
     false
+}
+
+/// Gives `/etc/NAME` this content, only inside the namespace. The new file is kept in `directory`.
+pub(crate) fn replace_system_file(directory: &Path, name: &str, content: &str) {
+    assert!(env::var_os(INSIDE).is_some(), "this is not the namespace");
+    let file = directory.join(name);
+    fs::write(&file, content).expect("writable");
+    let mut mount = Command::new("mount");
+    mount
+        .arg("--bind")
+        .arg(file)
+        .arg(Path::new("/etc").join(name));
+    assert!(mount.status().expect("started").success(), "{mount:?}");
 }

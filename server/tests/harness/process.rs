@@ -63,6 +63,16 @@ impl Process {
         kib.expect("the status contains VmRSS") * 1024
     }
 
+    /// The CPU time of all threads so far, in steps of 10 ms. Works on Linux only.
+    pub(crate) fn cpu_time(&self) -> Duration {
+        /// Position of the user's and the system's time after the name; see proc_pid_stat(5).
+        const TIMES: usize = 11;
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.0.id())).expect("it runs");
+        let fields = stat.rsplit_once(") ").expect("a name").1.split(' ');
+        let ticks = fields.skip(TIMES).take(2).flat_map(str::parse::<u64>);
+        Duration::from_millis(10 * ticks.sum::<u64>())
+    }
+
     /// The name and the niceness of each thread. Works on Linux only.
     pub(crate) fn threads(&self) -> Vec<(String, i32)> {
         /// Position of the niceness after the name; see proc_pid_stat(5).

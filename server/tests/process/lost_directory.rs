@@ -80,8 +80,42 @@ fn new_member_waits_for_a_cluster_without_a_leader() {
         cluster.members[2]
             .wait_for_log("the cluster has no leader that can admit it")
             .await;
+        let said = cluster.members[2].log();
+        assert!(
+            said.contains("unlike in etcd") && said.contains("emergency.md#force"),
+            "{said}"
+        );
         cluster.members[1].start();
         cluster.wait_until_caught_up().await;
+    });
+}
+
+#[test]
+fn a_new_member_joins_after_the_survivor_of_its_cluster_was_forced() {
+    run(async |directory| {
+        let mut cluster = Cluster::stopped(&directory, 3, FAST);
+        cluster.members[..2].iter_mut().for_each(|it| it.start());
+        cluster.members[0].serves().await;
+        cluster.members[0]
+            .client()
+            .put("k", "v")
+            .await
+            .expect("put");
+        cluster.members.remove(1);
+        let [survivor, late] = &mut cluster.members[..] else {
+            unreachable!("two are left");
+        };
+        late.start();
+        late.wait_for_log("no leader that can admit it").await;
+
+        late.kill();
+        survivor.kill();
+        survivor.add_flags(&["--force-new-cluster"]);
+        survivor.start();
+        survivor.serves().await;
+        fs::remove_dir_all(late.data_dir()).expect("removed");
+        late.join(&survivor.peer_url()).await;
+        assert!(late.client().get("k").await.expect("read").is_some());
     });
 }
 

@@ -3,8 +3,7 @@
 
 use std::{path::PathBuf, process::ExitCode};
 
-use quorate_config::Config;
-
+pub use crate::doctor::Candidate;
 use crate::{Result, cli::*, run};
 
 /// Runs `quorate backup`.
@@ -67,10 +66,10 @@ pub fn compare(directories: Vec<PathBuf>) -> Result {
     run(crate::compare::run(directories))
 }
 
-/// Runs `quorate doctor --before-takeover`, with the configuration that etcd's flags give, and their warnings.
+/// Runs `quorate doctor --before-takeover`, for the member that etcd's flags describe, or the error in them.
 pub fn before_takeover(
     command: DoctorCommand,
-    config: Result<(Config, Vec<String>), String>,
+    candidate: Result<Candidate, String>,
 ) -> Result<ExitCode> {
-    run(crate::doctor::before_takeover(command, config))
+    run(crate::doctor::before_takeover(command, candidate))
 }

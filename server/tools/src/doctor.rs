@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use quorate_config::Config;
 use quorate_doctor::units::{bytes, counted};
 use quorate_net::GRPC_REFUSED;
 use quorate_proto::insight::{Details, Finding, Member, OverviewResponse, finding::Severity};
@@ -20,6 +19,8 @@ use super::{
 };
 
 mod takeover;
+
+pub use takeover::Candidate;
 
 pub(crate) async fn run(command: DoctorCommand) -> Result<ExitCode> {
     let connection = Connection::new(&command.connection).await?;
@@ -39,12 +40,12 @@ pub(crate) async fn run(command: DoctorCommand) -> Result<ExitCode> {
     Ok(report(&command, &overview))
 }
 
-/// Runs `quorate doctor --before-takeover`. `config` is what the flags of etcd give, with warnings about them.
+/// Runs `quorate doctor --before-takeover`.
 pub(crate) async fn before_takeover(
     command: DoctorCommand,
-    config: std::result::Result<(Config, Vec<String>), String>,
+    candidate: std::result::Result<Candidate, String>,
 ) -> Result<ExitCode> {
-    let (members, findings) = (Vec::new(), takeover::examine(config).await);
+    let (members, findings) = (Vec::new(), takeover::examine(candidate).await);
     Ok(report(&command, &OverviewResponse { members, findings }))
 }
 

@@ -197,7 +197,7 @@ impl Examination<'_> {
             clock::sleep(PAGE_DELAY).await;
             let pages = self.connection.pages(url).ok()?;
             let page = pages
-                .page_or_refusal("/health", PAGE_BYTES_MAX)
+                .page_or_refusal("/health", PAGE_BYTES_MAX, None)
                 .await
                 .ok()?;
             let text = String::from_utf8_lossy(page.body());

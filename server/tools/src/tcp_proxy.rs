@@ -19,7 +19,7 @@ use quorate_runtime::{clock, task};
 use rustix::net::sockopt::{set_socket_keepalive, set_tcp_keepidle, set_tcp_keepintvl};
 use tokio::{
     io::copy_bidirectional,
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpStream, lookup_host},
 };
 
 use crate::cli::GatewayCommand;
@@ -210,8 +210,9 @@ impl Endpoints {
 
 impl Endpoint {
     async fn connect(&self) -> io::Result<TcpStream> {
-        let connecting = TcpStream::connect(&self.address);
-        let connected = clock::timeout(CONNECT_TIMEOUT, connecting).await;
+        // The time limit begins after the lookup, so that a slow name server deactivates no endpoint.
+        let addrs: Vec<SocketAddr> = lookup_host(&self.address).await?.collect();
+        let connected = clock::timeout(CONNECT_TIMEOUT, TcpStream::connect(&addrs[..])).await;
         connected.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 }

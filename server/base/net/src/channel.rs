@@ -1,6 +1,8 @@
 //! The client side: one HTTP/2 connection to one server. It is dialed when it is first needed, and
 //! again after it was lost.
 
+mod pages;
+
 use std::{
     error::Error as _,
     fmt,
@@ -15,13 +17,12 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use futures_util::future::{join_all, select_ok};
-use http::{Request, Response, Uri, uri::Scheme};
+use http::{Request, Response, Uri, Version, uri::Scheme};
 use http_body_util::BodyExt as _;
 use hyper::client::conn::http2;
 use hyper_util::rt::TokioIo;
-use quorate_runtime::{BoxFuture, Signal, backoff::Backoff, clock, task};
+use quorate_runtime::{Signal, backoff::Backoff, clock, task};
 use tonic::{Status, body::Body};
 use tower::Service;
 use tracing::{info, warn};
@@ -33,7 +34,7 @@ use super::{
     gathered::Gathered,
     hyper_rt::{Executor, Timer},
     meter::{Meter, Metered},
-    net, page,
+    net,
     transport::Transport,
 };
 
@@ -42,6 +43,10 @@ const BACKOFF_MIN: Duration = Duration::from_millis(20);
 
 /// How long each address of a server is dialed before the next one is dialed, too.
 const HEAD_START: Duration = Duration::from_millis(50);
+
+/// If a server has an announced address, a dial waits only this long for the lookup of its name. Then that address is
+/// tried again.
+const LOOKUP_BESIDE_ADDRESS_MAX: Duration = Duration::from_secs(10);
 
 /// The largest window that HTTP/2 allows, so that only the windows of the streams limit what is unread. A paused
 /// stream then blocks no other, and its small frames stay below the limit that h2 derives from this window.
@@ -236,49 +241,6 @@ impl Channel {
         self.0.endpoints.iter().find_map(Endpoint::refusal)
     }
 
-    /// Fetches a page of at most `bytes_max` with HTTP/1.1, on a connection of its own.
-    ///
-    /// # Errors
-    /// There is no connection, or no such page.
-    pub fn page<'a>(
-        &'a self,
-        path: &'a str,
-        bytes_max: usize,
-    ) -> BoxFuture<'a, io::Result<Response<Bytes>>> {
-        Box::pin(async move {
-            let page = self.page_or_refusal(path, bytes_max).await?;
-            match page.status() {
-                status if status.is_success() => Ok(page),
-                status => Err(io::Error::other(format!("{path}: {status}"))),
-            }
-        })
-    }
-
-    /// Like [`Self::page`], but also returns a response with the status of an error.
-    ///
-    /// # Errors
-    /// There is no connection, or the response is too large.
-    pub fn page_or_refusal<'a>(
-        &'a self,
-        path: &'a str,
-        bytes_max: usize,
-    ) -> BoxFuture<'a, io::Result<Response<Bytes>>> {
-        Box::pin(async move {
-            let (stream, endpoint) = self
-                .0
-                .connect()
-                .await
-                .map_err(|error| io::Error::other(&*error))?;
-            page::get(
-                stream,
-                &self.0.endpoints[endpoint].authority(),
-                path,
-                bytes_max,
-            )
-            .await
-        })
-    }
-
     async fn call(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
         let mut resends = 0;
         loop {
@@ -410,7 +372,7 @@ impl Shared {
     }
 
     /// Returns a stream, and the position of its endpoint. The error is that of the last one that has failed.
-    async fn connect(&self) -> Result<(Transport<net::Stream>, usize), Arc<str>> {
+    async fn connect(&self, version: Version) -> Result<(Transport<net::Stream>, usize), Arc<str>> {
         let preferred = self.preferred.load(Relaxed);
         let connect = async |turn: usize| {
             if turn > 0 {
@@ -419,7 +381,17 @@ impl Shared {
             }
             let at = (preferred + turn) % self.endpoints.len();
             let endpoint = &self.endpoints[at];
-            match endpoint.connect(self.options.connect_timeout).await {
+            let connecting = endpoint.connect(self.options.connect_timeout, version);
+            let connected = match self.endpoints.iter().any(Endpoint::has_detour) {
+                true => clock::timeout(
+                    LOOKUP_BESIDE_ADDRESS_MAX + self.options.connect_timeout,
+                    connecting,
+                )
+                .await
+                .unwrap_or_else(|clock::Elapsed| Err(io::ErrorKind::TimedOut.into())),
+                false => connecting.await,
+            };
+            match connected {
                 Ok(stream) => Ok((stream, at)),
                 Err(error) if error.kind() == io::ErrorKind::TimedOut => {
                     Err(no_connection(endpoint, &NO_ANSWER))
@@ -430,11 +402,17 @@ impl Shared {
         let dials: Vec<_> = (0..self.endpoints.len())
             .map(|turn| Box::pin(connect(turn)))
             .collect();
-        Ok(select_ok(dials).await?.0)
+        match (select_ok(dials).await, net::ignored_proxy_variable()) {
+            (Ok((connected, _)), _) => Ok(connected),
+            (Err(error), None) => Err(error.into()),
+            (Err(error), Some(variable)) => {
+                Err(format!("{error} ({variable} is ignored; Quorate connects directly)").into())
+            }
+        }
     }
 
     async fn dial(&self) -> Result<Connection, Arc<str>> {
-        let (stream, endpoint) = self.connect().await?;
+        let (stream, endpoint) = self.connect(Version::HTTP_2).await?;
         let silence_max = self.options.keep_alive_interval + self.options.keep_alive_timeout;
         let greeted = Signal::new();
         let stream = Metered::new(Gathered::new(stream), self.meter.clone());

@@ -1,11 +1,11 @@
-//! Lookups of DNS SRV records, which tell where a service runs. The resolver functions of the system
-//! only find addresses. [`Port`] listens for queries, for `--listen-dns`.
+//! Lookups that the resolver functions of the system do not support: SRV records, which tell where a service runs,
+//! and all names of an address. [`Port`] listens for queries, for `--listen-dns`.
 
 #[cfg(not(madsim))]
 mod datagrams;
-#[cfg(not(madsim))]
-mod exchange;
 mod port;
+#[cfg(not(madsim))]
+mod sources;
 mod stream;
 #[cfg(all(test, not(madsim)))]
 mod tests;
@@ -17,10 +17,9 @@ use std::{
 };
 
 use hickory_proto::{
-    op::{Message, MessageType, OpCode, Query, ResponseCode},
+    op::Query,
     rr::{Name, RData, Record, RecordType},
 };
-use quorate_runtime::clock::{self, Elapsed};
 
 pub use self::{
     port::{Port, Responder},
@@ -31,6 +30,9 @@ pub use self::{
 const RESOLV_CONF: &str = "/etc/resolv.conf";
 
 const DNS_PORT: u16 = 53;
+
+/// The reason of a [`LookupError`] if no answer has arrived.
+const TIMEOUT: &str = "i/o timeout";
 
 /// A record with the host and the port of a service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,6 +54,13 @@ pub struct LookupError {
     name: String,
     server: SocketAddr,
     reason: String,
+}
+
+impl LookupError {
+    /// Whether the name server has not answered in time, so the records may exist.
+    pub fn is_timeout(&self) -> bool {
+        self.reason == TIMEOUT
+    }
 }
 
 /// Asks name servers.
@@ -93,22 +102,39 @@ impl Resolver {
     /// # Errors
     /// See [`LookupError`].
     pub async fn srv(&self, name: &str) -> Result<Vec<SrvRecord>, LookupError> {
-        let mut failure = None;
+        let mut failure: Option<LookupError> = None;
         for candidate in self.candidates(name) {
-            match self.ask(&candidate).await {
-                Ok(mut records) => {
+            let error = match self.ask(name, &candidate, RecordType::SRV).await {
+                Ok(records) => {
+                    let mut records: Vec<SrvRecord> = records.iter().filter_map(record).collect();
                     records.sort();
                     return Ok(records);
                 }
-                Err(failed) => failure = Some(failed),
-            }
+                Err(error) => error,
+            };
+            // A name without an answer may exist, although the later candidates do not.
+            failure = failure.filter(LookupError::is_timeout).or(Some(error));
         }
-        let (server, reason) = failure.expect("at least the name itself was tried");
-        Err(LookupError {
-            name: name.to_owned(),
-            server,
-            reason,
-        })
+        Err(failure.expect("at least the name itself was tried"))
+    }
+
+    /// Returns all names of an address, without a dot at the end. As in Go, these are the names in `/etc/hosts`, or, if
+    /// that file has none, those in the PTR records.
+    ///
+    /// # Errors
+    /// See [`LookupError`].
+    pub async fn names(&self, address: IpAddr) -> Result<Vec<String>, LookupError> {
+        let name = Name::from(address);
+        let mut records = sources::hosts_file(&Query::query(name.clone(), RecordType::PTR));
+        if records.is_empty() {
+            let name = name.to_ascii();
+            records = self.ask(&name, &name, RecordType::PTR).await?;
+        }
+        let names = records.iter().filter_map(|record| match &record.data {
+            RData::PTR(name) => Some(name.to_ascii().trim_end_matches('.').to_owned()),
+            _ => None,
+        });
+        Ok(names.collect())
     }
 
     /// Returns the absolute names that a name can mean, in the order in which they are tried.
@@ -124,44 +150,37 @@ impl Resolver {
         names
     }
 
-    /// Asks one server after the other until one knows whether there are records. Otherwise returns
-    /// the last error.
-    async fn ask(&self, name: &str) -> Result<Vec<SrvRecord>, (SocketAddr, String)> {
+    /// Asks one server after the other until one knows whether the `absolute` name has records of this kind. Otherwise
+    /// returns the last error, which shows the name as it was `given`.
+    async fn ask(
+        &self,
+        given: &str,
+        absolute: &str,
+        kind: RecordType,
+    ) -> Result<Vec<Record>, LookupError> {
+        let error = |server: &SocketAddr, reason: &str| LookupError {
+            name: given.to_owned(),
+            server: *server,
+            reason: reason.to_owned(),
+        };
+        let mut name =
+            Name::from_ascii(absolute).map_err(|it| error(&self.servers[0], &it.to_string()))?;
+        name.set_fqdn(true);
         let mut failure = None;
-        for _ in 0..self.attempts {
-            for server in &self.servers {
-                let asked = clock::timeout(self.timeout, query(*server, name)).await;
-                let asked = asked.unwrap_or_else(|Elapsed| Err(io::ErrorKind::TimedOut.into()));
-                match asked {
-                    Ok(records) if records.is_empty() => {
-                        return Err((*server, "no such host".to_owned()));
-                    }
-                    Ok(records) => return Ok(records),
-                    Err(error) if error.kind() == io::ErrorKind::TimedOut => {
-                        failure = Some((*server, "i/o timeout".to_owned()));
-                    }
-                    Err(error) => failure = Some((*server, error.to_string())),
+        for server in (0..self.attempts).flat_map(|_| &self.servers) {
+            let query = Query::query(name.clone(), kind);
+            match sources::name_server(*server, query, self.timeout).await {
+                Ok(records) if records.iter().any(|it| it.record_type() == kind) => {
+                    return Ok(records);
                 }
+                Ok(_) => return Err(error(server, "no such host")),
+                Err(failed) if failed.kind() == io::ErrorKind::TimedOut => {
+                    failure = Some(error(server, TIMEOUT));
+                }
+                Err(failed) => failure = Some(error(server, &failed.to_string())),
             }
         }
         Err(failure.expect("there is a server, and at least one attempt"))
-    }
-}
-
-/// Asks a server for the records of an absolute name. Returns none if the name does not exist.
-async fn query(server: SocketAddr, name: &str) -> io::Result<Vec<SrvRecord>> {
-    let id = getrandom::u32().map_err(io::Error::other)? as u16;
-    let name = Name::from_ascii(name).map_err(io::Error::other)?;
-    let mut query = Message::new(id, MessageType::Query, OpCode::Query);
-    query.metadata.recursion_desired = true;
-    query.add_query(Query::query(name, RecordType::SRV));
-    let message = query.to_vec().map_err(io::Error::other)?;
-    let message = exchange::exchange(server, &message).await?;
-    let answer = Message::from_vec(&message).map_err(io::Error::other)?;
-    match answer.response_code {
-        ResponseCode::NoError => Ok(answer.answers.iter().filter_map(record).collect()),
-        ResponseCode::NXDomain => Ok(Vec::new()),
-        _ => Err(io::Error::other("server misbehaving")),
     }
 }
 
@@ -180,12 +199,20 @@ fn record(record: &Record) -> Option<SrvRecord> {
     })
 }
 
+/// The simulator has no name servers and no hosts file.
 #[cfg(madsim)]
-mod exchange {
-    use super::{SocketAddr, io};
+mod sources {
+    use super::{Duration, Query, Record, SocketAddr, io};
 
-    /// There are no name servers in the simulator.
-    pub(super) async fn exchange(_server: SocketAddr, _query: &[u8]) -> io::Result<Vec<u8>> {
+    pub(super) async fn name_server(
+        _server: SocketAddr,
+        _query: Query,
+        _timeout: Duration,
+    ) -> io::Result<Vec<Record>> {
         Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub(super) fn hosts_file(_query: &Query) -> Vec<Record> {
+        Vec::new()
     }
 }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use http::uri::Authority;
+use http::{Version, uri::Authority};
 use quorate_runtime::clock;
 use quorate_tls::{Tls, describe};
 use tokio_rustls::{TlsConnector, TlsStream, rustls::pki_types::ServerName};
@@ -110,6 +110,10 @@ impl Endpoint {
         Self { detour, ..self }
     }
 
+    pub(super) fn has_detour(&self) -> bool {
+        self.detour.is_some()
+    }
+
     fn dialed(&self) -> &Address {
         self.detour.as_ref().unwrap_or(&self.address)
     }
@@ -122,12 +126,16 @@ impl Endpoint {
         }
     }
 
-    /// Connects and does the TLS handshake. `timeout` applies to each of the two.
+    /// Connects and does the TLS handshake for this `version` of HTTP. `timeout` applies to each of the two.
     ///
     /// # Errors
     /// [`io::ErrorKind::TimedOut`], the system's error, or the reason why either side rejects the
     /// other's certificate.
-    pub(super) async fn connect(&self, timeout: Duration) -> io::Result<Transport<net::Stream>> {
+    pub(super) async fn connect(
+        &self,
+        timeout: Duration,
+        version: Version,
+    ) -> io::Result<Transport<net::Stream>> {
         *self.last_refusal() = None;
         let stream = net::connect(self.dialed(), self.local_addr, timeout).await?;
         let Some(tls) = &self.tls else {
@@ -136,7 +144,12 @@ impl Endpoint {
         let authority = self.authority();
         let host = without_zone(authority.host().trim_matches(['[', ']'])).to_owned();
         let name = ServerName::try_from(host).map_err(io::Error::other)?;
-        let handshake = TlsConnector::from(tls.client()).connect(name, Peeked::new(stream));
+        let mut config = tls.client();
+        if version != Version::HTTP_2 {
+            // A proxy would take the offer of HTTP/2 at its word.
+            Arc::make_mut(&mut config).alpn_protocols.clear();
+        }
+        let handshake = TlsConnector::from(config).connect(name, Peeked::new(stream));
         let connected = clock::timeout(timeout, handshake).await;
         let connected = connected.map_err(|clock::Elapsed| io::ErrorKind::TimedOut)?;
         let stream = connected.map_err(|error| match describe(&error) {

@@ -16,23 +16,38 @@ use quorate_runtime::clock;
 
 /// hyper's timer for the heads of the requests of one connection. It expires only after a request has begun.
 #[derive(Clone, Default)]
-pub(super) struct HeadTimer {
+pub(super) struct HeadTimer(Arc<Progress>);
+
+#[derive(Default)]
+struct Progress {
     /// Whether the client has sent anything since the last response.
-    has_begun: Arc<AtomicBool>,
+    has_begun: AtomicBool,
+    /// Whether a page is being sent. This ends when hyper waits for the next head.
+    is_sending_page: AtomicBool,
 }
 
 impl HeadTimer {
     pub(super) fn note_read(&self) {
-        self.has_begun.store(true, Relaxed);
+        self.0.has_begun.store(true, Relaxed);
     }
 
     pub(super) fn note_write(&self) {
-        self.has_begun.store(false, Relaxed);
+        self.0.has_begun.store(false, Relaxed);
+    }
+
+    /// Notes that the current request only fetches a page.
+    pub(super) fn note_page(&self) {
+        self.0.is_sending_page.store(true, Relaxed);
+    }
+
+    pub(super) fn is_sending_page(&self) -> bool {
+        self.0.is_sending_page.load(Relaxed)
     }
 }
 
 impl rt::Timer for HeadTimer {
     fn sleep(&self, period: Duration) -> Pin<Box<dyn rt::Sleep>> {
+        self.0.is_sending_page.store(false, Relaxed);
         Box::pin(HeadWait {
             timer: self.clone(),
             period,
@@ -76,7 +91,7 @@ impl Future for HeadWait {
             if self.had_begun {
                 return Poll::Ready(());
             }
-            self.had_begun = self.timer.has_begun.load(Relaxed);
+            self.had_begun = self.timer.0.has_begun.load(Relaxed);
             self.sleep = Box::pin(clock::sleep(self.period));
         }
     }

@@ -11,6 +11,8 @@
 mod authority;
 mod authority_fix;
 mod bodies;
+#[cfg(feature = "server")]
+mod caller_address;
 mod calls;
 mod channel;
 mod channel_options;
@@ -25,6 +27,7 @@ mod framing;
 pub mod fuzz;
 mod gathered;
 mod grpc_status;
+mod half_close;
 mod heads;
 mod huffman;
 mod hyper_rt;
@@ -32,13 +35,13 @@ mod hyper_rt;
 mod links;
 mod meter;
 mod observer;
-mod page;
 mod peeked;
 mod ping_limiter;
 mod pings;
 #[cfg(not(madsim))]
 mod real;
 mod refusals;
+#[cfg(feature = "server")]
 mod security;
 #[cfg(madsim)]
 mod send_buffer;
@@ -61,6 +64,8 @@ mod upgrade;
 pub mod url;
 
 pub use bodies::{RequestBody, ResponseBody};
+#[cfg(feature = "server")]
+pub use caller_address::{AddressError, check_address};
 pub use calls::{CallMetrics, MethodKind, MethodMetrics};
 pub use channel::{Channel, MISDIRECTED_KEY, NotSent};
 pub use channel_options::{CLIENT_STREAM_WINDOW_BYTES, ChannelOptions};
@@ -71,7 +76,8 @@ pub use meter::Meter;
 pub use observer::{CallObserver, EndedCall};
 #[cfg(not(madsim))]
 use real as net;
-pub use security::{CommonName, Security};
+#[cfg(feature = "server")]
+pub use security::Security;
 #[cfg(feature = "server")]
 pub use serve::{Disconnect, PortSignals, ServeOptions, serve};
 #[cfg(feature = "server")]
@@ -81,6 +87,7 @@ use simulated as net;
 pub use stepped_messages::SteppedMessages;
 pub use steps::{Steps, WeakSteps};
 pub use streams::EARLY_HEADERS_KEY;
+pub use transport::CommonName;
 pub use upgrade::{Upgrade, UpgradedStream};
 
 #[cfg(madsim)]
@@ -89,4 +96,4 @@ pub use links::{
     set_link_delay, set_link_held, set_link_refused, set_misdirected, set_send_buffers,
     swallow_link,
 };
-pub use net::Listener;
+pub use net::{Listener, ignored_proxy_variable};

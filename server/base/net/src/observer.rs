@@ -9,7 +9,7 @@ use quorate_runtime::{
 };
 use tonic::{Code, Status};
 
-use super::{bodies::RequestBody, security::CommonName};
+use super::{bodies::RequestBody, transport::CommonName};
 
 /// Name of the first stage of each call: its message arrives, and the handler begins.
 const RECEIVING: &str = "receiving";

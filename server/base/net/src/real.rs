@@ -1,6 +1,7 @@
 //! Connections of the operating system: TCP and Unix sockets.
 
 use std::{
+    env,
     error::Error,
     fs, io, iter,
     net::{IpAddr, Ipv6Addr, SocketAddr},
@@ -11,7 +12,6 @@ use std::{
 
 use http::{Uri, uri::Authority};
 use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};
-use quorate_runtime::clock;
 use socket2::{Domain, Protocol, SockRef, TcpKeepalive, Type};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tower::Service;
@@ -23,8 +23,8 @@ use crate::url::{ListenAddr, ZONE_SEPARATOR};
 /// probes, as in Go. Without it, nobody would notice that a firewall has dropped the connection.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Time limit for DNS lookups. The C library asks a second name server after 5 s.
-const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The variables that make etcd and etcdctl connect through a proxy.
+const PROXY_VARIABLES: [&str; 4] = ["HTTPS_PROXY", "https_proxy", "HTTP_PROXY", "http_proxy"];
 
 pub(super) type Stream = Socket;
 
@@ -199,9 +199,16 @@ impl Accepted {
     }
 }
 
+/// Returns the name of a variable that asks for a proxy. Connections are direct anyway, so that an upgrade of Quorate
+/// reroutes nothing. The value is not returned, because it may contain a password.
+pub fn ignored_proxy_variable() -> Option<&'static str> {
+    let is_set = |name: &&str| env::var_os(name).is_some_and(|it| !it.is_empty());
+    PROXY_VARIABLES.into_iter().find(is_set)
+}
+
 /// Connects to one of the addresses of a host. If those of one family do not answer soon, the
 /// others are tried in parallel (RFC 8305). `timeout` covers all of them, but not the lookup, which
-/// may take [`RESOLVE_TIMEOUT`].
+/// has the time limits of the system's resolver.
 ///
 /// # Errors
 /// [`io::ErrorKind::TimedOut`], or the system's error for the last address or for the lookup.
@@ -233,8 +240,7 @@ where
     let authority = authority.as_str().replace(ZONE_SEPARATOR, "%");
     let uri = Uri::builder().scheme("http").authority(authority);
     let uri = uri.path_and_query("/").build().map_err(io::Error::other)?;
-    let connected = clock::timeout(RESOLVE_TIMEOUT + timeout, connector.call(uri)).await;
-    let connected = connected.map_err(|clock::Elapsed| io::ErrorKind::TimedOut)?;
+    let connected = connector.call(uri).await;
     let stream = connected.map_err(|error| cause(&error))?.into_inner();
     set_up(&stream)?;
     Ok(Socket::Tcp(stream))

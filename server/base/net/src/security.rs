@@ -8,15 +8,16 @@ use std::{
     time::Duration,
 };
 
-use quorate_runtime::{clock, task};
-use quorate_tls::{Tls, check_address, common_name_of, describe};
+use quorate_runtime::clock;
+use quorate_tls::{Hosts, Tls, common_name_of, describe};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio_rustls::{TlsAcceptor, TlsStream, rustls::pki_types::CertificateDer};
 
 use super::{
+    caller_address::check_address,
     peeked::{HELLO_HEAD_BYTES, Peeked},
     refusals::Refusals,
-    transport::{Session, Transport},
+    transport::{CommonName, Session, Transport},
 };
 
 /// Time limit for the TLS handshake, as in etcd 3.7.
@@ -39,6 +40,10 @@ const LINGER: Duration = Duration::from_secs(1);
 /// How long a successful check of a member's address is remembered.
 const ADDRESS_KNOWN: Duration = Duration::from_secs(60);
 
+/// Follows the error of that check in the log.
+const ADDRESS_REMEDY: &str = "add this address to the caller's certificate, or, if members connect through NAT or a \
+                              proxy, set --peer-skip-client-san-verification";
+
 /// How the connections of a listener are secured.
 #[derive(Clone, Debug, Default)]
 pub struct Security {
@@ -56,11 +61,6 @@ struct Secured {
     /// Certificates and the addresses from which their holders have connected.
     known_addresses: Mutex<BTreeMap<(IpAddr, Vec<u8>), clock::Instant>>,
 }
-
-/// The common name of a client's certificate, which has been verified. Requests have it as an
-/// extension if the port uses it as a user name (`--client-cert-auth`).
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CommonName(pub Arc<str>);
 
 impl Security {
     /// Accepts connections with TLS, and without TLS only if `accepts_plain` is set. `endpoint`
@@ -198,20 +198,14 @@ impl Secured {
     }
 
     /// Checks that a member's certificate is valid for its address. DNS lookups can take longer
-    /// than the other member waits, so the result is remembered and its next attempt succeeds. The
-    /// check runs on a separate thread because the threads for blocking work also serve clients.
+    /// than the other member waits, so the result is remembered and its next attempt succeeds.
     async fn check_address(&self, cert: CertificateDer<'static>, ip: IpAddr) -> Result<(), String> {
         let key = (ip, cert.to_vec());
         if self.is_known(&key) {
             return Ok(());
         }
-        let check = move || async move { check_address(&cert, ip) };
-        let checking = task::spawn_thread("address", check).map_err(|error| error.to_string())?;
-        let checked = checking
-            .join()
-            .await
-            .ok_or("the check of the address failed")?;
-        checked.map_err(|error| error.to_string())?;
+        let checked = check_address(Hosts::of(&cert), ip).await;
+        checked.map_err(|error| format!("{error}; {ADDRESS_REMEDY}"))?;
         let mut known = self.known_addresses();
         known.retain(|_, since| since.elapsed() < ADDRESS_KNOWN);
         known.insert(key, clock::now());

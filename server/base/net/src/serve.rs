@@ -20,15 +20,16 @@ use super::{
     connections::{CONNECTIONS_WAITING_MAX, ConnectionLimit, Open},
     frames,
     gathered::Gathered,
+    half_close::{self, HalfClose},
     heads::HeadTimer,
     hyper_rt::{Executor, Timer},
     meter::{Meter, Metered},
     net::{Accepted, Listener},
     peeked::Peeked,
     ping_limiter::PingLimiter,
-    security::{CommonName, Security, close},
+    security::{Security, close},
     services::{Origin, Services},
-    transport::Transport,
+    transport::{CommonName, Transport},
     upgrade::Upgrade,
 };
 
@@ -237,12 +238,12 @@ impl Connection {
         let Some(version) = self.wait_until_ready(&mut stream).await? else {
             return Ok(());
         };
-        let stream = Gathered::new(stream);
         let heads = HeadTimer::default();
+        let stream = HalfClose::new(Gathered::new(stream), heads.clone());
         let stream = Metered::new(stream, self.options.meter.clone()).with_heads(heads.clone());
         let stream = AuthorityFix::new(stream);
         let stream = PingLimiter::new(stream, self.options.keep_alive_min_time);
-        let builder = http_settings(&self.options, heads);
+        let builder = http_settings(&self.options, heads.clone());
         let service = service_fn(|mut request: Request<Incoming>| {
             self.open.note_request();
             if let Some(name) = &common_name {
@@ -251,6 +252,9 @@ impl Connection {
             if request.version() == Version::HTTP_11 {
                 let disconnect = Disconnect(self.open.close.clone());
                 request.extensions_mut().insert(disconnect);
+            }
+            if half_close::is_for_page(&request) {
+                heads.note_page();
             }
             Upgrade::offer(&mut request, &self.cut, &self.open);
             let answer = self.services.answer(request, origin, refuses_grpc);

@@ -147,6 +147,11 @@ pub(super) async fn connect(
     connected.map_err(|clock::Elapsed| io::ErrorKind::TimedOut)?
 }
 
+/// A simulation does not depend on the environment of its process.
+pub fn ignored_proxy_variable() -> Option<&'static str> {
+    None
+}
+
 async fn dial(host_and_port: &str) -> io::Result<Stream> {
     let mut pauses = PROBE_PAUSES;
     loop {

@@ -4,6 +4,7 @@ use std::{
     cell::RefCell,
     io,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, ready},
 };
 
@@ -31,6 +32,11 @@ pub(super) enum Transport<S> {
     Peeked(Peeked<S>),
     Tls(Box<Session<S>>),
 }
+
+/// The common name of a client's certificate, which has been verified. Requests have it as an
+/// extension if the port uses it as a user name (`--client-cert-auth`).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommonName(pub Arc<str>);
 
 /// A connection with TLS.
 pub(super) struct Session<S> {

@@ -66,6 +66,14 @@ pub enum UrlError {
     EmptyHost(String),
 }
 
+/// The host of a URL has no address at the moment.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot look up the host of {url}: {reason}")]
+pub struct UnresolvedHost {
+    url: Url,
+    reason: String,
+}
+
 impl Url {
     /// Parses a URL. The host may be empty; [`Url::listen_addr`] and [`Url::require_host`] reject
     /// this with the corresponding messages of etcd.
@@ -169,18 +177,56 @@ impl Url {
 
     /// Whether the hosts of both URLs resolve to a common address. Blocks on the system's resolver.
     pub fn resolves_to_same_address(&self, other: &Self) -> bool {
-        let addrs = |url: &Self| match &url.place {
-            Place::Tcp { host, port } => (host.as_str(), *port).to_socket_addrs().ok(),
+        self.shares_address(other).unwrap_or(false)
+    }
+
+    /// Whether one of the `others` is equivalent to this URL, or leads to the same address. Blocks on the system's
+    /// resolver only if none is equivalent.
+    ///
+    /// # Errors
+    /// The answer depends on a host that has no address.
+    pub fn is_among(&self, others: &[Self]) -> Result<bool, UnresolvedHost> {
+        if others.iter().any(|other| other.is_equivalent(self)) {
+            return Ok(true);
+        }
+        let mut answer = Ok(false);
+        for other in others {
+            match self.shares_address(other) {
+                Ok(true) => return Ok(true),
+                Ok(false) => {}
+                unresolved @ Err(_) => answer = unresolved,
+            }
+        }
+        answer
+    }
+
+    fn shares_address(&self, other: &Self) -> Result<bool, UnresolvedHost> {
+        let port = |url: &Self| match url.place {
+            Place::Tcp { port, .. } => Some(port),
             Place::Unix(_) => None,
         };
-        if self.is_tls != other.is_tls {
-            return false;
+        if self.is_tls != other.is_tls || port(self) != port(other) {
+            return Ok(false);
         }
-        let (Some(mut own), Some(others)) = (addrs(self), addrs(other)) else {
-            return false;
+        let (own, others) = (self.addresses()?, other.addresses()?);
+        Ok(own.iter().any(|addr| others.contains(addr)))
+    }
+
+    /// Looks up the host. Blocks on the system's resolver. A Unix socket has no addresses.
+    ///
+    /// # Errors
+    /// The name does not exist, or no name server has answered.
+    pub fn addresses(&self) -> Result<Vec<SocketAddr>, UnresolvedHost> {
+        let Place::Tcp { host, port } = &self.place else {
+            return Ok(Vec::new());
         };
-        let others: Vec<SocketAddr> = others.collect();
-        own.any(|addr| others.contains(&addr))
+        let found = (host.as_str(), *port).to_socket_addrs();
+        found
+            .map(Iterator::collect)
+            .map_err(|error| UnresolvedHost {
+                url: self.clone(),
+                reason: error.to_string(),
+            })
     }
 }
 

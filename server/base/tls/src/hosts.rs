@@ -8,14 +8,17 @@ use x509_parser::extensions::GeneralName;
 use crate::rules::parse;
 
 /// The subject alternative names of a certificate. As in Go, the common name is not a host name.
-#[derive(Debug, Default)]
-pub(crate) struct Hosts {
-    pub(crate) ips: Vec<IpAddr>,
-    pub(crate) names: Vec<String>,
+#[derive(Clone, Debug, Default)]
+pub struct Hosts {
+    /// The IP addresses.
+    pub ips: Vec<IpAddr>,
+    /// The host names, which may begin with the wildcard `*.`.
+    pub names: Vec<String>,
 }
 
 impl Hosts {
-    pub(crate) fn of(cert: &CertificateDer<'_>) -> Self {
+    /// Reads the names of a certificate. A malformed one has none.
+    pub fn of(cert: &CertificateDer<'_>) -> Self {
         let mut hosts = Self::default();
         let parsed = parse(cert).ok();
         let names = parsed

@@ -6,7 +6,7 @@ use rustls::{
     ClientConfig, ServerConfig,
     client::Resumption,
     crypto::CryptoProvider,
-    server::{NoServerSessionStorage, WebPkiClientVerifier},
+    server::{NoServerSessionStorage, WebPkiClientVerifier, danger::ClientCertVerifier},
     sign::{CertifiedKey, SingleCertAndKey},
 };
 
@@ -136,13 +136,18 @@ impl TlsOptions {
             provider: provider.clone(),
         });
         let cert = own.as_ref().and_then(|own| own.cert.first().cloned());
+        let must_identify = self.client_cert_auth || self.trusted_ca_file.is_some();
+        let client_verifier =
+            must_identify.then(|| verifier.clone() as Arc<dyn ClientCertVerifier>);
         let server = own.clone().map(|own| {
-            let config = self.server_config(own, &verifier, &provider);
+            let config = self.server_config(own, client_verifier.clone(), &provider);
             config.map(Arc::new)
         });
         let as_client = as_client.or(own);
         Ok(Current {
             server: server.transpose()?,
+            client_chain: as_client.iter().flat_map(|it| it.cert.clone()).collect(),
+            client_verifier,
             client: Arc::new(self.client_config(as_client, &verifier, &provider)?),
             cert,
             certificates,
@@ -176,16 +181,13 @@ impl TlsOptions {
     fn server_config(
         &self,
         own: Arc<CertifiedKey>,
-        verifier: &Arc<Verifier>,
+        verifier: Option<Arc<dyn ClientCertVerifier>>,
         provider: &Arc<CryptoProvider>,
     ) -> Result<ServerConfig, TlsError> {
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&self.protocol.versions())?;
-        let must_identify = self.client_cert_auth || self.trusted_ca_file.is_some();
-        let builder = builder.with_client_cert_verifier(match must_identify {
-            true => verifier.clone(),
-            false => WebPkiClientVerifier::no_client_auth(),
-        });
+        let verifier = verifier.unwrap_or_else(WebPkiClientVerifier::no_client_auth);
+        let builder = builder.with_client_cert_verifier(verifier);
         let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(own)));
         config.alpn_protocols = ALPN.map(<[u8]>::to_vec).to_vec();
         // The certificate is not checked when a session is resumed. Clients of etcd never resume

@@ -4,10 +4,11 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use rustls::{
     ClientConfig, ServerConfig,
-    pki_types::{CertificateDer, ServerName},
+    pki_types::{CertificateDer, ServerName, UnixTime},
+    server::danger::ClientCertVerifier,
 };
 
-use crate::{Certificate, TlsError, TlsOptions, hosts::Hosts};
+use crate::{Certificate, TlsError, TlsOptions, hosts::Hosts, refusal::describe_tls};
 
 /// The TLS configuration in use. [`Tls::reload`] updates it after changes of its files.
 #[derive(Debug)]
@@ -24,6 +25,10 @@ pub(crate) struct Current {
     pub(crate) client: Arc<ClientConfig>,
     /// The certificate of this port.
     pub(crate) cert: Option<CertificateDer<'static>>,
+    /// The chain that this side presents as a client. Empty if it has none.
+    pub(crate) client_chain: Vec<CertificateDer<'static>>,
+    /// Checks the certificates of clients. `None` if the port asks for none.
+    pub(crate) client_verifier: Option<Arc<dyn ClientCertVerifier>>,
     pub(crate) certificates: Vec<Certificate>,
     pub(crate) files: Versions,
 }
@@ -91,6 +96,31 @@ impl Tls {
         };
         let hosts = self.options.own_hosts.iter();
         hosts.filter(|host| !is_valid(host)).cloned().collect()
+    }
+
+    /// Checks the certificate with which this side connects, as a port with the same settings would. Returns its hosts,
+    /// or `None` if such a port asks for no certificate.
+    ///
+    /// # Errors
+    /// The reason why the port would refuse the certificate.
+    pub fn check_as_client(&self) -> Result<Option<Hosts>, String> {
+        let current = self.read(Current::clone);
+        let presented = current.client_chain.split_first();
+        let (Some(verifier), Some((leaf, intermediates))) = (current.client_verifier, presented)
+        else {
+            return Ok(None);
+        };
+        let verified = verifier.verify_client_cert(leaf, intermediates, UnixTime::now());
+        verified.map_err(|error| describe_tls(&error))?;
+        Ok(Some(Hosts::of(leaf)))
+    }
+
+    /// Makes AWS-LC seed its random numbers now. That takes about 50 ms of CPU time, for which the first handshake
+    /// would otherwise wait.
+    pub fn prepare_handshakes(&self) {
+        let random = self.client().crypto_provider().secure_random;
+        // If this fails, the handshakes report the error.
+        let _ = random.fill(&mut [0]);
     }
 
     fn read<T>(&self, get: impl FnOnce(&Current) -> T) -> T {

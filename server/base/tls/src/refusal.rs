@@ -3,9 +3,14 @@
 use std::{fmt::Debug, io, sync::Arc};
 
 use rustls::{
-    AlertDescription, CertificateError, Error, OtherError, PeerIncompatible, pki_types::UnixTime,
+    AlertDescription, CertificateError, Error, OtherError, PeerIncompatible, PeerMisbehaved,
+    pki_types::UnixTime,
 };
 use time::OffsetDateTime;
+
+/// Go accepts any text as a server name, but rustls has no option for that.
+const INVALID_SERVER_NAME: &str = "tls: the client's server name (SNI) is not a host name, probably because it ends with a \
+    port; make the client send only the host; in HAProxy, replace `sni req.hdr(host)` with `sni req.hdr(host),field(1,:)`";
 
 /// Why a certificate is refused, if rustls has no error for it.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +46,9 @@ pub(crate) fn describe_tls(error: &Error) -> String {
         ) => "tls: client offered only unsupported versions".to_owned(),
         Error::AlertReceived(alert) => format!("remote error: tls: {}", alert_text(*alert)),
         Error::PeerIncompatible(reason) => format!("tls: incompatible peer: {}", words(reason)),
+        Error::PeerMisbehaved(PeerMisbehaved::ServerNameMustContainOneHostName) => {
+            INVALID_SERVER_NAME.to_owned()
+        }
         Error::PeerMisbehaved(reason) => format!("tls: protocol violation: {}", words(reason)),
         Error::InvalidMessage(reason) => format!("tls: invalid message: {}", words(reason)),
         Error::InappropriateMessage { .. } | Error::InappropriateHandshakeMessage { .. } => {

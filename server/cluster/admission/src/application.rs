@@ -154,7 +154,7 @@ impl Admission {
             // A release without that call, whose list of members looks like that of etcd.
             Err(_) if Refusal::of(failure) == Some(Refusal::OtherCluster) => None,
             Err(_) => {
-                let has_data = runs_etcd_with_data(&peer).await.ok()?;
+                let has_data = runs_etcd_with_data(&peer).await;
                 has_data.then_some(Holding::EtcdData)
             }
         }

@@ -57,6 +57,9 @@ impl Admission {
     /// that a new kind of refusal cannot open this guard. A member with another origin may be forced, too.
     async fn runs(&self, peer_id: MemberId) -> bool {
         use Refusal::{NotJoined, OtherCluster, OwnCall};
+        if let Some(peer) = self.peers.get(peer_id) {
+            peer.dialed().await;
+        }
         let asked = self.introduce_to(peer_id, &self.introduction, ANSWER_TIMEOUT);
         match asked.await {
             None => false,
@@ -91,7 +94,7 @@ impl Admission {
 
 impl AdmissionError {
     /// Returns the error for a forced start if the last call to this peer has failed because of TLS.
-    pub fn of_tls(peer_id: MemberId, peer: &PeerClient) -> Option<Self> {
+    fn of_tls(peer_id: MemberId, peer: &PeerClient) -> Option<Self> {
         let reason = peer.tls_error()?;
         Some(Self::OthersRefuseTls { peer_id, reason })
     }

@@ -49,8 +49,8 @@ mod copies;
 mod displaced;
 mod diverged;
 mod error;
-mod etcd_peer;
 mod forced;
+mod listener;
 mod repair;
 mod restart_check;
 mod status;
@@ -58,7 +58,7 @@ mod waiting;
 
 pub use contacts::ContactLog;
 pub use error::AdmissionError;
-pub use etcd_peer::{QUORATE_HEADER, runs_etcd_with_data};
+pub use listener::{Listener, PROXY_REMEDY, QUORATE_HEADER, runs_etcd_with_data};
 pub use repair::{OpenError, Opening};
 pub use restart_check::PendingPeers;
 pub use status::{status_from_wire, status_to_wire};

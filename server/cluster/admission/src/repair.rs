@@ -17,7 +17,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use quorate_core::{StateMachine, Version, probe};
 use quorate_ids::{Index, MemberId};
 use quorate_node::Node;
@@ -199,9 +199,14 @@ impl Admission {
         election_timeout: Duration,
     ) -> Result<Fetched, Status> {
         let patience = PATIENCE_MIN.max(PATIENCE_ELECTIONS * election_timeout);
+        let helpers = self.helpers().await;
+        // The time for a slow name server must not use up the patience.
+        if !helpers.is_empty() {
+            select_all(helpers.iter().map(|it| Box::pin(it.clone().dialed()))).await;
+        }
         let (mut index, mut helped_at) = (0, clock::now());
         let mut errors = BTreeMap::new();
-        for (at, helper) in self.helpers().await.iter().enumerate().cycle() {
+        for (at, helper) in helpers.iter().enumerate().cycle() {
             // Only peers that run an earlier release read `member`, and they require it.
             let (member, mut rpc) = (Some(self.introduction.clone()), helper.rpc());
             let prepared = rpc.prepare_repair(peer::RepairRequest { member, index });

@@ -20,6 +20,7 @@ mod show;
 mod tls;
 mod unneeded;
 mod values;
+mod variables;
 pub mod yaml;
 
 pub use backup::BackupFlags;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_ids::{ClusterId, MemberId};
-use quorate_net::url::{Url, UrlError};
+use quorate_net::url::{UnresolvedHost, Url, UrlError};
 
 use super::Discovery;
 use crate::{cli::ClusterState, ids};
@@ -112,6 +112,12 @@ pub enum ClusterError {
         /// The value of `--initial-cluster`.
         listed: String,
     },
+    /// The listed and the advertised URLs of this member differ in their text, and cannot be compared.
+    #[error(
+        "{0}; --initial-cluster and --initial-advertise-peer-urls have different hosts for this member, so both \
+         must resolve; correct the name or its DNS record, or give both flags the same URLs"
+    )]
+    Unresolved(#[from] UnresolvedHost),
 }
 
 impl Initial {
@@ -273,23 +279,23 @@ fn check_own_entry(
             known: known.join(", "),
         });
     };
-    let is_in = |url: &Url, urls: &[Url]| {
-        urls.iter().any(|other| other.is_equivalent(url))
-            || urls.iter().any(|other| other.resolves_to_same_address(url))
-    };
-    if let Some(url) = listed.iter().find(|url| !is_in(url, advertised)) {
-        let texts: Vec<&str> = advertised.iter().map(Url::as_str).collect();
-        return Err(ClusterError::NotAdvertised {
-            name: name.to_owned(),
-            url: url.clone(),
-            advertised: texts.join(","),
-        });
+    for url in listed {
+        if !url.is_among(advertised)? {
+            let texts: Vec<&str> = advertised.iter().map(Url::as_str).collect();
+            return Err(ClusterError::NotAdvertised {
+                name: name.to_owned(),
+                url: url.clone(),
+                advertised: texts.join(","),
+            });
+        }
     }
-    match advertised.iter().find(|url| !is_in(url, listed)) {
-        Some(url) => Err(ClusterError::NotListed {
-            url: url.clone(),
-            listed: list.to_owned(),
-        }),
-        None => Ok(()),
+    for url in advertised {
+        if !url.is_among(listed)? {
+            return Err(ClusterError::NotListed {
+                url: url.clone(),
+                listed: list.to_owned(),
+            });
+        }
     }
+    Ok(())
 }

@@ -265,14 +265,12 @@ impl Peers {
     }
 
     /// Returns a client for the takeover of etcd. It tries to connect at least once in each `interval`.
-    pub fn dial_for_takeover(&self, peer_urls: &[String], interval: Duration) -> TakeoverRpc {
+    pub fn dial_for_takeover(&self, peer_urls: &[String], interval: Duration) -> PeerClient {
         let options = ChannelOptions {
             backoff_max: interval,
             ..channel_options()
         };
-        self.dialer
-            .dial_with("", peer_urls, None, options)
-            .takeover_rpc()
+        self.dialer.dial_with("", peer_urls, None, options)
     }
 
     /// Notices whether this member was removed. The `members` must be committed.
@@ -453,17 +451,41 @@ impl PeerClient {
         self.channel.is_down()
     }
 
+    /// Whether all URLs of the peer have TLS.
+    pub fn uses_tls(&self) -> bool {
+        let is_tls = |url: &String| Url::parse(url).is_ok_and(|it| it.is_tls());
+        self.peer_urls.iter().all(is_tls)
+    }
+
     /// See [`Channel::tls_error`].
     pub fn tls_error(&self) -> Option<String> {
         self.channel.tls_error()
     }
 
-    /// Fetches a page of at most `bytes_max` with HTTP/1.1, which etcd's peer port needs.
+    /// See [`Channel::page_or_refusal`]. It uses HTTP/1.1, which etcd's peer port needs.
     ///
     /// # Errors
-    /// There is no connection, or no such page.
-    pub async fn page(&self, path: &str, bytes_max: usize) -> io::Result<Response<Bytes>> {
-        self.channel.page(path, bytes_max).await
+    /// There is no connection, or no response within the `limit`.
+    pub async fn page(
+        &self,
+        path: &str,
+        bytes_max: usize,
+        limit: Duration,
+    ) -> io::Result<Response<Bytes>> {
+        let limit = Some(limit);
+        self.channel.page_or_refusal(path, bytes_max, limit).await
+    }
+
+    /// See [`Channel::has_page_over_http2`].
+    pub async fn has_page_over_http2(&self, path: &str) -> bool {
+        self.channel.has_page_over_http2(path).await
+    }
+
+    /// Waits until the peer is connected, or a dial has failed. A step that is not repeated calls this before its time
+    /// limit begins. Otherwise a slow name server would make a running peer count as down.
+    pub async fn dialed(self) -> Self {
+        self.channel.connect().await;
+        self
     }
 
     /// Returns a client for the takeover of etcd.

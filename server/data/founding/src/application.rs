@@ -91,8 +91,10 @@ pub enum Waiting {
     NoCluster,
     /// The cluster cannot record the member.
     #[error(
-        "the cluster has no leader that can admit it; start its other members, or, if a majority is lost for good, \
-         start the member that `quorate member compare` recommends with --force-new-cluster"
+        "the cluster has no leader that can admit it; unlike in etcd, a member that starts for the first time cannot \
+         help to elect one, because its empty directory may replace a lost one in which it has voted; start the \
+         members that have failed; if they are lost for good, continue from a member with data, as \
+         docs/recover/emergency.md#force describes"
     )]
     NoLeader,
     /// Peers of several lineages answer.

@@ -130,7 +130,11 @@ fn demand(parameters: &mut Parameters) -> Result<Demand, Refusal> {
 }
 
 fn call(path: &str, parameters: &mut Parameters) -> Result<Call, Refusal> {
-    if let Some(key) = path.strip_prefix("/v1/kv/") {
+    // Consul redirects the path without a slash to the one with it.
+    if let Some(key) = path
+        .strip_prefix("/v1/kv/")
+        .or((path == "/v1/kv").then_some(""))
+    {
         let query = KeyQuery::new(percent_decode_str(key).collect(), parameters)?;
         return Ok(Call::Query(Query::Keys(query)));
     }

@@ -274,6 +274,7 @@ fn results_have_the_keys_that_may_be_read() {
         ("/v1/kv/a/b%20c?raw", "", json!("1")),
         ("/v1/kv/a/d?recurse", "/0/Value", json!(null)),
         ("/v1/kv/a/?keys&separator=/", "", json!(["a/b c", "a/d/"])),
+        ("/v1/kv?keys&separator=/", "", json!(["a/"])),
         ("/v1/kv/a/secret/g", "", json!(404)),
         ("/v1/kv/../s/db/b", "", json!(404)),
     ] {

@@ -29,7 +29,7 @@ use quorate_runtime::clock;
 
 pub(crate) use self::{
     peer_port::peer_pages,
-    starting::{Activity, starting_pages},
+    starting::{Activity, starting_pages, starting_peer_pages},
 };
 use crate::metrics::Metrics;
 

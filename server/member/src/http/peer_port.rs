@@ -27,14 +27,14 @@ pub(crate) fn peer_pages(stage: Stage) -> Router {
 }
 
 async fn members(stage: Arc<Stage>, _query: Option<String>) -> Response {
-    with_node(&stage, |node| {
+    let page = with_node(&stage, |node| {
         let head = [
             (header::CONTENT_TYPE, "application/json".to_owned()),
             (CLUSTER_ID, format!("{:x}", node.cluster_id())),
-            (HeaderName::from_static(QUORATE_HEADER), "1".to_owned()),
         ];
         (head, render(&node.members())).into_response()
-    })
+    });
+    ([(QUORATE_HEADER, "1")], page).into_response()
 }
 
 async fn peer_version(stage: Arc<Stage>, _query: Option<String>) -> Response {

@@ -12,6 +12,7 @@ use axum::{
 };
 use futures_util::stream;
 use http::{StatusCode, Uri};
+use quorate_admission::QUORATE_HEADER;
 
 use super::{get_only, health, redirect, text_error, text_headers};
 
@@ -43,6 +44,14 @@ pub(crate) fn starting_pages(activity: Arc<Activity>) -> Router {
         .route("/readyz/{check}", get_only(not_ready))
         .fallback(async |uri: Uri| redirect::to_clean_path(&uri).unwrap_or_else(hang_up))
         .with_state(activity)
+}
+
+/// The same for the peer port. It also tells a caller whose calls do not arrive that Quorate listens here.
+pub(crate) fn starting_peer_pages(activity: Arc<Activity>) -> Router {
+    let members = get_only(async |activity, query| {
+        ([(QUORATE_HEADER, "1")], not_ready(activity, query).await)
+    });
+    starting_pages(activity.clone()).route("/members", members.with_state(activity))
 }
 
 async fn live(_activity: Arc<Activity>, _query: Option<String>) -> Response {

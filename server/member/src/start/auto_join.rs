@@ -111,7 +111,7 @@ async fn ask(peer: &PeerClient, own_id: MemberId) -> Result<Status, String> {
     match clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {})).await {
         Ok(Ok(answer)) => status_from_wire(answer.into_inner(), own_id)
             .ok_or_else(|| "its status is malformed".to_owned()),
-        Ok(Err(_)) if !peer.is_down() && runs_etcd_with_data(peer).await.unwrap_or(false) => {
+        Ok(Err(_)) if !peer.is_down() && runs_etcd_with_data(peer).await => {
             Err("it runs etcd; check --data-dir".to_owned())
         }
         Ok(Err(status)) => Err(status.message().to_owned()),

@@ -58,6 +58,11 @@ impl Certificates {
         })
     }
 
+    /// See [`Tls::prepare_handshakes`].
+    pub(super) fn prepare_handshakes(&self) {
+        self.ports().iter().for_each(|it| it.1.prepare_handshakes());
+    }
+
     /// How the member connects to its peers.
     pub(super) fn outgoing(&self, config: &Config) -> Outgoing {
         Outgoing {

@@ -8,7 +8,7 @@ use quorate_config::{Discovery, Initial, InitialCluster, cli::ClusterState};
 use quorate_net::dns::Resolver;
 
 use self::{registry::RegistryError, srv::SrvError};
-use super::StartError;
+use super::{StartError, lookups};
 
 /// Why the members of a new cluster do not find each other.
 #[derive(Debug, thiserror::Error)]
@@ -23,23 +23,19 @@ pub enum DiscoveryError {
 
 /// Returns the initial cluster. Waits for other members if necessary.
 pub(super) async fn cluster(initial: &Initial) -> Result<InitialCluster, StartError> {
-    match initial.discovery() {
-        None => Ok(initial.cluster()?),
+    let list = match initial.discovery() {
+        None => None,
         // As in etcd, a member does not find an existing cluster in this way.
-        Some(Discovery::Registry(_)) if initial.state() == ClusterState::Existing => {
-            Ok(initial.cluster()?)
-        }
+        Some(Discovery::Registry(_)) if initial.state() == ClusterState::Existing => None,
         Some(Discovery::Registry(registry)) => {
             let list = registry::find(initial, registry).await;
-            Ok(initial
-                .with_list(list.map_err(DiscoveryError::from)?)
-                .cluster()?)
+            Some(list.map_err(DiscoveryError::from)?)
         }
         Some(Discovery::Srv(service)) => {
             let list = srv::find(initial, service, &Resolver::of_system()).await;
-            Ok(initial
-                .with_list(list.map_err(DiscoveryError::from)?)
-                .cluster()?)
+            Some(list.map_err(DiscoveryError::from)?)
         }
-    }
+    };
+    let found = list.map(|list| initial.with_list(list));
+    Ok(lookups::initial_cluster(found.as_ref().unwrap_or(initial)).await?)
 }

@@ -1,6 +1,9 @@
 //! Errors at startup.
 
-use std::{io, path::PathBuf};
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
 
 use quorate_admission::{AdmissionError, OpenError};
 use quorate_config::ClusterError;
@@ -32,6 +35,18 @@ pub enum StartError {
         damage: StorageError,
         /// The last error of a peer.
         reason: String,
+    },
+    /// The files do not fit together, and nothing has repaired them.
+    #[error(
+        "{error}. If the directory was copied while its member was running, as by rsync or a cron job, that is the \
+         likely cause; recover its data with `quorate export --salvage {directory:?} --output salvaged.db`, and see \
+         \"Copies of a data directory\" in docs/recover/backup.md"
+    )]
+    PossibleCopy {
+        /// The damage, with its remedy.
+        error: Box<StartError>,
+        /// The data directory.
+        directory: PathBuf,
     },
     /// The directory contains data of etcd that is not taken over.
     #[error(transparent)]
@@ -130,6 +145,22 @@ impl StartError {
                 | Self::Takeover(TakeoverError::Removed(_))
                 | Self::Storage(StorageError::Retired { .. })
         )
+    }
+
+    /// Adds a likely cause to an error about damaged files in this data `directory`.
+    #[must_use]
+    pub fn with_advice_for_copies(self, directory: &Path) -> Self {
+        let is_damage = match &self {
+            Self::Storage(error) => error.is_damage(),
+            error => matches!(error, Self::NotRepaired { .. } | Self::Restore(_)),
+        };
+        match is_damage {
+            true => Self::PossibleCopy {
+                error: Box::new(self),
+                directory: directory.to_owned(),
+            },
+            false => self,
+        }
     }
 
     pub(super) fn listen(flag: &'static str, addr: &ListenAddr, error: io::Error) -> Self {

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use quorate_config::{InitialCluster, InitialMember, JoinConfig, ids};
+use quorate_config::{InitialCluster, JoinConfig, ids};
 use quorate_core::members::{Member, MemberChange, Members, Rules};
 use quorate_founding::{
     OriginState,
-    joining::{self, Mismatch, Step},
+    joining::{self, Step},
     lineage::{self, Relation},
 };
 use quorate_ids::{ClusterId, DirectoryId, MemberId};
@@ -18,6 +18,7 @@ use quorate_runtime::clock;
 use tonic::{Code, Status};
 
 mod error;
+mod listing;
 
 use error::IS_RUNNING;
 pub(super) use error::JoinError;
@@ -229,7 +230,7 @@ pub(super) fn sorted_texts(urls: &[Url]) -> Vec<String> {
 
 /// Checks that the member which the operator calls `name` does not answer.
 async fn check_has_failed(dialer: &Dialer, member: &Member, name: &str) -> Result<(), JoinError> {
-    let mut rpc = dialer.dial(name, &member.peer_urls).rpc();
+    let mut rpc = dialer.dial(name, &member.peer_urls).dialed().await.rpc();
     match clock::timeout(ALIVE_TIMEOUT, rpc.members(MembersRequest {})).await {
         Ok(Ok(_)) => Err(JoinError::IsRunning {
             name: name.to_owned(),
@@ -248,7 +249,11 @@ async fn change(
     let deadline = clock::now() + LEADER_TIMEOUT;
     loop {
         for member in members.iter() {
-            let mut rpc = dialer.dial(&member.name, &member.peer_urls).rpc();
+            let mut rpc = dialer
+                .dial(&member.name, &member.peer_urls)
+                .dialed()
+                .await
+                .rpc();
             let call = rpc.change_members(member_request(change, rules));
             match clock::timeout(ANSWER_TIMEOUT, call).await {
                 Ok(Ok(answer)) => match member_result(answer.into_inner().result) {
@@ -279,11 +284,8 @@ pub(super) async fn find(listed: &InitialCluster, outgoing: Outgoing) -> Result<
     let mut urls: Vec<_> = others.flat_map(|member| member.peer_urls.clone()).collect();
     urls.sort();
     let (asked, found) = ask(&urls, outgoing).await?;
-    let is_own = |member: &InitialMember| member.id == listed.member_id;
-    match joining::find(&found.members, &listed.members, is_own, is_same) {
-        Ok(member_id) => Ok(asked.joined(member_id, found.members)),
-        Err(mismatch) => Err(mismatch_error(mismatch, &found.members)),
-    }
+    let member_id = listing::own_id(listed, &found.members).await?;
+    Ok(asked.joined(member_id, found.members))
 }
 
 /// Returns the members of this member's cluster.
@@ -307,11 +309,11 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
     let mut reasons = Vec::new();
     let mut remedy = "--initial-cluster or --join must contain the peer URL of a running member";
     for url in urls {
-        let mut rpc = dialer.dial("", &[url.to_string()]).rpc();
+        let mut rpc = dialer.dial("", &[url.to_string()]).dialed().await.rpc();
         let answer = clock::timeout(ANSWER_TIMEOUT, rpc.members(MembersRequest {})).await;
         if matches!(&answer, Ok(Err(status)) if is_without_leader(status)) {
-            remedy = "a member runs, but has no leader; start the other members, or, if a majority is lost, \
-                      start the one that `quorate member compare` recommends with --force-new-cluster";
+            remedy = "a member runs, but has no leader; start the other members; if a majority is lost for good, \
+                      follow docs/recover/emergency.md";
         }
         let reason = match answer {
             Ok(Ok(answer)) => {
@@ -352,28 +354,4 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
 fn is_without_leader(status: &Status) -> bool {
     use Refusal::{NoLeader, NotJoined, Timeout};
     matches!(Refusal::of(status), Some(NotJoined | NoLeader | Timeout))
-}
-
-fn mismatch_error(mismatch: Mismatch<'_>, members: &Members) -> JoinError {
-    let urls = members.iter().map(|member| member.peer_urls.join(","));
-    let members = urls.collect::<Vec<_>>().join(" ");
-    let urls = match mismatch {
-        Mismatch::Count => return JoinError::Count { members },
-        Mismatch::NotInFlag(member) => member.peer_urls.join(","),
-        Mismatch::NotInCluster => "this one".to_owned(),
-    };
-    JoinError::Unknown { members, urls }
-}
-
-/// Whether the URLs of both are equal, or lead to the same addresses.
-fn is_same(listed: &InitialMember, member: &Member) -> bool {
-    let urls = member.peer_urls.iter().map(|url| Url::parse(url));
-    let Ok(urls) = urls.collect::<Result<Vec<_>, _>>() else {
-        return false;
-    };
-    let matches = |url: &Url| {
-        let mut listed = listed.peer_urls.iter();
-        listed.any(|other| other.is_equivalent(url) || other.resolves_to_same_address(url))
-    };
-    urls.len() == listed.peer_urls.len() && urls.iter().all(matches)
 }

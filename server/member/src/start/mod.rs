@@ -8,6 +8,7 @@ mod error;
 mod files;
 mod generations;
 mod joining;
+mod lookups;
 mod members;
 mod notices;
 mod opening;
@@ -15,6 +16,7 @@ mod options;
 mod own_urls;
 mod readiness;
 mod recovery;
+mod rehearsal;
 mod restore;
 mod root_password;
 mod serving;
@@ -38,9 +40,10 @@ pub use generations::{Source, Volume};
 #[cfg(test)]
 pub(crate) use options::versions;
 pub use options::{Hooks, Tuning};
+pub use rehearsal::{TriedPort, load_credentials, try_ports};
 pub use restore::{RestoreError, RestoredMember};
 pub use root_password::{RootPassword, RootPasswordError};
-pub use takeover::{Preview, TakeoverError, load_credentials, preview};
+pub use takeover::{LISTENER_TIMEOUT, Preview, TakeoverError, preview};
 
 use crate::{
     metrics::Metrics, port::Port, request_times::RequestTimes, running::RunningMember, stage::Stage,
@@ -117,6 +120,7 @@ impl<'a> Starting<'a> {
         // Boxed, so that this code is compiled in this crate and not again in each program.
         Box::pin(async move {
             let certificates = Certificates::load(config)?;
+            certificates.prepare_handshakes();
             let root_password = RootPassword::read(config.root_password_file.as_deref())?;
             let mut listeners = certificates.bind(config).await?;
             let consul = mem::take(&mut listeners.consul);

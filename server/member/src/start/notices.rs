@@ -118,7 +118,11 @@ async fn ask(dialer: &Dialer, peer: &Listed, kept: &mut Option<PeerClient>) -> R
         Ok(Ok(_)) => Err("another member answers at its address".to_owned()),
         Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(WITHOUT_FLAG),
         Ok(Err(status)) => Err(status.message().to_owned()),
-        Err(clock::Elapsed) => Err("no answer in time".to_owned()),
+        Err(clock::Elapsed) => {
+            // The dial may still wait for a slow name server. The next round then uses its connection.
+            *kept = Some(client).filter(|it| !it.is_up());
+            Err("no answer in time".to_owned())
+        }
     };
     (peer.name.clone(), notice)
 }

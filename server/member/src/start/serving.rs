@@ -119,7 +119,7 @@ impl Gates {
 
     /// Replaces that status.
     pub(super) fn serve_status(&mut self, status: TakeoverStatus, activity: &Arc<Activity>) {
-        let pages = http::starting_pages(activity.clone());
+        let pages = http::starting_peer_pages(activity.clone());
         let services = Services::new(
             Arc::new(status.services().with(self.notices.service())),
             pages,

@@ -87,6 +87,27 @@ async fn put(member: &Member, key: &str, value: &str) -> i64 {
 }
 
 #[test]
+fn empty_files_a_port_with_a_decimal_point_and_a_path_without_a_slash_are_accepted() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FLAGS).await;
+        let (member, files) = (&cluster.members[0], directory.join("consul.d"));
+        let web = r#"{"service": {"name": "web", "address": "a", "port": 8080.0}}"#;
+        std::fs::create_dir(&files).expect("writable");
+        for (name, content) in [("db.json", ""), ("mail.hcl", "\n"), ("web.json", web)] {
+            std::fs::write(files.join(name), content).expect("writable");
+        }
+        answers(member, WEB, 200).await;
+        let waiting = block(member, WEB).await;
+        let _agent = register(&cluster, &directory, &["--file=consul.d"]);
+        assert_eq!(answer(waiting).await.json()[0]["Service"]["Port"], 8080);
+
+        put(member, "/kv/a", "b").await;
+        let all = answers(member, "GET /v1/kv?recurse", 200).await;
+        assert_eq!(all.json()[0]["Key"], "a");
+    });
+}
+
+#[test]
 fn a_query_waits_until_its_result_changes_and_a_restart_keeps_its_index() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 1, FLAGS).await;

@@ -4,11 +4,14 @@ mod doctor;
 mod kills;
 mod mistakes;
 mod networks;
+mod obstacles;
 mod permissions;
+mod proxies;
 mod refusals;
 mod runbooks;
 mod switching;
 mod upgrade;
+mod wildcards;
 
 use std::{
     path::{Path, PathBuf},
@@ -69,6 +72,27 @@ impl Etcd {
         member.start();
         assert!(!member.ends(LIMIT).await.success());
         member.set_program(QUORATE.as_ref());
+    }
+}
+
+/// Starts a cluster whose members advertise these URLs.
+async fn start_with(cluster: &mut Cluster, urls: &[Vec<String>]) {
+    let entries = cluster.members.iter().zip(urls);
+    let entries = entries
+        .flat_map(|(member, urls)| urls.iter().map(|url| format!("{}={url}", member.name())));
+    let list = format!(
+        "--initial-cluster={}",
+        entries.collect::<Vec<_>>().join(",")
+    );
+    for (member, urls) in cluster.members.iter_mut().zip(urls) {
+        member.add_flags(&[
+            &list,
+            &format!("--initial-advertise-peer-urls={}", urls.join(",")),
+        ]);
+        member.start();
+    }
+    for member in &cluster.members[1..] {
+        member.serves().await;
     }
 }
 

@@ -3,31 +3,12 @@
 use quorate_proto::etcdserverpb::MemberUpdateRequest;
 use tokio::{net::TcpListener, task::JoinSet};
 
-use super::{Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, doctor::doctor, switch};
+use super::{
+    Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, doctor::doctor, start_with, switch,
+};
 use crate::harness::{
     Cluster, FAST, Member, Observed as _, Port, QUORATE, Writers, eventually, run,
 };
-
-/// Starts a cluster whose members advertise these URLs.
-async fn start_with(cluster: &mut Cluster, urls: &[Vec<String>]) {
-    let entries = cluster.members.iter().zip(urls);
-    let entries = entries
-        .flat_map(|(member, urls)| urls.iter().map(|url| format!("{}={url}", member.name())));
-    let list = format!(
-        "--initial-cluster={}",
-        entries.collect::<Vec<_>>().join(",")
-    );
-    for (member, urls) in cluster.members.iter_mut().zip(urls) {
-        member.add_flags(&[
-            &list,
-            &format!("--initial-advertise-peer-urls={}", urls.join(",")),
-        ]);
-        member.start();
-    }
-    for member in &cluster.members[1..] {
-        member.serves().await;
-    }
-}
 
 /// The URLs of all members, with one for the first at which nothing listens.
 fn with_first_unreachable(cluster: &Cluster, closed: &Port) -> Vec<Vec<String>> {

@@ -14,7 +14,7 @@ use rcgen::{
 const REVOKED_SERIAL: u64 = 77;
 
 /// A CA, and the directory for its certificates `NAME.pem` and keys `NAME.key`.
-pub(super) struct Certs {
+pub(crate) struct Certs {
     pub(super) directory: PathBuf,
     authority: CertifiedIssuer<'static, KeyPair>,
 }
@@ -28,7 +28,7 @@ pub(super) struct Client<'a> {
 
 impl Certs {
     /// Creates the CA, as `ca.pem`, and the certificate `server` for 127.0.0.1.
-    pub(super) fn new(directory: &Path) -> Self {
+    pub(crate) fn new(directory: &Path) -> Self {
         let certs = Self {
             directory: directory.to_owned(),
             authority: authority(),
@@ -45,7 +45,7 @@ impl Certs {
     }
 
     /// Creates valid certificates, others with one fault each, and the revocation list `crl.der`.
-    pub(super) fn create_all_kinds(&self) {
+    pub(crate) fn create_all_kinds(&self) {
         self.issue("good", &Client::default());
         let of_user = Client {
             common_name: Some("al"),
@@ -140,7 +140,7 @@ impl Certs {
     }
 
     /// Creates a certificate for both ends of a connection, with the name of its host.
-    pub(super) fn issue_for_peer(&self, host: &str) {
+    pub(crate) fn issue_for_peer(&self, host: &str) {
         let mut peer = params(&Client {
             common_name: None,
             hosts: &[host],

@@ -1,8 +1,9 @@
 //! TLS on both ports. Most tests also run with etcd if it is available.
 
 mod addresses;
-mod certs;
+pub(crate) mod certs;
 mod expiry;
+mod handshakes;
 mod http_urls;
 pub(crate) mod kinds;
 mod listeners;

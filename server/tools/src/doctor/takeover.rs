@@ -1,35 +1,31 @@
-//! `quorate doctor --before-takeover`: says whether this machine's etcd could be taken over.
+//! `quorate doctor --before-takeover`: says whether this machine's etcd could be taken over. The checks run the code of
+//! a starting member, as far as that is possible while etcd has the ports and the data directory.
 
-use std::{
-    fs::{File, TryLockError},
-    path::Path,
-    sync::Arc,
-    time::Instant,
-};
+mod data;
+mod machine;
+mod network;
 
-use futures_util::future::join_all;
+use std::time::Instant;
+
 use quorate_config::Config;
-use quorate_core::members::{Member, majority};
-use quorate_doctor::units::{bytes, counted};
-use quorate_member::{Preview, StartError, TakeoverError, Tuning, runs_etcd_with_data};
-use quorate_offline::import::ReadError;
+use quorate_member::StartError;
 use quorate_proto::insight::{Finding, finding::Severity};
-use quorate_replication::peers::Dialer;
-use quorate_runtime::disk::RealDisk;
-use quorate_storage::{EtcdFiles, MEMBER_DIRECTORY};
-use rustix::fs::{Access, access};
 
-use crate::{data_dir, placement, progress::Step, stopped::StoppedDirectory};
+/// What only a real start, or another machine, can show.
+const NOT_CHECKED: &str = "the calls from the other machines to this one, and the names that they have for its address; \
+    proxies and firewalls that treat HTTP/2 differently without showing it; the certificates of clients, and the server \
+    name that they send; the limits and the sandbox of the service; Unix sockets; the access to an S3 bucket; whether the \
+    other members have current data";
 
-/// How often files are read that look damaged, because etcd may have changed them meanwhile.
-const READS_MAX: usize = 3;
-
-/// How long writes stop, in seconds: without data, and for each GB (docs/reference/performance.md).
-const PAUSE_BASE_S: f64 = 1.0;
-const PAUSE_PER_GB_S: f64 = 11.0;
-
-/// The ends of the data directories of programs that start etcd, and open its files.
-const LAUNCHERS: [(&str, &str); 2] = [("k0s/etcd", "k0s"), ("server/db/etcd", "RKE2 or k3s")];
+/// A member as the flags of etcd describe it.
+pub struct Candidate {
+    /// Its configuration.
+    pub config: Config,
+    /// What a start would log about its flags.
+    pub warnings: Vec<String>,
+    /// Whether the limits of this process, such as that of open files, would allow a start.
+    pub limits: Result<(), StartError>,
+}
 
 /// The result of one check.
 struct Check(&'static str, Severity);
@@ -64,9 +60,13 @@ fn refused(check: &'static str, summary: &str, error: impl ToString) -> Finding 
     )
 }
 
-/// Returns the findings for the member with this configuration, and its warnings about flags.
-pub(super) async fn examine(config: Result<(Config, Vec<String>), String>) -> Vec<Finding> {
-    let (config, warnings) = match config {
+/// Returns the findings for this member, or for the error in its flags.
+pub(super) async fn examine(candidate: Result<Candidate, String>) -> Vec<Finding> {
+    let Candidate {
+        config,
+        warnings,
+        limits,
+    } = match candidate {
         Ok(valid) => valid,
         Err(error) => return vec![refused("flags", "The flags are refused", error)],
     };
@@ -80,220 +80,36 @@ pub(super) async fn examine(config: Result<(Config, Vec<String>), String>) -> Ve
         )
     };
     let mut findings: Vec<Finding> = warnings.iter().chain(&config.warnings).map(warn).collect();
-    findings.extend(check_launcher(&config.data_dir));
+    findings.extend(data::check_launcher(&config.data_dir));
     // Without the directory of etcd, automatic certificates would be created.
-    if let Some(finding) = check_directory(&config.data_dir) {
+    if let Some(finding) = data::check_directory(&config.data_dir) {
         findings.push(finding);
         return findings;
     }
+    let is_running = data::is_running(&config.data_dir);
+    findings.extend(machine::check(&config, limits, is_running).await);
     let started = Instant::now();
-    let preview = read(&config)
-        .await
-        .map_err(|finding| findings.push(*finding));
+    let preview = data::read(&config).await;
+    let preview = preview.map_err(|finding| findings.push(*finding));
     let read_s = started.elapsed().as_secs_f64();
-    let dialer = quorate_member::load_credentials(&config);
-    let dialer = dialer.map_err(|error| {
-        findings.push(refused(
-            "certificates",
-            "A certificate or key is refused",
-            error,
-        ))
+    let outgoing = quorate_member::load_credentials(&config).map_err(|error| {
+        let summary = "A certificate, key or password is refused";
+        findings.push(refused("certificates", summary, error));
     });
     if let Ok(preview) = preview {
-        findings.extend(check_data(&preview));
-        if let Ok(dialer) = dialer {
-            findings.extend(check_peers(&dialer, &preview, is_running(&config.data_dir)).await);
+        findings.extend(data::check_data(&preview));
+        if let Ok(outgoing) = outgoing {
+            findings.extend(network::check(outgoing, &preview, is_running).await);
         }
         if findings.iter().all(|it| it.severity() < Severity::Failure) {
-            findings.push(forecast(&preview, read_s));
+            findings.push(data::forecast(&preview, read_s));
         }
     }
+    findings.push(Check("not-checked", Severity::Note).found(
+        "Some obstacles cannot be checked from here",
+        NOT_CHECKED,
+        "They show only on another machine, or when Quorate has the ports.",
+        "Run this command on each machine. After switching the first member, read its log before you switch the second.",
+    ));
     findings
-}
-
-fn check_launcher(directory: &Path) -> Option<Finding> {
-    let (_, launcher) = LAUNCHERS.iter().find(|(end, _)| directory.ends_with(end))?;
-    Some(Check("launcher", Severity::Warning).found(
-        &format!("This etcd seems to belong to {launcher}"),
-        directory.display(),
-        "That program needs the files of etcd, and fails after a takeover.",
-        "Run Quorate as its external etcd instead; `quorate migrate` copies the data.",
-    ))
-}
-
-fn check_directory(directory: &Path) -> Option<Finding> {
-    let (check, shown) = (
-        Check("data-directory", Severity::Failure),
-        directory.display(),
-    );
-    if StoppedDirectory(directory).etcd_files() == Some(EtcdFiles::InPlace) {
-        let denied = |it: &Path| access(it, Access::READ_OK | Access::WRITE_OK).err();
-        let error = denied(directory).or_else(|| denied(&directory.join(MEMBER_DIRECTORY)))?;
-        let cause = "A takeover writes its files beside those of etcd.";
-        return Some(check.found(
-            "The data directory is not writable",
-            format!("{shown}: {error}"),
-            cause,
-            "Run this command, and Quorate, as the user of etcd.",
-        ));
-    }
-    let next_step = match placement::find_nearby(directory) {
-        Some(found) => format!("Give --data-dir {:?}.", found.display().to_string()),
-        None if data_dir::has_data(directory) => {
-            "If this member was switched, use `quorate doctor` without this flag.".to_owned()
-        }
-        None => {
-            "Give the --data-dir of etcd, as its user. A relative path needs its working directory."
-                .to_owned()
-        }
-    };
-    let evidence = format!(
-        "{shown} has no readable directory {}",
-        EtcdFiles::InPlace.snap()
-    );
-    Some(check.found(
-        "The data directory has no data of etcd",
-        evidence,
-        "There is nothing to take over.",
-        &next_step,
-    ))
-}
-
-async fn read(config: &Config) -> Result<Preview, Box<Finding>> {
-    let _step = Step::begin("reading the files of etcd");
-    let summary = "The data cannot be taken over";
-    let tuning = Tuning::production().map_err(|error| refused("data", summary, error))?;
-    let mut reads = 0;
-    loop {
-        reads += 1;
-        let finding = match quorate_member::preview(
-            config,
-            &tuning,
-            Arc::new(RealDisk::read_only(&config.data_dir)),
-        )
-        .await
-        {
-            Ok(Some(preview)) => return Ok(preview),
-            Ok(None) => {
-                let (cause, next_step) = (
-                    "etcd has never joined a cluster with it.",
-                    "Check --data-dir.",
-                );
-                Check("data", Severity::Failure).found(
-                    "The data directory has no data",
-                    config.data_dir.display(),
-                    cause,
-                    next_step,
-                )
-            }
-            Err(StartError::Takeover(TakeoverError::Read(ReadError::File { .. })))
-                if reads < READS_MAX =>
-            {
-                continue;
-            }
-            Err(error @ StartError::Takeover(TakeoverError::Read(ReadError::File { .. }))) => {
-                let cause = "A file is damaged, or etcd has changed it while it was read.";
-                Check("data", Severity::Failure).found(
-                    summary,
-                    error,
-                    cause,
-                    "Stop etcd on this machine, and run this command again.",
-                )
-            }
-            Err(error @ StartError::Takeover(TakeoverError::NoSpace { .. })) => {
-                refused("free-space", summary, error)
-            }
-            Err(error) => refused("data", summary, error),
-        };
-        return Err(Box::new(finding));
-    }
-}
-
-fn check_data(preview: &Preview) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    if preview.has_v2_keys {
-        findings.push(Check("v2-keys", Severity::Warning).found(
-            "Keys of the v2 API would be left behind",
-            "the log or the newest snapshot has such keys",
-            "Quorate has only the v3 API.",
-            "Move the programs that use them to the v3 API first.",
-        ));
-    }
-    if preview.memory_bytes >= preview.memory_bytes_max {
-        findings.push(Check("memory", Severity::Failure).found(
-            "The keys do not fit in the memory",
-            format!(
-                "they need {}, and may use {}",
-                bytes(preview.memory_bytes),
-                bytes(preview.memory_bytes_max)
-            ),
-            "The member would raise NOSPACE, and accept no writes.",
-            "Compact or delete keys, or give the machine more memory and a higher --memory-limit.",
-        ));
-    }
-    findings
-}
-
-/// Whether etcd has the lock of its database.
-fn is_running(directory: &Path) -> bool {
-    let database = File::open(directory.join(EtcdFiles::InPlace.snap()).join("db"));
-    database.is_ok_and(|it| matches!(it.try_lock_shared(), Err(TryLockError::WouldBlock)))
-}
-
-/// Calls each member, including this one, at its peer URLs.
-async fn check_peers(dialer: &Dialer, preview: &Preview, is_running: bool) -> Vec<Finding> {
-    let _step = Step::begin("calling the members");
-    let call = async |member: &Member| {
-        runs_etcd_with_data(&dialer.dial(&member.name, &member.peer_urls))
-            .await
-            .err()
-    };
-    let errors = join_all(preview.members.iter().map(call)).await;
-    let silent = preview
-        .members
-        .iter()
-        .zip(errors)
-        .filter_map(|(member, error)| Some((member, error?)));
-    let silent: Vec<_> = silent.collect();
-    let is_own = |member: &Member| member.id == preview.member_id.get();
-    let voters_count = preview.members.voters().count();
-    let lost_count = silent
-        .iter()
-        .filter(|(it, _)| it.is_voter() && !is_own(it))
-        .count();
-    let severity = match voters_count.saturating_sub(lost_count) >= majority(voters_count) {
-        true => Severity::Warning,
-        false => Severity::Failure,
-    };
-    let finding = |(member, error): &(&Member, _)| {
-        let next_step = format!(
-            "If it runs etcd, open the way to it, or give it a URL that all members reach with `etcdctl member update {:x} --peer-urls=URL`.",
-            member.id
-        );
-        // No other member would reach this one, so it would wait for ever.
-        let is_cut_off = is_own(member) && is_running && preview.members.len() > 1;
-        Check("unreachable-member", if is_cut_off { Severity::Failure } else { severity }).found(
-            &format!("Member {:?} does not answer at {}", member.name, member.peer_urls.join(",")),
-            error,
-            "It is stopped, waits for the takeover, or cannot be reached. etcd works as long as a member can call the others; Quorate needs both directions.",
-            &next_step,
-        )
-    };
-    silent.iter().map(finding).collect()
-}
-
-fn forecast(preview: &Preview, read_s: f64) -> Finding {
-    let pause_s = PAUSE_BASE_S + read_s.max(PAUSE_PER_GB_S * preview.size_bytes as f64 / 1e9);
-    Check("takeover", Severity::Note).found(
-        &format!("This member can be taken over; writes would stop for about {pause_s:.0} s"),
-        format!(
-            "{}, revision {}, {} of data, of which {} stay in memory; reading it took {read_s:.1} s",
-            counted(preview.members.len() as u64, "member"),
-            preview.revision,
-            bytes(preview.size_bytes),
-            bytes(preview.memory_bytes),
-        ),
-        "Writes stop while the member that completes the majority reads its data, and a majority stores it.",
-        "Run this command on the other machines, too: it checks only the calls from this one.",
-    )
 }

@@ -26,6 +26,14 @@ fn is_unset(value: &Value) -> bool {
     }
 }
 
+/// Consul reads all numbers as floats, so `8080.0` is a valid port.
+fn as_integer(value: Value) -> Value {
+    let float = value.as_f64().filter(|_| value.is_f64());
+    // Rust prints a whole float without a decimal point.
+    let whole = float.and_then(|it| it.to_string().parse::<i64>().ok());
+    whole.map_or(value, Value::from)
+}
+
 impl Fields {
     pub(super) fn of(value: Value) -> Result<Self> {
         let Value::Object(object) = value else {
@@ -33,7 +41,7 @@ impl Fields {
         };
         let mut fields = BTreeMap::new();
         for (key, value) in object.into_iter().filter(|it| !is_unset(&it.1)) {
-            if let Some((key, _)) = fields.insert(normal(&key), (key, value)) {
+            if let Some((key, _)) = fields.insert(normal(&key), (key, as_integer(value))) {
                 return Err(format!("{key:?} occurs twice, in two spellings; remove one").into());
             }
         }

@@ -61,6 +61,10 @@ fn read_one(path: &Path, agent: &mut Agent) -> Result<Vec<Definition>> {
     File::open(path)?
         .take(FILE_BYTES_MAX as u64 + 1)
         .read_to_end(&mut content)?;
+    // Configuration management leaves such files for services that a host does not have, and Consul skips them.
+    if content.trim_ascii().is_empty() {
+        return Ok(Vec::new());
+    }
     let as_ours = match ServiceFlags::of_file(&content) {
         Ok(all) => return all.iter().map(Definition::of_flags).collect(),
         Err(error) if content.len() > FILE_BYTES_MAX => return Err(error.into()),

@@ -6,7 +6,7 @@ use quorate_config::SrvService;
 use quorate_net::dns::{Resolver, SrvRecord};
 use quorate_runtime::clock;
 use quorate_tls::{Tls, TlsOptions};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio_rustls::{TlsConnector, rustls::pki_types::ServerName};
 
 use super::{CONNECT_TIMEOUT, ProxyError};
@@ -65,8 +65,11 @@ pub(super) async fn find(command: &GatewayCommand) -> Result<Vec<SrvRecord>, Pro
 async fn check(record: &SrvRecord, domain: &str, connector: &TlsConnector) -> io::Result<()> {
     let domain = domain.trim_end_matches('.').to_owned();
     let name = ServerName::try_from(domain).map_err(io::Error::other)?;
+    let addrs: Vec<_> = lookup_host((record.host.as_str(), record.port))
+        .await?
+        .collect();
     let handshake = async {
-        let stream = TcpStream::connect((record.host.as_str(), record.port)).await?;
+        let stream = TcpStream::connect(&addrs[..]).await?;
         connector.connect(name, stream).await.map(drop)
     };
     let checked = clock::timeout(CONNECT_TIMEOUT, handshake).await;

@@ -4,7 +4,7 @@ use std::{io, net::SocketAddr, time::Duration};
 
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::Endpoint;
+use crate::{Endpoint, net};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -13,7 +13,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// # Errors
 /// The connection has failed. There is no time limit for the answer.
 pub async fn exchange_by_tcp(server: SocketAddr, query: &[u8]) -> io::Result<Vec<u8>> {
-    let mut stream = Endpoint::from(server).connect(CONNECT_TIMEOUT).await?;
+    let mut stream = net::connect(&Endpoint::from(server).address, None, CONNECT_TIMEOUT).await?;
     write(&mut stream, query).await?;
     read(&mut stream).await
 }

@@ -1,4 +1,7 @@
-use hickory_proto::rr::rdata::SRV;
+use hickory_proto::{
+    op::{Message, ResponseCode},
+    rr::rdata::{PTR, SRV},
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::{TcpListener, UdpSocket},
@@ -154,4 +157,21 @@ async fn silent_server_is_an_error() {
     resolver.timeout = Duration::from_millis(1);
     let error = resolver.srv(SERVICE).await.expect_err("no answer");
     assert!(error.to_string().ends_with("i/o timeout"), "{error}");
+    assert!(error.is_timeout());
+}
+
+#[tokio::test]
+async fn all_ptr_records_of_a_loopback_address_are_returned() {
+    let server = NameServer::start().await;
+    let resolver = resolver(&[&server]);
+    let answer = server.answer(|packet| {
+        for host in ["a.", "a.peers.test."] {
+            let host = RData::PTR(PTR(Name::from_ascii(host).expect("a name")));
+            let record = Record::from_rdata(packet.queries[0].name.clone(), 1, host);
+            packet.answers.push(record);
+        }
+    });
+    let (found, name) = tokio::join!(resolver.names([127, 9, 8, 7].into()), answer);
+    assert_eq!(name, "7.8.9.127.in-addr.arpa");
+    assert_eq!(found.expect("there are records"), ["a", "a.peers.test"]);
 }

@@ -1,8 +1,11 @@
 use std::{convert::Infallible, future::ready};
 
+use quorate_runtime::clock;
 use tower::service_fn;
 
 use super::*;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn addr(listener: &Listener) -> SocketAddr {
     listener.local_addr().tcp().expect("not a Unix socket")
@@ -96,13 +99,12 @@ async fn reports_the_error_of_the_operating_system() {
 
 #[tokio::test]
 async fn replaces_and_removes_the_file_of_a_unix_socket() {
-    let path = std::env::temp_dir().join(format!("quorate-socket-{}", std::process::id()));
+    let path = env::temp_dir().join(format!("quorate-socket-{}", std::process::id()));
     fs::write(&path, "left by a killed process").expect("writable");
     let listener = Listener::bind(ListenAddr::Unix(path.clone())).await;
     let listener = listener.expect("the file is replaced");
     let address = Address::Unix(path.clone());
-    let (dialed, accepted) =
-        tokio::join!(connect(&address, None, RESOLVE_TIMEOUT), listener.accept());
+    let (dialed, accepted) = tokio::join!(connect(&address, None, TIMEOUT), listener.accept());
     assert!(matches!(dialed, Ok(Socket::Unix(_))));
     assert_eq!(accepted.expect("a connection").remote(), None);
     drop(listener);
@@ -115,8 +117,6 @@ async fn connects_from_the_given_address() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = Address::Host(listener.local_addr().unwrap().to_string().parse().unwrap());
     let local_addr = IpAddr::from([127, 0, 0, 2]);
-    let _dialed = connect(&address, Some(local_addr), RESOLVE_TIMEOUT)
-        .await
-        .unwrap();
+    let _dialed = connect(&address, Some(local_addr), TIMEOUT).await.unwrap();
     assert_eq!(listener.accept().await.unwrap().1.ip(), local_addr);
 }

@@ -11,18 +11,14 @@ use std::{
 use clap::{
     Arg, ArgMatches, Command, CommandFactory as _, FromArgMatches as _,
     error::{ContextKind, ContextValue, ErrorKind},
-    parser::ValueSource,
 };
 
 use super::{
     DEFAULT_CLIENT_URL, GoDuration, Options, UrlList, UsageError,
     config_file::{self, Accepts, FileFlags},
-    overrides, unneeded,
+    overrides, unneeded, variables,
 };
 use crate::version::{self, EtcdVersion};
-
-/// A variable without a flag, by which etcd can be started on other architectures.
-const UNSUPPORTED_ARCH: &str = "ETCD_UNSUPPORTED_ARCH";
 
 const WAL_DIR_NOTE: &str = "--wal-dir is only read by the takeover of etcd; Quorate's log is in --data-dir, which needs the faster disk";
 
@@ -171,10 +167,11 @@ impl Given {
         let variable = environment.get("ETCD_CONFIG_FILE");
         let path = matches.get_one::<String>("config_file").or(variable);
         let Some(path) = path.filter(|path| !path.is_empty()) else {
+            let (environment, warnings) = variables::to_flags(matches, environment)?;
             return Ok(Self {
-                environment: flags_from_environment(matches, environment)?,
+                environment,
                 command_line,
-                warnings: unrecognized_variables(environment),
+                warnings,
                 ..Self::default()
             });
         };
@@ -186,7 +183,7 @@ impl Given {
                 ..
             },
         ) = read(path, sources)?;
-        let mut ignored = variables();
+        let mut ignored = variables::all();
         ignored.retain(|name| {
             let is_set = environment.get(name).is_some_and(|value| !value.is_empty());
             is_set && name != "ETCD_CONFIG_FILE"
@@ -339,20 +336,16 @@ pub fn command() -> Command {
 
 /// Returns `ETCD_DATA_DIR` for `--data-dir`, or `None` for `--help` and `--version`.
 pub(super) fn variable_of(argument: &Arg) -> Option<String> {
-    names(argument).next().map(variable)
+    names(argument).next().map(variables::of_flag)
 }
 
 /// Returns the names of a flag, the current one first, and none for `--help` and `--version`.
-fn names(argument: &Arg) -> impl Iterator<Item = &str> {
+pub(super) fn names(argument: &Arg) -> impl Iterator<Item = &str> {
     let name = argument
         .get_long()
         .filter(|flag| !matches!(*flag, "help" | "version"));
     let older = argument.get_all_aliases().unwrap_or_default();
     name.into_iter().chain(older)
-}
-
-fn variable(flag: &str) -> String {
-    format!("ETCD_{}", flag.to_uppercase().replace('-', "_"))
 }
 
 /// Converts `-name x` to `--name x`, because Go accepts one dash. Ignores short flags and numbers.
@@ -366,56 +359,6 @@ pub(super) fn with_two_dashes(arguments: impl Iterator<Item = OsString>) -> Vec<
         _ => argument,
     };
     arguments.map(rewrite).collect()
-}
-
-/// Converts environment variables to flags and ignores empty ones. Each value is parsed separately,
-/// so that errors can name the variable.
-fn flags_from_environment(
-    matches: &ArgMatches,
-    environment: &BTreeMap<String, String>,
-) -> Result<Vec<OsString>, UsageError> {
-    let mut flags = Vec::new();
-    let command = command();
-    let names = |argument| names(argument).map(move |name| (argument, name));
-    for (argument, name) in command.get_arguments().flat_map(names) {
-        let variable = variable(name);
-        let Some(value) = environment.get(&variable).filter(|value| !value.is_empty()) else {
-            continue;
-        };
-        if matches.value_source(argument.get_id().as_str()) == Some(ValueSource::CommandLine) {
-            return Err(UsageError::Conflict(variable));
-        }
-        let flag = OsString::from(format!("--{name}={value}"));
-        if let Err(error) = matches_of(std::slice::from_ref(&flag)) {
-            let reason = reason(&error);
-            return Err(UsageError::Variable {
-                variable,
-                value: value.clone(),
-                reason,
-            });
-        }
-        flags.push(flag);
-    }
-    Ok(flags)
-}
-
-/// The variables of all flags.
-fn variables() -> Vec<String> {
-    let command = command();
-    let names = command.get_arguments().flat_map(names);
-    names.map(variable).collect()
-}
-
-/// Returns a warning for each variable that looks like a flag, but is none.
-fn unrecognized_variables(environment: &BTreeMap<String, String>) -> Vec<String> {
-    let known = variables();
-    let is_stray = |name: &&String| {
-        name.starts_with("ETCD_") && !known.contains(name) && *name != UNSUPPORTED_ARCH
-    };
-    let strays = environment.keys().filter(is_stray);
-    strays
-        .map(|name| format!("unrecognized environment variable {name}"))
-        .collect()
 }
 
 /// Converts an error of clap to a single line.
@@ -447,7 +390,7 @@ fn context(error: &clap::Error, kind: ContextKind) -> Option<String> {
 }
 
 /// Returns the reason why a value is invalid, without the name of the flag.
-fn reason(error: &clap::Error) -> String {
+pub(super) fn reason(error: &clap::Error) -> String {
     let text = first_paragraph(error);
     match (
         std::error::Error::source(error),

@@ -19,6 +19,10 @@ refused](#refused). A flag can be set on the command line, as an environment var
 for `--name`), or as a key in the file of `--config-file`. With a file, variables are ignored; the command line takes precedence
 over the file. `quorate config show` prints the value and the origin of each flag, and `quorate config check` reports errors.
 
+A value that cannot be read fails the start, except in three variables that scripts for etcd often set for their own use. An
+unreadable `ETCD_MEMORY_LIMIT` or `ETCD_BACKUP_INTERVAL` gives a warning, and the default applies. An unreadable
+`ETCD_BACKUP_RETENTION` gives a warning, and no backup is removed.
+
 `quorate --help` has the same descriptions. This page is generated from the source code.
 
 ## The configuration file

@@ -44,12 +44,15 @@ pub fn show(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<String, Usage
     Ok(text)
 }
 
-/// Returns the values of the flags, without starting a member. Errors that are only warnings when a
-/// member starts are errors, too.
+/// Returns the values of the flags, and the warnings about variables and values, without starting a member. Unknown
+/// keys in the configuration file are errors here, although a member only warns of them.
 ///
 /// # Errors
 /// One line for each error.
-pub fn check(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<Options, String> {
+pub fn check(
+    flags: Vec<OsString>,
+    sources: &Sources<'_>,
+) -> Result<(Options, Vec<String>), String> {
     let flags = with_two_dashes(flags.into_iter());
     let matches = matches_of(&flags).map_err(|error| sources.refusal(&error).to_string())?;
     let given = Given::new(flags, &matches, sources).map_err(|error| error.to_string())?;
@@ -60,7 +63,7 @@ pub fn check(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<Options, Str
         Ok(options)
     });
     match checked {
-        Ok(options) if errors.is_empty() => return Ok(options),
+        Ok(options) if errors.is_empty() => return Ok((options, given.warnings)),
         Ok(_) => {}
         Err(error) => errors.push(error.to_string()),
     }

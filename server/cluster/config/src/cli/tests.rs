@@ -165,6 +165,26 @@ fn reports_unknown_variables() {
     assert_eq!(warnings(&[], &variables), expected);
 }
 
+#[test]
+fn unreadable_variables_of_other_scripts_give_warnings() {
+    let variables = [
+        ("ETCD_MEMORY_LIMIT", "192m"),
+        ("ETCD_BACKUP_INTERVAL", "daily"),
+        ("ETCD_BACKUP_RETENTION", "5"),
+    ];
+    let (found, usual) = (options(&[], &variables), options(&[], &[]));
+    assert_eq!(found.memory_limit, usual.memory_limit);
+    assert_eq!(found.backup.backup_interval, usual.backup.backup_interval);
+    assert_eq!(found.backup.backup_retention.0, Duration::ZERO);
+    assert_eq!(warnings(&[], &variables).len(), 3);
+
+    let with_flag = options(&["--backup-retention=2s"], &variables);
+    assert_eq!(with_flag.backup.backup_retention.0, Duration::from_secs(2));
+    let strict = parse_flags(&[], &[("ETCD_BACKUP_FULL_INTERVAL", "daily")]);
+    assert!(matches!(strict, Err(UsageError::Variable { .. })));
+    assert!(parse_flags(&["--backup-interval=daily"], &[]).is_err());
+}
+
 const FILE: &str = "
 name: f
 max-txn-ops: 7

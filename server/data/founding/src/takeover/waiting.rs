@@ -5,13 +5,17 @@ use std::{collections::BTreeMap, fmt};
 use quorate_core::members::Member;
 use quorate_ids::MemberId;
 
-/// Why a member with the data of etcd waits.
+/// The page with the steps for members that do not come back.
+const IF_LOST: &str = "see \"When a majority does not come\" in docs/move/moving.md";
+
+/// Why a member with the data of etcd waits. While members are missing, no text advises `--force-new-cluster`: they may
+/// run behind a proxy, a firewall or a wrong certificate, and have writes that this member lacks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Waiting {
     /// Too few voters run Quorate.
     #[error(
-        "waiting until a majority of etcd's members runs Quorate; still missing: {0}; if they are lost, \
-         start the member that `quorate member compare` recommends with --force-new-cluster"
+        "waiting until a majority of etcd's members runs Quorate; still missing: {0}; switch them to Quorate; \
+         if they are lost for good, {IF_LOST}"
     )]
     Majority(Absent),
     /// No log wins, although all voters answer.
@@ -54,8 +58,7 @@ pub enum Waiting {
     #[error(
         "member {newer_id:x} has writes that etcd has committed, but member {older_id:x} lacks them, so it has \
          an older copy of its directory or is left from an earlier takeover; stop the members whose data is \
-         not wanted; if the rest is no majority, start the one of them that `quorate member compare` recommends \
-         with --force-new-cluster"
+         not wanted; if the rest is no majority, {IF_LOST}"
     )]
     Contradiction {
         /// The member with these entries.
@@ -65,9 +68,7 @@ pub enum Waiting {
     },
     /// The origin is known, but no member has its state.
     #[error(
-        "waiting for the member whose log was chosen; start it; if it is lost, `quorate export` a majority of \
-         the directories and restore that, or start the member that `quorate member compare` recommends with \
-         --force-new-cluster"
+        "waiting for the member whose log was chosen; start it; if it is lost for good, {IF_LOST}"
     )]
     ChosenMember,
     /// The cluster has a leader, but that or too many other voters do not answer.
@@ -79,8 +80,7 @@ pub enum Waiting {
     /// The cluster has no leader, and too few members for one.
     #[error(
         "member {peer_id:x} has taken over etcd, but has no leader; still missing: {absent}; start them, or stop \
-         that member if it is left from an earlier takeover; if they are lost, start member {peer_id:x} with \
-         --force-new-cluster, and add the others again with empty directories and --join"
+         that member if it is left from an earlier takeover; if they are lost for good, {IF_LOST}"
     )]
     NoLeader {
         /// A member with the state.

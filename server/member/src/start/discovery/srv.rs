@@ -4,13 +4,19 @@ use std::net::{SocketAddr, ToSocketAddrs as _};
 
 use quorate_config::{Initial, SrvService};
 use quorate_net::{
-    dns::{Resolver, SrvRecord},
+    dns::{LookupError, Resolver, SrvRecord},
     url::Url,
 };
 use quorate_runtime::task;
 
+use crate::start::lookups::LookupWait;
+
 /// Services of the peer ports, with the schemes of their URLs.
 const SERVICES: [(&str, &str); 2] = [("etcd-server-ssl", "https"), ("etcd-server", "http")];
+
+/// How often the lookup of one service may time out while the other service has records. A name server that forwards
+/// unknown names may never answer for a service that does not exist.
+const TIMEOUTS_MAX: u32 = 3;
 
 /// Why the records do not determine the members. The messages begin with those of etcd.
 #[derive(Debug, thiserror::Error)]
@@ -27,11 +33,8 @@ pub enum SrvError {
          list them in --initial-cluster"
     )]
     NoRecords(String),
-    /// A host has no address.
-    #[error(
-        "error setting up initial cluster: {url} has no address: {reason}; correct the SRV record, or \
-         create the address"
-    )]
+    /// A host has no address yet. The member waits for it.
+    #[error("{url} has no address: {reason}; correct the SRV record, or create the address")]
     NoAddress {
         /// The URL of a member.
         url: String,
@@ -62,26 +65,40 @@ pub(super) async fn find(
     if service.domain.is_empty() {
         return Err(SrvError::NoDomain(initial.name().to_owned()));
     }
-    let (mut found, mut failures) = (Vec::new(), Vec::new());
-    for (name, scheme) in SERVICES {
-        match resolver.srv(&service.record(name)).await {
-            Ok(records) => found.push((scheme, records)),
-            Err(error) => {
-                let service = service.service(name);
-                failures.push(format!(
-                    "error querying DNS SRV records for {service} {error}"
-                ));
+    let (mut wait, mut timeouts) = (LookupWait::default(), 0);
+    loop {
+        let (mut found, mut failures) = (Vec::new(), Vec::<(&str, LookupError)>::new());
+        for (name, scheme) in SERVICES {
+            match resolver.srv(&service.record(name)).await {
+                Ok(records) => found.push((scheme, records)),
+                Err(error) => failures.push((name, error)),
             }
         }
+        if let Some((_, error)) = failures.iter().find(|it| it.1.is_timeout()) {
+            timeouts += u32::from(!found.is_empty());
+            if found.is_empty() || timeouts < TIMEOUTS_MAX {
+                wait.pause(error).await;
+                continue;
+            }
+        }
+        if found.is_empty() {
+            let texts = failures.iter().map(|(name, error)| {
+                let service = service.service(name);
+                format!("error querying DNS SRV records for {service} {error}")
+            });
+            return Err(SrvError::NoRecords(Vec::from_iter(texts).join("; ")));
+        }
+        let initial = initial.clone();
+        // The system's resolver blocks.
+        match task::run_blocking(move || list(&initial, &found)).await {
+            Ok(list) => {
+                tracing::info!(initial_cluster = list, "found the members by SRV records");
+                return Ok(list);
+            }
+            Err(error @ SrvError::NoAddress { .. }) => wait.pause(&error).await,
+            Err(error) => return Err(error),
+        }
     }
-    if found.is_empty() {
-        return Err(SrvError::NoRecords(failures.join("; ")));
-    }
-    let initial = initial.clone();
-    // The system's resolver blocks.
-    let list = task::run_blocking(move || list(&initial, &found)).await?;
-    tracing::info!(initial_cluster = list, "found the members by SRV records");
-    Ok(list)
 }
 
 /// Lists the members of these records, which are grouped by the scheme of their URLs.

@@ -46,7 +46,8 @@ impl Starting<'_> {
         source: &'a (dyn Fn(u32) -> Arc<dyn Source> + Sync),
     ) -> BoxFuture<'a, Result<(), StartError>> {
         Box::pin(async move {
-            let (listed, name) = (self.config.initial.cluster()?, &self.config.name);
+            let listed = super::lookups::initial_cluster(&self.config.initial).await?;
+            let name = &self.config.name;
             let own = volume.notice(&wanted.generation).await;
             let own = own.map_err(StartError::Generation)?;
             let names = listed.members.iter().map(|it| &it.name);

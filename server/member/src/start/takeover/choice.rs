@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_admission::Admission;
+use quorate_admission::{Admission, LastWarning, with_errors};
 use quorate_config::Config;
 use quorate_core::{
     members::{MemberChange, Members},
@@ -45,8 +45,9 @@ pub(super) struct Choice {
     log: EtcdLog,
     survey: Survey,
     activity: Arc<Activity>,
-    /// When the reason for waiting is to be logged, unless it was.
-    warning_at: Option<clock::Instant>,
+    /// The current reason for waiting, and since when it holds.
+    waiting: Option<(Waiting, clock::Instant)>,
+    said: LastWarning,
 }
 
 /// Whose log was chosen.
@@ -67,8 +68,10 @@ impl Choice {
     ) -> Self {
         survey.ask_all(&log.before);
         survey.ask_all(&log.after);
-        // A member that has just joined may not know any other yet.
-        if log.after.get(owner.member_id.get()).is_none() {
+        if let Some(own) = log.after.get(owner.member_id.get()) {
+            survey.ask_own(&own.peer_urls);
+        } else {
+            // A member that has just joined may not know any other yet.
             for member in config.initial.cluster().iter().flat_map(|it| &it.members) {
                 let urls: Vec<String> = member.peer_urls.iter().map(ToString::to_string).collect();
                 survey.ask(&urls);
@@ -79,7 +82,8 @@ impl Choice {
             log,
             survey,
             activity,
-            warning_at: None,
+            waiting: None,
+            said: LastWarning::default(),
         }
     }
 
@@ -193,21 +197,23 @@ impl Choice {
             }
         };
         let reason = format!("{waiting}{remark}");
-        if self.activity.set(&reason) {
-            let is_call = matches!(waiting, Waiting::NotCalled { .. });
-            self.warning_at = Some(
-                clock::now()
-                    + if is_call {
-                        CALL_WARNING_DELAY
-                    } else {
-                        WARNING_DELAY
-                    },
-            );
-        }
-        if self.warning_at.take_if(|at| *at <= clock::now()).is_some() {
-            // Members that still run etcd fail these calls, too.
-            let last_errors = self.survey.errors().join("; ");
-            tracing::warn!(code = "takeover-waits", last_errors, "takeover: {reason}");
+        let delay = match waiting {
+            Waiting::NotCalled { .. } => CALL_WARNING_DELAY,
+            _ => WARNING_DELAY,
+        };
+        self.waiting.take_if(|(earlier, _)| *earlier != waiting);
+        let (_, since) = self.waiting.get_or_insert((waiting, clock::now()));
+        let diagnosis = self.survey.diagnosis();
+        let obstacles = diagnosis.obstacles();
+        let shown = with_errors(&reason, &obstacles);
+        self.activity.set(&match diagnosis.own_obstacle() {
+            Some(own) => format!("{own}; {shown}"),
+            None => shown,
+        });
+        if since.elapsed() >= delay
+            && let Some(warning) = self.said.next(&reason, obstacles)
+        {
+            tracing::warn!(code = "takeover-waits", "takeover: {warning}");
         }
         clock::sleep(CHECK_INTERVAL).await;
         Ok(())

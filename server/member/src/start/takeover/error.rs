@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf};
 
+use quorate_admission::PROXY_REMEDY;
 use quorate_config::Config;
 use quorate_founding::takeover::Mark;
 use quorate_ids::MemberId;
@@ -98,6 +99,12 @@ pub enum TakeoverError {
         /// Those of the last calls, with the peer URLs.
         errors: String,
     },
+    /// `--force-new-cluster` is set, but a member runs behind a proxy.
+    #[error(
+        "--force-new-cluster: member {0:x} is running, but an HTTP proxy does not forward the calls to it; remove the \
+         flag, and {PROXY_REMEDY}"
+    )]
+    Proxy(MemberId),
     /// The cluster does not list the member.
     #[error(
         "{MEMBER_REMOVED}, or another member was started with --force-new-cluster; the files of etcd are kept \

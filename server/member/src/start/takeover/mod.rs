@@ -23,6 +23,7 @@ use super::{StartError, Tuning, files, members::KnownCluster, random_id, serving
 use crate::http::Activity;
 
 mod choice;
+mod diagnosis;
 mod error;
 mod leftover;
 mod preview;
@@ -31,8 +32,9 @@ mod status;
 mod survey;
 
 pub(super) use choice::FirstElection;
+pub use diagnosis::LISTENER_TIMEOUT;
 pub use error::TakeoverError;
-pub use preview::{Preview, load_credentials, preview};
+pub use preview::{Preview, preview};
 pub(super) use status::TakeoverStatus;
 
 use choice::{Choice, Chosen};

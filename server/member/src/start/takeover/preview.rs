@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 
-use quorate_auth::Auth;
 use quorate_config::Config;
 use quorate_core::members::Members;
-use quorate_founding::takeover::UNDECIDED;
 use quorate_ids::{ClusterId, MemberId};
 use quorate_offline::import::EtcdPaths;
-use quorate_replication::peers::Dialer;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{EtcdFiles, Owner};
 
 use super::{TakeoverError, source};
-use crate::start::{StartError, Tuning, certificates::Certificates, options::node_options};
+use crate::start::{StartError, Tuning, options::node_options};
 
 /// The data of a member of etcd.
 pub struct Preview {
@@ -62,14 +59,4 @@ pub async fn preview(
         memory_bytes_max: node_options(config, tuning, &owner).state_memory_bytes_max,
         has_v2_keys: source.has_v2_keys,
     }))
-}
-
-/// Loads all certificates and keys as a start does. Returns what connects to the peers with them.
-///
-/// # Errors
-/// A start would fail.
-pub fn load_credentials(config: &Config) -> Result<Dialer, StartError> {
-    let outgoing = Certificates::load(config)?.outgoing(config);
-    Auth::new(&config.auth)?;
-    Ok(Dialer::of_applicant(None, UNDECIDED, outgoing))
 }

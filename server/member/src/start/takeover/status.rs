@@ -159,9 +159,8 @@ impl takeover_server::Takeover for TakeoverStatus {
         let claim = Claim::of(request.metadata());
         let status = match self {
             Self::Undecided(_) => {
-                return Err(Status::unavailable(
-                    "it is checking its generation; see its log",
-                ));
+                let reason = Status::unavailable("it is checking its generation; see its log");
+                return Err(Refusal::NotJoined.mark(reason));
             }
             Self::Empty(cluster_id, member_id) => unidentified(*cluster_id, *member_id),
             Self::Reading(callers) => {

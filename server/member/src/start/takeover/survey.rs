@@ -7,16 +7,16 @@ use std::{
 };
 
 use futures_util::future::try_join_all;
-use quorate_admission::{AdmissionError, ContactLog, runs_etcd_with_data, status_from_wire};
+use quorate_admission::{AdmissionError, ContactLog, Listener, status_from_wire};
 use quorate_core::members::{Member, Members};
 use quorate_founding::takeover::{self, EtcdLog, Obstacle, Status, UNDECIDED};
 use quorate_ids::MemberId;
 use quorate_proto::{peer::StandingRequest, refusal::Refusal};
-use quorate_replication::peers::{Outgoing, Peers, TakeoverRpc};
+use quorate_replication::peers::{Outgoing, PeerClient, Peers, TakeoverRpc};
 use quorate_runtime::{clock, task};
 use quorate_storage::Owner;
 
-use super::{StartError, TakeoverError, status::Callers};
+use super::{StartError, TakeoverError, diagnosis::Diagnosis, status::Callers};
 
 /// Pause between two calls to a member. Writes have stopped when the last member of a majority starts, so
 /// it is short.
@@ -24,6 +24,9 @@ pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Time limit for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a forced start waits for a member that has accepted its connection.
+const FORCE_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a forced start awaits calls from members that do not answer. A leader dials once a second.
 const CALL_PATIENCE: Duration = Duration::from_secs(2);
@@ -35,6 +38,7 @@ struct Shared {
     owner: Owner,
     peers: Peers,
     contacts: ContactLog,
+    diagnosis: Diagnosis,
     /// The result of the last call to each list of peer URLs.
     calls: Mutex<BTreeMap<Vec<String>, Call>>,
 }
@@ -51,6 +55,7 @@ impl Survey {
         Self(Arc::new(Shared {
             peers: Peers::new(owner.cluster_id, owner.member_id, UNDECIDED, outgoing),
             contacts: ContactLog::new(owner.member_id),
+            diagnosis: Diagnosis::default(),
             calls: Mutex::default(),
             owner,
         }))
@@ -61,13 +66,27 @@ impl Survey {
         let mut calls = self.0.calls();
         if !calls.contains_key(peer_urls) {
             calls.insert(peer_urls.to_vec(), Call::Pending(clock::now()));
-            let rpc = self.0.peers.dial_for_takeover(peer_urls, ASK_INTERVAL);
+            self.0.diagnosis.follow(peer_urls, self.dial(peer_urls));
+            let rpc = self.dial(peer_urls).takeover_rpc();
             task::spawn(keep_asking(
                 Arc::downgrade(&self.0),
                 peer_urls.to_vec(),
                 rpc,
             ));
         }
+    }
+
+    /// Calls this member at its own URLs from now on.
+    pub(super) fn ask_own(&self, peer_urls: &[String]) {
+        self.0.diagnosis.follow_own(peer_urls, self.dial(peer_urls));
+    }
+
+    fn dial(&self, peer_urls: &[String]) -> PeerClient {
+        self.0.peers.dial_for_takeover(peer_urls, ASK_INTERVAL)
+    }
+
+    pub(super) fn diagnosis(&self) -> &Diagnosis {
+        &self.0.diagnosis
     }
 
     /// Asks these members from now on.
@@ -89,7 +108,7 @@ impl Survey {
     }
 
     /// Names each member whose last call has failed, with the error.
-    pub(super) fn errors(&self) -> Vec<String> {
+    fn errors(&self) -> Vec<String> {
         let calls = self.0.calls();
         let failed = calls.iter().filter_map(|(urls, call)| match call {
             Call::Failed(error) => Some(format!("{}: {error}", urls.join(","))),
@@ -114,10 +133,17 @@ impl Survey {
         self.ask_all(&log.after);
         let runs_etcd = async |member: &Member| {
             let peer = self.0.peers.dial(&member.name, &member.peer_urls);
-            let id = MemberId(member.id);
-            match runs_etcd_with_data(&peer).await {
-                Ok(runs_etcd) => Ok(runs_etcd.then_some(id)),
-                Err(_) => AdmissionError::of_tls(id, &peer).map_or(Ok(None), Err),
+            let peer_id = MemberId(member.id);
+            match Listener::of(&peer, FORCE_ANSWER_TIMEOUT).await {
+                Listener::Etcd { has_data, .. } => Ok(has_data.then_some(peer_id)),
+                Listener::Quorate | Listener::Unknown(_) => Ok(None),
+                Listener::QuorateBehindProxy => Err(TakeoverError::Proxy(peer_id).into()),
+                Listener::FailingTls(reason) => {
+                    Err(StartError::from(AdmissionError::OthersRefuseTls {
+                        peer_id,
+                        reason,
+                    }))
+                }
             }
         };
         let others = log
