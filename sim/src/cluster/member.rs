@@ -100,6 +100,9 @@ struct State {
 }
 
 impl Member {
+    /// The [reason](Self::halt_reason) after [`Self::end`].
+    pub const ENDED: &str = "killed";
+
     /// Starts member `number` of the plan's cluster with an empty disk. One that is not a founder
     /// waits until it joins.
     pub(super) fn start(plan: &Plan, number: u64, lineage: &Arc<Lineage>) -> Self {
@@ -279,7 +282,7 @@ impl Member {
             return;
         }
         state.starts += 1;
-        state.halted = Some("killed".into());
+        state.halted = Some(Self::ENDED.into());
         state.excused = true;
         drop(state);
         Handle::current().kill(self.node);

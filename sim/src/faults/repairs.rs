@@ -12,7 +12,7 @@ use madsim::time::{TimeHandle, sleep};
 
 use super::{Setup, disks::Disks};
 use crate::{
-    cluster::Cluster,
+    cluster::{Cluster, Member},
     disk::Rot,
     history::{DiskFault, ProcessEvent},
     plan::Target,
@@ -66,11 +66,12 @@ impl Repairs {
         self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
         while member.server().is_none() {
+            // A failed sync, which is another fault, may end the process during its repair.
             let reason = member.halt_reason();
             assert!(
                 reason
                     .as_ref()
-                    .is_none_or(|it| it.contains("needs a majority"))
+                    .is_none_or(|it| it.contains("needs a majority") || it == Member::ENDED)
                     && TimeHandle::current().elapsed() < self.patience,
                 "n{number} does not repair itself: {reason:?}"
             );

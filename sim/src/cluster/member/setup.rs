@@ -76,7 +76,8 @@ impl Member {
     pub fn start_again(&self) {
         let mut state = self.life.state();
         (state.halted, state.has_failed, state.was_not_joined) = (None, false, false);
-        state.is_off = false;
+        // The end of a fault must not start the member a second time.
+        (state.is_off, state.excused) = (false, false);
         drop(state);
         self.start_clock();
         Handle::current().restart(self.node);

@@ -101,7 +101,7 @@ pub(super) fn is_throttled(troubles: &Troubles, period: &Period) -> bool {
 }
 
 /// The last index that any member has applied.
-fn committed(history: &History, at_ns: u64) -> u64 {
+pub(super) fn committed(history: &History, at_ns: u64) -> u64 {
     let index = latest(history, at_ns, |it| match it {
         What::Committed { index, .. } => Some(*index),
         _ => None,

@@ -9,8 +9,8 @@ use super::{MS, failure};
 use crate::{
     history::{History, Operation, Outcome, Request, reason},
     oracles::{
-        lasting::{are_sound, bounds, is_throttled, leader, voters},
-        troubles::{Cause, Period, Troubles},
+        lasting::{are_sound, bounds, committed, is_throttled, leader, voters},
+        troubles::{Cause, Period, Scope, Troubles},
     },
     plan::Pace,
 };
@@ -108,11 +108,20 @@ impl<'a> Due<'a> {
         let has_majority = |leader: &u64| {
             voters.iter().filter(|it| are_sound(*leader, **it)).count() >= majority(voters.len())
         };
+        // A leader whose files hang may not need them. While it commits, nothing replaces it for a member without a link.
+        let is_left_out = |leader: u64| {
+            let is_cut = |it: Scope| matches!(it, Scope::Link(..)) && it.separates(leader, member);
+            let mut faults = self.troubles.faults(period.clone());
+            faults.any(|it| it.cause != Cause::Throttle && is_cut(it.scope))
+                && committed(self.history, to_ns) > committed(self.history, from_ns.midpoint(to_ns))
+        };
         let is_served = match leader.filter(has_majority) {
             Some(leader) => {
                 !groups.is_empty() && voters.contains(&member) && are_sound(leader, member)
             }
-            None => groups.iter().any(|it| it.contains(&member)),
+            None => {
+                groups.iter().any(|it| it.contains(&member)) && !leader.is_some_and(is_left_out)
+            }
         };
         is_served
             && (self.troubles.faults(period.clone()))
