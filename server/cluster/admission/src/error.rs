@@ -24,7 +24,7 @@ pub enum AdmissionError {
     /// TLS fails at the address of another member, so it cannot be asked whether it runs.
     #[error(
         "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag \
-         and correct the peer certificates; only if the majority is lost, stop all members and any other \
+         and correct the peer certificates or the name servers; only if the majority is lost, stop all members and any other \
          server at their peer URLs, and force the one that `quorate member compare` recommends"
     )]
     OthersRefuseTls {

@@ -12,7 +12,9 @@ use quorate_proto::refusal::Refusal;
 use quorate_replication::peers::PeerClient;
 use quorate_storage::StorageError;
 
-use super::{ANSWER_TIMEOUT, Admission, AdmissionError, random_nonce};
+use super::{
+    ANSWER_TIMEOUT, Admission, AdmissionError, listener::SILENT_AFTER_HANDSHAKE, random_nonce,
+};
 
 impl Admission {
     /// Decides whether the member may start with its directory. A start without the flag gives the flag its effect
@@ -44,29 +46,30 @@ impl Admission {
         let others = self.others();
         let running = join_all(others.iter().map(|id| self.runs(*id))).await;
         self.check_not_removed()?;
-        if let Some((&peer_id, _)) = others.iter().zip(running).find(|(_, runs)| *runs) {
+        let mut answers = others.iter().zip(&running);
+        if let Some((&peer_id, _)) = answers.clone().find(|(_, runs)| **runs == Some(true)) {
             return Err(AdmissionError::OthersAreRunning { peer_id });
         }
-        let refusal = others
-            .into_iter()
-            .find_map(|id| AdmissionError::of_tls(id, &self.peers.get(id)?));
+        let refusal = answers.find_map(|(id, runs)| {
+            AdmissionError::of_tls(*id, &self.peers.get(*id)?, runs.is_none())
+        });
         refusal.map_or(Ok(()), Err)
     }
 
     /// Whether another member of this cluster answers at the address of a peer, and has joined. Any refusal counts, so
     /// that a new kind of refusal cannot open this guard. A member with another origin may be forced, too.
-    async fn runs(&self, peer_id: MemberId) -> bool {
+    /// Returns `None` if the call gets no answer.
+    async fn runs(&self, peer_id: MemberId) -> Option<bool> {
         use Refusal::{NotJoined, OtherCluster, OwnCall};
         if let Some(peer) = self.peers.get(peer_id) {
             peer.dialed().await;
         }
         let asked = self.introduce_to(peer_id, &self.introduction, ANSWER_TIMEOUT);
-        match asked.await {
-            None => false,
-            Some(Ok(_)) => true,
-            Some(Err(status)) => Refusal::of(&status)
+        Some(match asked.await? {
+            Ok(_) => true,
+            Err(status) => Refusal::of(&status)
                 .is_some_and(|it| !matches!(it, NotJoined | OtherCluster | OwnCall)),
-        }
+        })
     }
 
     /// Stores a new origin, unless an interrupted start has done so.
@@ -93,9 +96,11 @@ impl Admission {
 }
 
 impl AdmissionError {
-    /// Returns the error for a forced start if the last call to this peer has failed because of TLS.
-    fn of_tls(peer_id: MemberId, peer: &PeerClient) -> Option<Self> {
-        let reason = peer.tls_error()?;
+    /// Returns the error for a forced start if TLS shows that a server runs at the address of a peer that has not answered.
+    fn of_tls(peer_id: MemberId, peer: &PeerClient, is_silent: bool) -> Option<Self> {
+        let has_shaken_hands = is_silent && peer.uses_tls() && peer.is_up();
+        let reason =
+            (peer.tls_error()).or(has_shaken_hands.then(|| SILENT_AFTER_HANDSHAKE.to_owned()))?;
         Some(Self::OthersRefuseTls { peer_id, reason })
     }
 

@@ -1,13 +1,14 @@
 //! Finds out which program listens at a peer URL, by the page with the members. etcd has that page, too
 //! (docs/etcd/server.md §7).
 
-use std::{io, time::Duration};
+use std::{io, net::Ipv4Addr, time::Duration};
 
 use bytes::Bytes;
-use http::{Response, header};
+use http::{Response, StatusCode, header};
+use quorate_net::url::Url;
 use quorate_proto::{peer::StandingRequest, refusal::Refusal};
 use quorate_replication::peers::PeerClient;
-use quorate_runtime::clock;
+use quorate_runtime::{clock, task};
 use serde_json::Value;
 
 use super::ANSWER_TIMEOUT;
@@ -27,6 +28,13 @@ const PAGE_BYTES_MAX: usize = 1 << 20;
 /// A member closes the connection like this if the caller's certificate is not valid for the caller's address.
 const CLOSED_AFTER_HANDSHAKE: &str =
     "the server closes the connection after the TLS handshake; its log has the reason";
+
+/// A member is silent like this while it looks up the names of the caller's address.
+pub(super) const SILENT_AFTER_HANDSHAKE: &str =
+    "the server completes the handshake, but does not answer; it may be waiting for a name server";
+
+/// Debian gives the name of the machine this address in `/etc/hosts`.
+const OWN_NAME_ON_DEBIAN: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
 /// What listens at a peer URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +66,9 @@ impl Listener {
                 None if error.kind() == io::ErrorKind::NotConnected => {
                     return Self::Unknown(error.to_string());
                 }
+                None if error.kind() == io::ErrorKind::TimedOut && peer.uses_tls() => {
+                    return Self::FailingTls(SILENT_AFTER_HANDSHAKE.to_owned());
+                }
                 None => Err(error),
             },
         };
@@ -82,15 +93,33 @@ impl Listener {
         };
         match page {
             Ok(page) if is_of_quorate(&page) && is_still_there().await => Self::QuorateBehindProxy,
+            Ok(page) if is_error_of_proxy(page.status()) && !is_of_quorate(&page) => {
+                Self::Unknown(format!(
+                    "an HTTP proxy answers with {}; {PROXY_REMEDY}",
+                    page.status()
+                ))
+            }
             Ok(page) => Self::Unknown(format!(
                 "the answer ({}) is not a list of members",
                 page.status()
             )),
-            Err(error) if peer.uses_tls() && error.kind() != io::ErrorKind::TimedOut => {
-                Self::FailingTls(CLOSED_AFTER_HANDSHAKE.to_owned())
-            }
+            Err(_) if peer.uses_tls() => Self::FailingTls(CLOSED_AFTER_HANDSHAKE.to_owned()),
             Err(error) => Self::Unknown(error.to_string()),
         }
+    }
+
+    /// Whether a member has refused its own call to these URLs only because the call came from the loopback address.
+    /// That says nothing about the calls from other machines.
+    pub async fn refuses_only_loopback(&self, own_urls: &[String]) -> bool {
+        if !matches!(self, Self::FailingTls(reason) if reason == CLOSED_AFTER_HANDSHAKE) {
+            return false;
+        }
+        let urls: Vec<Url> = own_urls.iter().flat_map(|it| Url::parse(it)).collect();
+        task::run_blocking(move || {
+            let mut addresses = urls.iter().flat_map(Url::addresses).flatten();
+            addresses.any(|it| it.ip() == OWN_NAME_ON_DEBIAN)
+        })
+        .await
     }
 
     /// Says why Quorate cannot call this member, now or after its switch from etcd.
@@ -112,6 +141,14 @@ impl Listener {
 pub async fn runs_etcd_with_data(peer: &PeerClient) -> bool {
     let page = peer.page(PAGE, PAGE_BYTES_MAX, ANSWER_TIMEOUT).await;
     page.is_ok_and(|page| etcd_has_data(&page) == Some(true))
+}
+
+/// Proxies answer like this while the server behind them is stopped.
+fn is_error_of_proxy(status: StatusCode) -> bool {
+    matches!(
+        status,
+        StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT
+    )
 }
 
 fn is_of_quorate(page: &Response<Bytes>) -> bool {

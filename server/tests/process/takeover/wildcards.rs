@@ -1,10 +1,10 @@
 //! Peer certificates for `*.peers.test`, where only the second name of each address matches.
 
-use std::{net::Ipv4Addr, path::Path};
+use std::{net::Ipv4Addr, path::Path, time::Duration};
 
 use super::{Etcd, assert_all_kept, doctor::doctor, start_with, switch};
 use crate::{
-    harness::{NameServer, Writers, is_in_namespace, replace_system_file, run},
+    harness::{Cluster, NameServer, Writers, is_in_namespace, replace_system_file, run},
     tls::certs::Certs,
 };
 
@@ -13,7 +13,7 @@ fn hosts() -> impl Iterator<Item = (Ipv4Addr, String)> {
     (1..=3).map(|number| (Ipv4Addr::new(10, 9, 0, number), format!("m{number}")))
 }
 
-async fn take_over(etcd: &Etcd, directory: &Path) {
+async fn start_etcd(etcd: &Etcd, directory: &Path) -> Cluster {
     Certs::new(directory).issue_for_peer("*.peers.test");
     let (mut cluster, mut urls) = (etcd.stopped(directory, 3), Vec::new());
     let file = |name: &str| directory.join(name).display().to_string();
@@ -29,6 +29,11 @@ async fn take_over(etcd: &Etcd, directory: &Path) {
         ]);
     }
     start_with(&mut cluster, &urls).await;
+    cluster
+}
+
+async fn take_over(etcd: &Etcd, directory: &Path) {
+    let mut cluster = start_etcd(etcd, directory).await;
     let writers = Writers::start(&cluster.clients(), 1, "w/");
     writers.write(20).await;
     for member in &cluster.members {
@@ -68,5 +73,27 @@ fn all_ptr_records_count() {
             server.add_pointer(address, &format!("{host}.peers.test"));
         }
         take_over(&etcd, &directory).await;
+    });
+}
+
+#[test]
+fn a_member_that_waits_for_a_name_server_prevents_a_forced_start() {
+    let Some(etcd) = Etcd::find().filter(|_| is_in_namespace()) else {
+        return;
+    };
+    run(async |directory| {
+        let server = NameServer::start(&directory, 30).await;
+        for (address, host) in hosts() {
+            server.add_address(&format!("{host}.peers.test"), address);
+            server.add_pointer(address, &format!("{host}.peers.test"));
+        }
+        let mut cluster = start_etcd(&etcd, &directory).await;
+        server.set_delay(Duration::from_secs(7));
+        let member = &mut cluster.members[0];
+        member.add_flags(&["--force-new-cluster"]);
+        switch(member);
+        member
+            .wait_for_log("may be waiting for a name server")
+            .await;
     });
 }

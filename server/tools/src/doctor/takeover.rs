@@ -98,11 +98,14 @@ pub(super) async fn examine(candidate: Result<Candidate, String>) -> Vec<Finding
     });
     if let Ok(preview) = preview {
         findings.extend(data::check_data(&preview));
-        if let Ok(outgoing) = outgoing {
-            findings.extend(network::check(outgoing, &preview, is_running).await);
-        }
+        let of_network = match outgoing {
+            Ok(outgoing) => network::check(outgoing, &preview, is_running).await,
+            Err(()) => Vec::new(),
+        };
+        let is_network_sound = of_network.is_empty();
+        findings.extend(of_network);
         if findings.iter().all(|it| it.severity() < Severity::Failure) {
-            findings.push(data::forecast(&preview, read_s));
+            findings.push(data::forecast(&preview, read_s, is_network_sound));
         }
     }
     findings.push(Check("not-checked", Severity::Note).found(

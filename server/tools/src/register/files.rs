@@ -28,7 +28,7 @@ pub(super) fn read(path: &Path, node_address: Option<&str>) -> Result<Vec<Defini
     for note in notes {
         log("warning:", &note);
     }
-    if of_consul.is_empty() && node_address.is_some() {
+    if of_consul.is_empty() && !all.is_empty() && node_address.is_some() {
         return Err("--node-address is only for services in Consul's files; remove it".into());
     }
     all.extend(of_consul);

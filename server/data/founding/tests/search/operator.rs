@@ -125,7 +125,13 @@ fn advises_force(said: &Said) -> bool {
         Said::Takeover(waiting) => waiting.to_string(),
         Said::Application(waiting) => waiting.to_string(),
     };
-    text.contains("--force-new-cluster")
+    // While members are missing, a message names only the section of the manual that has the flag.
+    let ways = [
+        "--force-new-cluster",
+        "emergency.md#force",
+        "When a majority does not come",
+    ];
+    ways.iter().any(|it| text.contains(it))
 }
 
 impl World {

@@ -38,7 +38,12 @@ impl Diagnosis {
             Some(obstacle) => drop(all.of_others.insert(urls.clone(), obstacle)),
             None => drop(all.of_others.remove(&urls)),
         };
-        task::spawn(keep_examining(Arc::downgrade(&self.0), peer, note));
+        task::spawn(keep_examining(
+            Arc::downgrade(&self.0),
+            peer,
+            Vec::new(),
+            note,
+        ));
     }
 
     /// Calls this member at its own URLs from now on. That shows what the others would meet, while they still run etcd
@@ -63,7 +68,12 @@ impl Diagnosis {
             }
             all.own = text;
         };
-        task::spawn(keep_examining(Arc::downgrade(&self.0), own, note));
+        task::spawn(keep_examining(
+            Arc::downgrade(&self.0),
+            own,
+            peer_urls.to_vec(),
+            note,
+        ));
     }
 
     /// Says why this member cannot call itself, if it cannot.
@@ -83,15 +93,19 @@ fn lock(all: &Mutex<Obstacles>) -> MutexGuard<'_, Obstacles> {
     all.lock().expect("no holder of this lock panics")
 }
 
+/// `own_urls` is empty if the peer is another member.
 async fn keep_examining(
     all: Weak<Mutex<Obstacles>>,
     peer: PeerClient,
+    own_urls: Vec<String>,
     note: impl Fn(&mut Obstacles, Listener),
 ) {
     clock::sleep(FIRST_DELAY).await;
     while all.strong_count() > 0 {
         let listener = Listener::of(&peer, LISTENER_TIMEOUT).await;
-        if let Some(all) = all.upgrade() {
+        if !listener.refuses_only_loopback(&own_urls).await
+            && let Some(all) = all.upgrade()
+        {
             note(&mut lock(&all), listener);
         }
         clock::sleep(INTERVAL).await;

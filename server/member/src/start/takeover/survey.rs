@@ -166,6 +166,7 @@ impl Survey {
                 tracing::warn!(
                     code = "takeover-forced",
                     revision = log.last.revision,
+                    unanswered = self.errors().join("; "),
                     "--force-new-cluster: going on alone with this member's log of etcd; the cluster will lack the \
                      writes that only other members have"
                 );

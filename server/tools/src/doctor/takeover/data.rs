@@ -118,7 +118,9 @@ pub(super) async fn read(config: &Config) -> Result<Preview, Box<Finding>> {
                 )
             }
             Err(error @ StartError::Takeover(TakeoverError::NoSpace { .. })) => {
-                refused("free-space", summary, error)
+                let cause = "Quorate would stop with this message, unless etcd frees enough space. When etcd stops, it removes a reserve of 64 MB.";
+                let next_step = "Do what the message says, or stop etcd on this machine. Then run this command again, because it has skipped the checks of the network.";
+                Check("free-space", Severity::Failure).found(summary, error, cause, next_step)
             }
             Err(error) => refused("data", summary, error),
         };
@@ -157,10 +159,20 @@ pub(super) fn is_running(directory: &Path) -> bool {
     database.is_ok_and(|it| matches!(it.try_lock_shared(), Err(TryLockError::WouldBlock)))
 }
 
-pub(super) fn forecast(preview: &Preview, read_s: f64) -> Finding {
+pub(super) fn forecast(preview: &Preview, read_s: f64, is_network_sound: bool) -> Finding {
     let pause_s = PAUSE_BASE_S + read_s.max(PAUSE_PER_GB_S * preview.size_bytes as f64 / 1e9);
+    let (summary, next_step) = match is_network_sound {
+        true => (
+            format!("This member can be taken over; writes would stop for about {pause_s:.0} s"),
+            "If the other machines pass this check, too, stop etcd on one machine after the other, and start Quorate.",
+        ),
+        false => (
+            "The data of this member can be taken over, but the network may prevent or prolong a takeover".to_owned(),
+            "Follow the warnings, and run this command again.",
+        ),
+    };
     Check("takeover", Severity::Note).found(
-        &format!("This member can be taken over; writes would stop for about {pause_s:.0} s"),
+        &summary,
         format!(
             "{}, revision {}, {} of data, of which {} stay in memory; reading it took {read_s:.1} s",
             counted(preview.members.len() as u64, "member"),
@@ -169,6 +181,6 @@ pub(super) fn forecast(preview: &Preview, read_s: f64) -> Finding {
             bytes(preview.memory_bytes),
         ),
         "Writes stop while the member that completes the majority reads its data, and a majority stores it.",
-        "If the other machines pass this check, too, stop etcd on one machine after the other, and start Quorate.",
+        next_step,
     )
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket},
+    time::{Duration, Instant},
 };
 
 use futures_util::future::join_all;
@@ -17,11 +18,15 @@ use quorate_runtime::task;
 use super::Check;
 use crate::progress::Step;
 
+/// The examination of a member needs a few connections. If it takes longer than this, the network prolongs a takeover.
+const EXAMINATION_TIME_MAX: Duration = Duration::from_secs(4);
+
 /// A member, and what answers at its peer URLs.
 struct Called<'a> {
     member: &'a Member,
     is_own: bool,
     listener: Listener,
+    took: Duration,
 }
 
 impl Called<'_> {
@@ -37,10 +42,18 @@ pub(super) async fn check(outgoing: Outgoing, preview: &Preview, is_running: boo
     let calls = preview.members.iter().map(|member| {
         let peer = dialer.dial(&member.name, &member.peer_urls);
         async move {
+            let (is_own, started) = (member.id == preview.member_id.get(), Instant::now());
+            let listener = Listener::of(&peer, LISTENER_TIMEOUT).await;
+            let is_meaningless = is_own && listener.refuses_only_loopback(&member.peer_urls).await;
             Called {
                 member,
-                is_own: member.id == preview.member_id.get(),
-                listener: Listener::of(&peer, LISTENER_TIMEOUT).await,
+                is_own,
+                listener: if is_meaningless {
+                    Listener::Quorate
+                } else {
+                    listener
+                },
+                took: started.elapsed(),
             }
         }
     });
@@ -60,6 +73,7 @@ pub(super) async fn check(outgoing: Outgoing, preview: &Preview, is_running: boo
         }
     };
     let mut findings: Vec<Finding> = all.iter().filter_map(finding).collect();
+    findings.extend(check_speed(&all));
     findings.extend(check_own_certificate(&outgoing, &all).await);
     findings.extend(ignored_proxy_variable().map(|variable| {
         Check("proxy-variable", Severity::Warning).found(
@@ -70,6 +84,21 @@ pub(super) async fn check(outgoing: Outgoing, preview: &Preview, is_running: boo
         )
     }));
     findings
+}
+
+fn check_speed(all: &[Called<'_>]) -> Option<Finding> {
+    let slowest = all
+        .iter()
+        .filter(|it| it.answers())
+        .max_by_key(|it| it.took)?;
+    (slowest.took > EXAMINATION_TIME_MAX).then(|| {
+        Check("slow-calls", Severity::Warning).found(
+            "New connections between the members are slow",
+            format!("the calls to {:?} took {:.0} s", slowest.member.name, slowest.took.as_secs_f64()),
+            "Each new connection waits for name servers. A takeover needs several in a row, so writes may stop for a minute.",
+            "Correct /etc/resolv.conf, or add the members to /etc/hosts on all machines.",
+        )
+    })
 }
 
 /// `silence` is the severity if the member cannot be called.
@@ -103,7 +132,7 @@ fn check_listener(called: &Called<'_>, silence: Severity) -> Option<Finding> {
             error,
             "The member is stopped, or cannot be reached. etcd works as long as a member can call the others; Quorate needs both directions.",
             &format!(
-                "If that member runs, allow its peer port in the firewall, or give it a URL that all members reach with `etcdctl member update {:x} --peer-urls=URL`.",
+                "If that member runs, make its name known in DNS or /etc/hosts, allow its peer port in the firewall, or give it a URL that all members reach with `etcdctl member update {:x} --peer-urls=URL`.",
                 member.id
             ),
         ),
