@@ -3,11 +3,32 @@
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 
 from .tools import Podman, expect, run, until
 
 MANUAL = Path(__file__).resolve().parents[3] / "docs/start/install.md"
+
+INSTALL = "apt install ./quorate_*.deb"
+STAYS_OFF = "if systemctl is-active quorate || systemctl is-enabled quorate; then exit 1; fi"
+
+# How etcd gets a data directory that the default settings do not name, that directory, and how Quorate gets the settings.
+SETUPS = [
+    (
+        """printf 'name: main\\ndata-dir: "/srv/etcd" # the large disk\\n' >/etc/etcd.yml
+        echo ETCD_CONFIG_FILE=/etc/etcd.yml >>/etc/default/etcd""",
+        "/srv/etcd",
+        """sed 's|/srv/etcd|/var/lib/quorate/default|' /etc/etcd.yml >/etc/quorate.yml
+        echo ETCD_CONFIG_FILE=/etc/quorate.yml >>/etc/default/quorate""",
+    ),
+    (
+        """mkdir /etc/systemd/system/etcd.service.d
+        printf '[Service]\\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd\\n' >/etc/systemd/system/etcd.service.d/data.conf""",
+        "/var/lib/etcd",
+        "rm -r /etc/systemd/system/etcd.service.d; systemctl daemon-reload",
+    ),
+]
 
 
 def image(podman: Podman, name: str) -> None:
@@ -28,9 +49,27 @@ def steps(heading: str) -> list[str]:
     return re.findall(r"```sh\n(.*?)```", section, flags=re.DOTALL)
 
 
+@dataclass
+class Shell:
+    """Runs scripts on a machine, in a directory with the packages."""
+
+    podman: Podman
+    container: str
+
+    def __call__(self, script: str) -> str:
+        return self.podman("exec", "--workdir=/srv", "--env=SYSTEMD_PAGER=", self.container, "bash", "-e", "-c", script)
+
+    def wait_for_boot(self) -> None:
+        until(lambda: self("systemctl is-active multi-user.target"), "systemd does not start")
+
+    def reboot(self) -> None:
+        self.podman("restart", "--time=60", self.container)
+        self.wait_for_boot()
+
+
 @contextmanager
-def machine(podman: Podman, root: Path, packages: Path, directory: Path) -> Iterator[Callable[[str], str]]:
-    """Boots a copy of a Debian system. Returns a shell in a directory with the packages."""
+def machine(podman: Podman, root: Path, packages: Path, directory: Path) -> Iterator[Shell]:
+    """Boots a copy of a Debian system."""
     run("cp", "--archive", root, directory)
     run("cp", *packages.glob("*.deb"), *packages.glob("*.tar.gz"), directory / "srv")
     (directory / "etc/apt/apt.conf.d/90tests").write_text("APT::Get::Assume-Yes true;\nAPT::Install-Recommends false;\n")
@@ -39,11 +78,8 @@ def machine(podman: Podman, root: Path, packages: Path, directory: Path) -> Iter
     rights = ["--cap-add=SYS_ADMIN", "--security-opt=apparmor=unconfined"]
     boot = ["--systemd=always", *rights, "--rootfs", directory, "/usr/lib/systemd/systemd"]
     with podman.container(*boot) as name:
-
-        def shell(script: str) -> str:
-            return podman("exec", "--workdir=/srv", "--env=SYSTEMD_PAGER=", name, "bash", "-e", "-c", script)
-
-        until(lambda: shell("systemctl is-active multi-user.target"), "systemd does not start")
+        shell = Shell(podman, name)
+        shell.wait_for_boot()
         yield shell
 
 
@@ -71,16 +107,39 @@ def debian_package(podman: Podman, root: Path, packages: Path, directory: Path) 
         shell("apt install etcd-server; etcdctl put greeting hello")
         there, back = steps("Replacing etcd's Debian package")
         install, move = there.split("\n", 1)
-        stays_off = "if systemctl is-active quorate || systemctl is-enabled quorate; then exit 1; fi"
-        expect("has the data of etcd" in shell(f"{install}\n{stays_off}"), "the package gives no advice")
-        shell(f"{install} --reinstall\n{stays_off}\n{move}")
+        expect("has the data of etcd" in shell(f"{install}\n{STAYS_OFF}"), "the package gives no advice")
+        shell.reboot()
+        shell(STAYS_OFF)
+        shell(f"{install} --reinstall\n{STAYS_OFF}\n{move}")
         has_greeting(shell, "/usr/bin/quorate")
         shell("etcdctl put later 1")
         shell(back)
+        shell.reboot()
         has_greeting(shell, "/usr/bin/etcd")
         expect("1" in shell("etcdctl get later"), "etcd lacks what was written to Quorate")
-        shell(f"etcdctl put last 1\n{install}\n{stays_off}\n{move}")
+        shell(f"etcdctl put last 1\n{install}\n{STAYS_OFF}\n{move}")
         until(lambda: "1" in shell("etcdctl get last"), "Quorate serves its outdated directory")
+
+
+def debian_setups(podman: Podman, root: Path, packages: Path, directory: Path) -> None:
+    """Follows the advice that the package prints over other set-ups of etcd, and upgrades a member that has no majority."""
+    with machine(podman, root, packages, directory) as shell:
+        for configure_etcd, data, configure_quorate in SETUPS:
+            shell(f"apt install etcd-server; install -d -o etcd {data}; {configure_etcd}")
+            shell("systemctl daemon-reload; systemctl restart etcd; etcdctl put greeting hello")
+            advice = shell(f"{INSTALL}\n{STAYS_OFF}")
+            expect(f"because {data} has the data" in advice, f"the package names another directory than {data}: {advice}")
+            shell.reboot()
+            # As if somebody had not read the advice at first.
+            shell(f"{STAYS_OFF}\nsystemctl start quorate\n{configure_quorate}")
+            shell("\n".join(re.findall(r"^  ((?:systemctl|mv|chown) .*)", advice, flags=re.MULTILINE)))
+            has_greeting(shell, "/usr/bin/quorate")
+            shell.reboot()
+            has_greeting(shell, "/usr/bin/quorate")
+            shell("apt purge quorate etcd-server")
+
+        shell(f"{INSTALL}; etcdctl member add absent --peer-urls=http://127.0.0.1:1")
+        expect("is not ready yet" in shell(f"timeout 120 {INSTALL} --reinstall"), "the package does not say why it has waited")
 
 
 def archive(podman: Podman, root: Path, packages: Path, directory: Path) -> None:
