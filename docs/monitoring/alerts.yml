@@ -154,6 +154,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }}: a backup has failed, or old ones cannot be removed. The log has the cause."
+      - alert: QuorateBackupsAreInDoubt
+        expr: max without (instance, pod) (quorate_backup_doubts{job=~".*etcd.*"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }}: the newest backup may not be the right one. `quorate doctor` has the cause and the remedy."
       - alert: QuorateBackupIsOld
         expr: |
           time() - max without (instance, pod) (quorate_backup_last_success_timestamp_seconds{job=~".*etcd.*"})

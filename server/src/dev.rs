@@ -38,7 +38,7 @@ pub(crate) async fn run(command: DevCommand) -> Result {
     } else {
         LogLevel::Error
     };
-    logging::init(level, None, io::stderr().is_terminal(), io::stderr);
+    logging::init(level, None, io::stderr().is_terminal(), None, io::stderr);
     raise_file_limit();
     let (mut stop_signals, mut hangup) = (StopSignals::new()?, signal(SignalKind::hangup())?);
     tokio::select! {

@@ -12,15 +12,18 @@ use tracing::{
 };
 use tracing_subscriber::{
     Layer as _, Registry,
+    field::MakeExt as _,
     filter::Targets,
     fmt::{
         FmtContext, FormatEvent, MakeWriter,
-        format::Writer,
+        format::{Writer, debug_fn},
         time::{FormatTime, SystemTime},
     },
     layer::SubscriberExt as _,
     registry::LookupSpan,
 };
+
+use crate::chart_advice::ChartAdvice;
 
 fn filter(level: LogLevel) -> LevelFilter {
     match level {
@@ -33,15 +36,20 @@ fn filter(level: LogLevel) -> LevelFilter {
 
 /// Initializes logging for the process. Must be called once, before anything is logged. The default
 /// format is `Console` if `writer` is a terminal and otherwise `Json`, as in etcd.
-pub(crate) fn init<W>(level: LogLevel, format: Option<LogFormat>, is_terminal: bool, writer: W)
-where
+pub(crate) fn init<W>(
+    level: LogLevel,
+    format: Option<LogFormat>,
+    is_terminal: bool,
+    advice: Option<ChartAdvice>,
+    writer: W,
+) where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
     let format = format.unwrap_or(match is_terminal {
         true => LogFormat::Console,
         false => LogFormat::Json,
     });
-    tracing::subscriber::set_global_default(subscriber(level, format, is_terminal, writer))
+    tracing::subscriber::set_global_default(subscriber(level, format, is_terminal, advice, writer))
         .expect("logging is initialized only once");
 }
 
@@ -49,15 +57,32 @@ fn subscriber<W>(
     level: LogLevel,
     format: LogFormat,
     colours: bool,
+    advice: Option<ChartAdvice>,
     writer: W,
 ) -> Box<dyn Subscriber + Send + Sync>
 where
     W: for<'w> MakeWriter<'w> + Send + Sync + 'static,
 {
     let lines = tracing_subscriber::fmt::layer::<Registry>().with_writer(writer);
-    let lines = match format {
-        LogFormat::Console => lines.with_ansi(colours).boxed(),
-        LogFormat::Json => lines.with_ansi(false).event_format(EtcdJson).boxed(),
+    let lines = match (format, advice) {
+        (LogFormat::Console, None) => lines.with_ansi(colours).boxed(),
+        (LogFormat::Console, Some(advice)) => {
+            let fields = debug_fn(move |writer, field, value| {
+                let text = format!("{value:?}");
+                match field.name() {
+                    "message" => writer.write_str(&advice.adapt(&text)),
+                    name => write!(writer, "{name}={}", advice.adapt(&text)),
+                }
+            });
+            lines
+                .with_ansi(colours)
+                .fmt_fields(fields.delimited(" "))
+                .boxed()
+        }
+        (LogFormat::Json, _) => lines
+            .with_ansi(false)
+            .event_format(EtcdJson(advice))
+            .boxed(),
     };
     Box::new(tracing_subscriber::registry().with(lines.with_filter(targets(level))))
 }
@@ -81,7 +106,7 @@ fn targets(level: LogLevel) -> Targets {
 
 /// Writes `{"level":"info","ts":"…","caller":"file:line","msg":"…",…}`, as etcd does, so that
 /// existing log parsers can be used. Spans are ignored.
-struct EtcdJson;
+struct EtcdJson(Option<ChartAdvice>);
 
 impl<S, N> FormatEvent<S, N> for EtcdJson
 where
@@ -99,6 +124,12 @@ where
         SystemTime.format_time(&mut Writer::new(&mut time))?;
         let mut fields = Fields::default();
         event.record(&mut fields);
+        if let Some(advice) = self.0 {
+            fields.message = advice.adapt(&fields.message).into_owned();
+            if let Some(Value::String(error)) = fields.others.get_mut("error") {
+                *error = advice.adapt(error).into_owned();
+            }
+        }
 
         write!(
             writer,
@@ -205,7 +236,7 @@ mod tests {
     fn log(level: LogLevel, format: LogFormat, colours: bool, act: impl FnOnce()) -> String {
         let captured = Captured::default();
         let writer = captured.clone();
-        let subscriber = subscriber(level, format, colours, move || writer.clone());
+        let subscriber = subscriber(level, format, colours, None, move || writer.clone());
         tracing::subscriber::with_default(subscriber, act);
         let bytes = captured.0.lock().unwrap().clone();
         String::from_utf8(bytes).unwrap()

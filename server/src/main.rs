@@ -1,6 +1,7 @@
 //! The `quorate` binary: parses the command line, initializes logging and runs the server.
 
 mod allocator;
+mod chart_advice;
 mod dev;
 mod log_outputs;
 mod logging;
@@ -66,7 +67,13 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Doctor(command) => doctor(*command),
         Subcommand::Export(command) => exit(commands::export(command)),
         Subcommand::Gateway(command) => {
-            logging::init(LogLevel::Info, None, io::stderr().is_terminal(), io::stderr);
+            logging::init(
+                LogLevel::Info,
+                None,
+                io::stderr().is_terminal(),
+                None,
+                io::stderr,
+            );
             finish(process::run_gateway(&command))
         }
         Subcommand::GrpcProxy(_) => refuse(&NO_GRPC_PROXY, ExitCode::FAILURE),
@@ -109,7 +116,13 @@ fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
         Ok(opened) => opened,
         Err(error) => return refuse(&error, ExitCode::FAILURE),
     };
-    logging::init(log_level, log_format, is_terminal, writer);
+    logging::init(
+        log_level,
+        log_format,
+        is_terminal,
+        chart_advice::ChartAdvice::of(&config),
+        writer,
+    );
     log_start(&config, &warnings);
     match process::run(&config, audit_file) {
         Ok(()) => ExitCode::SUCCESS,

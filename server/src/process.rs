@@ -270,8 +270,11 @@ async fn run_member(
     };
     let config = &generations::with_own_paths(given);
     let backup = config.backup.as_ref();
-    let store = backup.map(|backup| quorate_stores::create(&backup.location));
-    let store = store.transpose().map_err(StartError::BackupStore)?;
+    let location = backup.zip(given.backup.as_ref()).map(|(own, given)| {
+        quorate_stores::create(&own.location)?;
+        quorate_stores::locate(&given.location)
+    });
+    let location = location.transpose().map_err(StartError::BackupStore)?;
     // This may have to wait for another process or for other members.
     let start = start(given, config, tuning, hooks);
     let server = tokio::select! {
@@ -283,9 +286,13 @@ async fn run_member(
         started = start => started.map_err(|it| it.with_advice_for_copies(&config.data_dir))?,
     };
     placement::mark_as_used(&config.data_dir);
-    if let Some((backup, store)) = backup.zip(store) {
+    if let Some((backup, location)) = backup.zip(location) {
+        let generation = given
+            .generation
+            .as_ref()
+            .map_or(1, |it| it.generation.number);
         server
-            .schedule_backups(backup, store)
+            .schedule_backups(backup, location, generation)
             .map_err(StartError::System)?;
     }
     tokio::select! {

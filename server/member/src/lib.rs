@@ -16,7 +16,7 @@ pub use metrics::Metrics;
 pub use quorate_admission::{AdmissionError, Listener, PROXY_REMEDY};
 pub use running::RunningMember;
 pub use start::{
-    Hooks, LISTENER_TIMEOUT, Preview, RestoreError, RestoredMember, RootPassword,
-    RootPasswordError, Source, StartError, Starting, TakeoverError, TriedPort, Tuning, Volume,
-    load_credentials, preview, start, try_ports,
+    Hooks, LISTENER_TIMEOUT, Preview, RESTORE_SPACE_FACTOR, RestoreError, RestoredMember,
+    RootPassword, RootPasswordError, Source, StartError, Starting, TakeoverError, TriedPort,
+    Tuning, Volume, load_credentials, preview, start, try_ports,
 };

@@ -290,7 +290,7 @@ impl Member {
         process.freeze(STOP_LIMIT).await;
     }
 
-    fn is_running(&self) -> bool {
+    pub(crate) fn is_running(&self) -> bool {
         self.process.is_some()
     }
 

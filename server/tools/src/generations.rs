@@ -8,26 +8,22 @@ use std::{
 };
 
 use futures_util::FutureExt as _;
-use quorate_backup::{BackupError, Catalog, Selection, Store};
+use humantime::format_rfc3339_seconds as format_time;
+use quorate_backup::{Backup, BackupError, Folder, Generations, Selection, first_revision, last};
 use quorate_config::{Config, GenerationConfig, GenerationSource};
 use quorate_core::{Import, StateMachine};
+use quorate_founding::{InitialData, OriginState, generation::LogEnd};
 use quorate_member::{RestoredMember, Source, StartError, Starting, Volume};
 use quorate_offline::{import::Imported, stopped::AnyValues};
 use quorate_runtime::{BoxFuture, disk::RealDisk};
 use quorate_snapshot::Export;
 
 use crate::{
-    Result, advice::word, at, backup, cli::DEFAULT_BUMP_REVISION, data_dir, snapshot_file,
-    stopped::StoppedDirectory,
+    Result, at, backup,
+    cli::DEFAULT_BUMP_REVISION,
+    data_dir, snapshot_file,
+    stopped::{State, Stopped, StoppedDirectory},
 };
-
-/// Each generation begins at a multiple of this revision, or later. So one that goes back to old data does not repeat
-/// the revisions of those in between, which clients use as fencing tokens.
-const REVISIONS_PER_GENERATION: i64 = 100_000_000_000;
-
-fn first_revision(number: u32) -> i64 {
-    (i64::from(number) - 1).saturating_mul(REVISIONS_PER_GENERATION)
-}
 
 fn volume(data_dir: &Path) -> Volume {
     Volume::new(data_dir, Arc::new(|it| Arc::new(RealDisk::shared(it))))
@@ -98,41 +94,25 @@ struct Restore {
     stored: u32,
 }
 
-/// The backups of one generation.
-struct Backups {
-    number: u32,
-    location: String,
-    store: Arc<dyn Store>,
-    catalog: Catalog,
-}
-
-/// Returns the generations that have backups, newest first.
-async fn list(location: &str) -> Result<Vec<Backups>> {
-    let mut all = Vec::new();
-    for number in quorate_stores::generations(location)
-        .await?
-        .into_iter()
-        .rev()
-        .chain([1])
-    {
-        let location = quorate_stores::of_generation(location, number);
-        let store = quorate_stores::open(&location)?;
-        let catalog = Catalog::read(&*store).await?;
-        if !catalog.backups().is_empty() {
-            all.push(Backups {
-                number,
-                location,
-                store,
-                catalog,
-            });
-        }
-    }
-    Ok(all)
-}
-
 impl Source for Restore {
     fn check_is_new(&self) -> BoxFuture<'_, Result> {
         Box::pin(self.check_backups())
+    }
+
+    fn log_end(&self, generation: u32) -> BoxFuture<'_, Result<LogEnd>> {
+        Box::pin(async move {
+            let (member, _) = self.read_stopped(generation).await?;
+            Ok(LogEnd {
+                origin: (member.origin_state).unwrap_or(OriginState::Undecided(InitialData::Etcd)),
+                last: member.log.last,
+                is_unreliable: member.has_lost_end || member.has_diverged,
+            })
+        })
+    }
+
+    fn size(&self) -> BoxFuture<'_, Result<u64>> {
+        // The preview reports a source that cannot be read.
+        Box::pin(async { Ok(self.source_bytes().await.unwrap_or(0)) })
     }
 
     fn preview(&self) -> BoxFuture<'_, Result<String>> {
@@ -157,26 +137,36 @@ impl Restore {
         let Some(backup) = &self.config.backup else {
             return Ok(());
         };
-        let all = list(&backup.location)
+        let all = backup::read_all(&backup.location)
             .await
             .map_err(|it| format!("cannot check --backup-to for earlier data: {it}"))?;
-        let Some(newest) = all
-            .first()
-            .filter(|it| it.number >= self.wanted.generation.number)
-        else {
+        let newest = all.folders().last().map(|it| it.generation);
+        let Some(newest) = newest.filter(|it| *it >= self.wanted.generation.number) else {
             return Ok(());
         };
-        let (location, next) = (&newest.location, newest.number.saturating_add(1));
+        let location = quorate_stores::of_generation(&backup.location, newest);
+        let next = newest.saturating_add(1);
         if self.stored > 0 {
             return Err(format!(
         "{location} has backups already, which may be those of another cluster; use the number {next}, and of={} \
                  for the backups of this member's generation", self.stored
     ).into());
         }
+        let wanted = Selection::default();
+        let restore = match all
+            .newest(&wanted, None)
+            .and_then(|it| wanted.choose(&it.catalog))
+        {
+            Ok(_) => format!("set the generation to \"{next} backup\""),
+            Err(error) => format!(
+                "restore a backup ({})",
+                with_candidates(&error, &all, &wanted, &format!("{next} backup"))
+            ),
+        };
         Err(format!(
-            "no member has its data, but {location} has backups; give the members their volumes back, or set the \
-             generation to \"{next} backup\"; for an empty store, set it to \"{next} empty\"; if the cluster of those \
-             backups still runs, first give this one another --backup-to, and add from={}", backup.location
+            "no member has its data, but {location} has backups; give the members their volumes back, or {restore}; for \
+             an empty store, set the generation to \"{next} empty\"; if the cluster of those backups still runs, first \
+             give this one another --backup-to, and add from={}", backup.location
         ).into())
     }
 
@@ -225,92 +215,126 @@ impl Restore {
                 of,
                 selection,
             } => {
-                let own = self.config.backup.as_ref().map(|it| &it.location);
-                let location = location
-                    .as_ref()
-                    .or(own)
-                    .ok_or("without --backup-to, it needs from=LOCATION")?;
-                self.read_backup(location, *of, selection).await
+                let (location, folder, backups) = self
+                    .choose_backup(location.as_deref(), *of, selection)
+                    .await?;
+                let (id, time) = (last(&backups).id(), format_time(last(&backups).time));
+                let data =
+                    backup::load(&*folder.store, &backups, selection.revision, self.spool()?);
+                Ok((format!("backup {id} of {time} in {location}"), data.await?))
             }
         }
     }
 
-    async fn read_own(&self, number: u32) -> Result<(String, Imported)> {
+    async fn source_bytes(&self) -> Result<u64> {
+        Ok(match self.wanted.source.as_ref().ok_or("none is given")? {
+            GenerationSource::Empty => 0,
+            GenerationSource::Survivor { of, .. } => {
+                let (_, (state, _)) = self.read_stopped(of.unwrap_or(self.stored)).await?;
+                Export::new(&state)?.bytes()
+            }
+            GenerationSource::Snapshot(path) => path.metadata()?.len(),
+            GenerationSource::Backup {
+                location,
+                of,
+                selection,
+            } => {
+                let (.., backups) = self
+                    .choose_backup(location.as_deref(), *of, selection)
+                    .await?;
+                backups.iter().map(|it| it.bytes).sum()
+            }
+        })
+    }
+
+    async fn read_stopped(&self, number: u32) -> Result<(Stopped, State)> {
         if self.stored == 0 {
             return Err("this member has no data".into());
         }
         let path = volume(&self.config.data_dir).directory(number);
         let salvage = "make a snapshot with `quorate export --salvage`";
-        let (.., (state, values)) = StoppedDirectory(&path)
+        let (_, member, state) = StoppedDirectory(&path)
             .read(&AnyValues::default(), salvage)
             .await?;
+        Ok((member, state))
+    }
+
+    async fn read_own(&self, number: u32) -> Result<(String, Imported)> {
+        let (member, (state, values)) = self.read_stopped(number).await?;
         let mut file = self.spool()?;
         Export::new(&state)?
             .with_values(values)
             .try_for_each(|part| file.write_all(&part?))?;
         drop(state);
-        Ok((path.display().to_string(), snapshot_file::read(file)?))
+        Ok((
+            member.directory.display().to_string(),
+            snapshot_file::read(file)?,
+        ))
     }
 
-    async fn read_backup(
+    /// Returns the location of the chosen generation, its files, and those to restore.
+    async fn choose_backup(
         &self,
-        location: &str,
+        from: Option<&str>,
         of: Option<u32>,
         selection: &Selection,
-    ) -> Result<(String, Imported)> {
-        let all = list(location).await?;
-        if of.is_none() && selection.id.is_some() && all.len() > 1 {
-            return Err("each generation numbers its own backups; add of=GENERATION".into());
-        }
-        let had_begun = |it: &&Backups| {
-            selection
-                .revision
-                .is_none_or(|revision| first_revision(it.number) <= revision)
+    ) -> Result<(String, Folder, Vec<Backup>)> {
+        let own = self.config.backup.as_ref().map(|it| it.location.as_str());
+        let location = from
+            .or(own)
+            .ok_or("without --backup-to, it needs from=LOCATION")?;
+        let all = backup::read_all(location).await?;
+        let stored = Some(self.stored).filter(|it| *it > 0 && own == Some(location));
+        let folder = match of {
+            Some(of) => {
+                (all.folders().iter().find(|it| it.generation == of)).ok_or(BackupError::NotFound)
+            }
+            None => all.newest(selection, stored),
         };
-        let found = all
-            .iter()
-            .filter(|it| of.is_none_or(|of| it.number == of))
-            .find(had_begun);
-        let is_own = self
-            .config
-            .backup
-            .as_ref()
-            .is_some_and(|it| it.location == location);
-        let is_guessed = is_own && of.is_none() && selection.revision.is_none();
-        if let Some(found) = found.filter(|it| is_guessed && ![0, it.number].contains(&self.stored))
-        {
-            let (found, stored) = (found.number, self.stored);
-            return Err(format!("the newest backups are of generation {found}, but the data here is of {stored}; add of=GENERATION").into());
-        }
-        let Backups {
-            location,
-            store,
-            catalog,
-            ..
-        } = found.ok_or(format!("{location} has no such backup"))?;
-        let backups = catalog.select(selection).map_err(|error| {
-            let problem = match error {
-                BackupError::NotFound => {
-                    "there is no such backup; add of=GENERATION for an earlier generation, or see"
-                }
-                _ => "several clusters have written backups; add id=BACKUP from",
+        let chosen = folder.and_then(|it| Ok((it, selection.choose(&it.catalog)?)));
+        let (folder, backups) = chosen.map_err(|error| {
+            let from = from.map(|it| format!(" from={it}")).unwrap_or_default();
+            let revision = selection
+                .revision
+                .map(|it| format!(" revision={it}"))
+                .unwrap_or_default();
+            let value = format!("{} backup{from}{revision}", self.wanted.generation.number);
+            let others = Selection {
+                id: None,
+                ..*selection
             };
-            format!("{problem} `quorate backup list {}`", word(location))
+            format!(
+                "{location}: {}",
+                with_candidates(&error, &all, &others, &value)
+            )
         })?;
-        let last = backup::last(backups);
-        let name = format!(
-            "backup {} of {} in {location}",
-            last.id(),
-            humantime::format_rfc3339_seconds(last.time)
-        );
-        Ok((
-            name,
-            backup::load(&**store, backups, selection.revision, self.spool()?).await?,
-        ))
+        let location = quorate_stores::of_generation(location, folder.generation);
+        Ok((location, folder.clone(), backups.to_vec()))
     }
 
     fn spool(&self) -> Result<File> {
         let volume = volume(&self.config.data_dir);
         Ok(tempfile::tempfile_in(volume.root()).map_err(at(volume.root()))?)
+    }
+}
+
+/// Adds to an error the values of the flag that name one backup each. They begin with `value`.
+fn with_candidates(
+    error: &BackupError,
+    all: &Generations,
+    selection: &Selection,
+    value: &str,
+) -> String {
+    let values = backup::candidates(all.folders(), selection, error)
+        .into_iter()
+        .map(|it| {
+            format!(
+                "\"{value} of={} id={}\" for {}",
+                it.generation, it.id, it.description
+            )
+        });
+    match values.reduce(|all, next| format!("{all}, or {next}")) {
+        Some(values) => format!("{error}; set the generation to {values}"),
+        None => error.to_string(),
     }
 }

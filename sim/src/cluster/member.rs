@@ -19,7 +19,6 @@ use quorate_runtime::Signal;
 use super::{
     Flags, Lineage, Remedy, Start,
     audit_log::AuditFile,
-    backups::SharedDisk,
     confirmations::MemberAudit,
     gauges::Gauges,
     holdings, logging,
@@ -412,8 +411,8 @@ impl Life {
             }
         };
         if let Some(backup) = &config.backup {
-            let (store, disk) = (lineage.backups.clone(), self.disk.clone());
-            let scheduled = server.schedule_backups(backup, Arc::new(SharedDisk { store, disk }));
+            let location = lineage.backups.for_process(self.number, self.disk.clone());
+            let scheduled = server.schedule_backups(backup, location, 1);
             scheduled.expect("simulated threads always start");
         }
         // A repair has fetched a newer one.

@@ -40,6 +40,7 @@ impl Injector {
             }
             Fault::Compact { keep } => self.operations.compact(keep, operator).await,
             Fault::Restore { back } => self.cluster.lineage().backups.restore(back).await,
+            Fault::MisleadBackups { mistake } => self.cluster.lineage().backups.make(mistake).await,
             Fault::ForeignBackups { series } => {
                 self.cluster.lineage().backups.add_foreign(series).await
             }

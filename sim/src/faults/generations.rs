@@ -4,22 +4,29 @@ use std::{sync::Arc, time::Duration};
 
 use madsim::time::{sleep, timeout};
 use quorate_config::GenerationConfig;
+use quorate_net::{Channel, ChannelOptions};
 
 use super::{Setup, roster::POLL};
 use crate::{
-    cluster::Cluster,
-    history::{GenerationEvent, ProcessEvent, Told},
-    plan::Target,
+    cluster::{Cluster, client_addr},
+    history::{FIRST_LINEAGE, GenerationEvent, ProcessEvent, Told},
+    plan::{Stream, Target},
     recorder::Recorder,
 };
 
 /// How often members that have halted are started again.
 const RESTART_INTERVAL: Duration = Duration::from_millis(500);
 
+/// The limits for `/readyz`.
+const PAGE_BYTES_MAX: usize = 4096;
+const PAGE_TIMEOUT: Duration = Duration::from_secs(1);
+
 #[derive(Clone)]
 pub(super) struct Generations {
     cluster: Arc<Cluster>,
     recorder: Recorder,
+    /// Whether this operator always adds `accept-loss` to a survivor. It does in half of the seeds.
+    accepts_loss: bool,
 }
 
 impl Generations {
@@ -27,6 +34,7 @@ impl Generations {
         Self {
             cluster: setup.cluster.clone(),
             recorder: setup.recorder.clone(),
+            accepts_loss: Stream::new(setup.plan.seed, "accept-loss").chance(50),
         }
     }
 
@@ -51,6 +59,9 @@ impl Generations {
         let flag = match (number, survivor) {
             (1, _) => "1".to_owned(),
             (_, None) => format!("{number} empty"),
+            (_, Some(survivor)) if self.accepts_loss => {
+                format!("{number} survivor=n{survivor} accept-loss")
+            }
             (_, Some(survivor)) => format!("{number} survivor=n{survivor}"),
         };
         let wanted = flag.parse().expect("valid plans produce valid flags");
@@ -73,6 +84,34 @@ impl Generations {
         }
     }
 
+    async fn set_all(&self, wanted: GenerationConfig) {
+        for (number, member) in self.cluster.members() {
+            if member.generation().generation != wanted.generation {
+                self.restart(number, wanted.clone(), Duration::ZERO).await;
+            }
+        }
+    }
+
+    /// Reads on `/readyz` whether a survivor names a member with a newer log.
+    async fn advised_survivor(&self) -> Option<GenerationConfig> {
+        for (number, _) in self.cluster.members() {
+            let channel = Channel::new(
+                [client_addr(number, FIRST_LINEAGE)],
+                ChannelOptions::for_clients(),
+            );
+            let page = channel
+                .page("/readyz", PAGE_BYTES_MAX, Some(PAGE_TIMEOUT))
+                .await;
+            let text = page
+                .map(|it| String::from_utf8_lossy(it.body()).into_owned())
+                .unwrap_or_default();
+            if let Some((_, advice)) = text.split_once("to keep them, set the generation to \"") {
+                return advice.split('"').next()?.parse().ok();
+            }
+        }
+        None
+    }
+
     /// Gives all members the newest generation that a flag or a volume has, as their messages demand, and waits
     /// until they serve. So after a complete rollback that was in time, the flags stay as they are.
     pub(super) async fn settle(&self, bound_ms: u64) {
@@ -83,11 +122,12 @@ impl Generations {
             .chain(members().map(|it| it.begun()));
         let newest = known.max_by_key(|it| it.generation.number);
         let newest = newest.expect("valid plans have members");
-        for (number, member) in self.cluster.members() {
-            if member.generation().generation != newest.generation {
-                self.restart(number, newest.clone(), Duration::ZERO).await;
-            }
-        }
+        let accepts_loss = self.accepts_loss && newest.generation.source.contains("survivor");
+        self.set_all(GenerationConfig {
+            accepts_loss,
+            ..newest
+        })
+        .await;
         for (number, _) in self.cluster.members() {
             let is_due = GenerationEvent::IsDue { bound_ms };
             self.recorder.told(number, Told::Generation(is_due));
@@ -97,6 +137,9 @@ impl Generations {
         let served = async {
             while members().zip(&goals).any(|(it, goal)| it.writes() < *goal) {
                 sleep(POLL).await;
+                if let Some(advised) = self.advised_survivor().await {
+                    self.set_all(advised).await;
+                }
             }
         };
         // The oracle reports a member that is late.

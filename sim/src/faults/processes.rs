@@ -97,6 +97,7 @@ impl Processes {
         let number = self.cluster.resolve(target);
         self.recorder
             .harmless(format!("wall clock of n{number} jumps by {wall_ms} ms"));
+        self.cluster.lineage().backups.mislead();
         self.cluster.member(number).jump_wall_clock(wall_ms);
     }
 

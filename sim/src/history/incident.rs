@@ -107,6 +107,8 @@ pub enum Incident {
     },
     /// A request to the store of backups fails.
     BackupStoreFails,
+    /// Another cluster writes backups, the members have separate stores, or a wall clock jumps.
+    BackupsMisled,
     /// A bit flips in the running hash of a member.
     HashFlips {
         /// The member.

@@ -150,6 +150,9 @@ pub enum GenerationEvent {
         /// The one that is recorded on its volume.
         begun: u64,
     },
+    /// It has restored the first data of the generation in its flags. That must have all writes of the generation with this
+    /// number, which is 0 for an empty source, and if the operator accepts a loss.
+    Continues(u64),
     /// It opens the data directory of this generation.
     Enters(u64),
     /// It has answered a linearizable read of a key that only its own client writes.

@@ -5,6 +5,7 @@
 //! * No member enters a generation below the one on its volume.
 //! * When a member has entered a generation, all volumes have recorded it, and no member serves an earlier one.
 //! * A generation has one cluster, which keeps every write that it has acknowledged, also through a rollback.
+//! * A generation that begins with a survivor has every write of the earlier one, unless the operator accepts a loss.
 //! * A member halts only because a later generation has begun.
 //! * In the end, every member serves reads and writes.
 
@@ -59,6 +60,8 @@ struct Known {
     flagged: BTreeSet<(u64, u64)>,
     /// The generations that a member has entered.
     entered: BTreeMap<u64, usize>,
+    /// The generation that each one must continue.
+    sources: BTreeMap<u64, u64>,
     /// The cluster of each generation.
     clusters: BTreeMap<u64, (u64, usize)>,
     /// The last acknowledged revision, by generation and member.
@@ -88,6 +91,7 @@ impl Known {
                 self.processes.insert(member, (wanted, begun));
                 self.flagged.insert((wanted, member));
             }
+            GenerationEvent::Continues(source) => drop(self.sources.insert(own, source)),
             GenerationEvent::Enters(generation) if generation < begun => {
                 let text =
                     format!("n{member} enters generation {generation}, but has recorded {begun}");
@@ -161,7 +165,11 @@ impl Known {
             let text = format!("generation {generation} has two clusters");
             return Finding::err(text, [seen, record]);
         }
-        match self.written.get(&(generation, member)) {
+        let source = self.sources.get(&generation).copied().unwrap_or(0);
+        let written = [generation, source]
+            .into_iter()
+            .find_map(|it| self.written.get(&(it, member)));
+        match written {
             Some((written, acknowledged)) if *written > revision => {
                 let text = format!("generation {generation} has lost revision {written}");
                 Finding::err(text, [*acknowledged, record])

@@ -47,6 +47,8 @@ enum Reason {
     Quota,
     /// A procedure or a mistake of the operator, which has begun or abandoned a lineage.
     Lineages,
+    /// That, a mistake with the location of the backups, or a clock that has jumped.
+    MisledBackups,
     /// Authentication is enabled at some time.
     Users,
     /// A login at this member that is in progress or has an unknown outcome.
@@ -73,6 +75,7 @@ fn warning(code: &str) -> Option<Reason> {
         | "member-stalled"
         | "peers-unreachable" => Reason::Timeout(&[]),
         "backups-not-removed" => Reason::Recent(&[BackupStore]),
+        "backups-in-doubt" => Reason::MisledBackups,
         "disk-slow" => Reason::Recent(&[SlowDisk, SlowDisks, Stall, FullDisk]),
         "every-leader-slow" => Reason::Anywhere(&[SlowDisk, SlowDisks, Stall, FullDisk]),
         // Recovery truncates a batch that was being written when the power failed, or a damaged one on which
@@ -197,6 +200,12 @@ impl Message<'_> {
             }
             Reason::Quota => told.any(|it| matches!(it.3, Told::Quotas(_))),
             Reason::Lineages => has_other_lineages(history),
+            Reason::MisledBackups => {
+                let is_cause = |it: &Incident| {
+                    matches!(it, Incident::BackupsMisled | Incident::ClockSkips { .. })
+                };
+                has_other_lineages(history) || history.incidents().any(|it| is_cause(it.1))
+            }
             Reason::Users => auth::is_ever_enabled(history),
             Reason::Login => history.operations().iter().any(|it| {
                 let is_open = it.is_unknown() || it.end.is_some_and(|(end_ns, ..)| at_ns <= end_ns);

@@ -4,7 +4,7 @@ use std::num::NonZeroU64;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Fault, Plan, Stream, generate::WARM_UP_MS};
+use super::{Fault, Plan, Stream, Target, generate::WARM_UP_MS};
 
 /// The `--backup-…` flags of all members, and the store that they share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,7 +22,62 @@ pub struct Backups {
     pub failures_percent: u64,
 }
 
+/// How the operator can make the newest backup the wrong one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum BackupMistake {
+    /// A copy of the cluster with a higher revision writes a series.
+    RunningCopy,
+    /// A restore drill writes to the folder of the next generation.
+    Drill,
+    /// A member is forced although it lacks the last revision in the backups, and overtakes them.
+    StaleForce,
+    /// Each member has a store of its own. This holds for the whole run.
+    OwnDisks,
+}
+
+const DAY_MS: u64 = 24 * 3_600_000;
+
+/// The error of a wrong clock, and the retention that it must not shorten, in milliseconds.
+const WRONG_CLOCK_MS: i64 = 30 * DAY_MS.cast_signed();
+const LONG_RETENTION_MS: u64 = 7 * DAY_MS;
+
 impl Plan {
+    /// Whether each member writes its backups to a store of its own.
+    pub fn has_own_backup_disks(&self) -> bool {
+        let own_disks = Fault::MisleadBackups {
+            mistake: BackupMistake::OwnDisks,
+        };
+        self.schedule.faults.iter().any(|it| it.fault == own_disks)
+    }
+
+    /// Adds a mistake, or a leader whose clock is wrong by a month, to most plans.
+    pub(super) fn add_backup_mistake(&mut self) {
+        use BackupMistake::{Drill, OwnDisks, RunningCopy, StaleForce};
+        let stream = &mut self.stream("backup-mistakes");
+        let at_ms = stream.between(WARM_UP_MS, self.schedule.run_ms - 1);
+        let fault = match stream.weighted(&[4, 1, 2]) {
+            0 => Fault::MisleadBackups {
+                mistake: stream.pick(&[RunningCopy, Drill, StaleForce, OwnDisks]),
+            },
+            1 => {
+                self.backups = self.backups.map(|it| Backups {
+                    retention_ms: LONG_RETENTION_MS,
+                    ..it
+                });
+                let wall_ms = stream.pick(&[WRONG_CLOCK_MS, -WRONG_CLOCK_MS]);
+                Fault::ClockJump {
+                    target: Target::Leader,
+                    wall_ms,
+                }
+            }
+            _ => return,
+        };
+        self.schedule.faults.push(fault.at(at_ms));
+        self.schedule.faults.sort_by_key(|timed| timed.at_ms);
+    }
+
     /// Adds backups. Returns the stream from which their settings were drawn.
     pub(super) fn add_backup_store(&mut self) -> Stream {
         let mut stream = self.stream("backups");

@@ -1,6 +1,6 @@
 //! Plans of one focus with faults of others, so that kinds of faults meet which no focus has together.
 
-use super::{Fault, Focus, Plan, Stream, TimedFault, generate::WARM_UP_MS};
+use super::{BackupMistake, Fault, Focus, Plan, Stream, TimedFault, generate::WARM_UP_MS};
 
 /// The focuses whose plans can take further faults. The others time their faults so that none excuses another.
 const HOSTS: [Focus; 12] = [
@@ -78,6 +78,10 @@ impl Plan {
             | Fault::NoNewConnections { for_ms } => *for_ms = stream.magnitude(100, LASTING_MS_MAX),
             // This needs the spare members of its own plan.
             Fault::ChangeMember { .. } => return None,
+            // A member that was removed cannot learn of newer backups.
+            Fault::MisleadBackups {
+                mistake: BackupMistake::OwnDisks,
+            } => return None,
             _ => {}
         }
         let faults = self.schedule.faults.iter();

@@ -2,7 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AuthStep, CrashAt, FileHarm, Harm, NodeFault, Part, Release, Span, Step, Target};
+use super::{
+    AuthStep, BackupMistake, CrashAt, FileHarm, Harm, NodeFault, Part, Release, Span, Step, Target,
+};
 
 mod details;
 mod properties;
@@ -567,6 +569,11 @@ pub enum Fault {
     ForeignBackups {
         /// How many series it writes.
         series: u8,
+    },
+    /// The operator makes a mistake after which the newest backup is not the right one.
+    MisleadBackups {
+        /// What happens.
+        mistake: BackupMistake,
     },
     /// No sync of one kind of file completes before the fault ends.
     StallFiles {

@@ -149,6 +149,7 @@ impl Plan {
             Focus::Backups => {
                 plan.add_mix(focus);
                 plan.add_backups();
+                plan.add_backup_mistake();
             }
             Focus::Lifecycle => plan.add_lifecycle(),
             Focus::Values => plan.add_value_faults(),

@@ -43,7 +43,7 @@ use serde::{Deserialize, Serialize};
 
 pub use anything::{Harm, Part};
 pub use auth::{Access, Auth, AuthStep, ROOT};
-pub use backups::Backups;
+pub use backups::{BackupMistake, Backups};
 pub use bursts::{Burst, Bursts};
 pub use check::Invalid;
 pub use crash_at::CrashAt;

@@ -31,8 +31,11 @@ class Kubernetes:
     # The images with Quorate and with etcd.
     quorate: str
     etcd: str
-    # Version 0.2.0 of the chart.
+    # The image with a shell and tar.
+    busybox: str
+    # Versions 0.2.0 and 0.3.0 of the chart.
     earlier_chart: Path
+    previous_chart: Path
     # The directory of the private node; `None` in another cluster.
     node: Path | None
 
@@ -50,6 +53,13 @@ class Namespace:
     def helm(self, *arguments: object) -> str:
         own = self.kubernetes
         return run(own.helm, f"--kube-context={own.context}", f"--namespace={self.name}", *arguments)
+
+    def shell(self, script: str, directory: Path) -> str:
+        """Runs commands of the manual, in which kubectl and helm mean this namespace."""
+        own = self.kubernetes
+        kubectl = f'kubectl() {{ {own.kubectl} --context={own.context} --namespace={self.name} "$@"; }}'
+        helm = f'helm() {{ {own.helm} --kube-context={own.context} --namespace={self.name} "$@"; }}'
+        return run("bash", "-euo", "pipefail", "-c", "\n".join([kubectl, helm, f"cd {directory}", script]))
 
     def create(self, kind: str, name: str, **fields: object) -> None:
         created = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}

@@ -15,9 +15,12 @@ NAME = "store-quorate"
 CLIENT, PEER, METRICS = 2379, 2380, 2381
 RESTART_SECONDS = 0.5
 
+# The namespace of the release, and that of copies and drills. Each has its own addresses.
+NAMESPACES = ["default", "drill"]
 
-def address(number: int) -> str:
-    return f"127.0.87.{number + 1}"
+
+def address(number: int, namespace: str) -> str:
+    return f"127.0.{87 + NAMESPACES.index(namespace)}.{number + 1}"
 
 
 @dataclass
@@ -32,13 +35,22 @@ class Pod:
 class StatefulSet:
     """Does what the controller and the kubelet do, one step in each `reconcile`."""
 
-    def __init__(self, server: Path, directory: Path):
-        self.server, self.directory = server, directory
+    def __init__(self, server: Path, directory: Path, namespace: str = "default"):
+        self.server, self.directory, self.namespace = server, directory, namespace
+        self.backups = directory / "backups"
         self.pods: dict[int, Pod] = {}
         self.spec, self.variables = {}, {}
         with ExitStack() as held:
-            free = (held.enter_context(socket.create_server((address(0), 0))).getsockname()[1] for _ in range(3))
+            free = (held.enter_context(socket.create_server((address(0, namespace), 0))).getsockname()[1] for _ in range(3))
             self.ports = dict(zip([CLIENT, PEER, METRICS], free, strict=True))
+
+    def neighbour(self) -> "StatefulSet":
+        """Returns one in another namespace, with empty volumes, and with the same ports and backups."""
+        shutil.rmtree(self.directory / "drill", ignore_errors=True)
+        (self.directory / "drill").mkdir()
+        other = StatefulSet(self.server, self.directory / "drill", "drill")
+        other.ports, other.backups = self.ports, self.backups
+        return other
 
     def apply(self, objects: dict[str, dict]) -> None:
         self.spec, self.variables = objects["StatefulSet"]["spec"], objects["ConfigMap"]["data"]
@@ -73,10 +85,12 @@ class StatefulSet:
             pod.process, pod.started = subprocess.Popen(command, env=environment, stdout=log, stderr=log), time.monotonic()
 
     def localize(self, number: int, text: str) -> str:
-        text = text.replace("$(POD_NAME)", f"{NAME}-{number}").replace("$(POD_IP)", address(number)).replace("0.0.0.0", address(number))
-        text = re.sub(rf"{NAME}-(\d+)\.[\w.-]+", lambda host: address(int(host[1])), text)
+        own = address(number, self.namespace)
+        text = text.replace("$(POD_NAME)", f"{NAME}-{number}").replace("$(POD_NAMESPACE)", self.namespace)
+        text = text.replace("$(POD_IP)", own).replace("0.0.0.0", own)
+        text = re.sub(rf"{NAME}-(\d+)\.[\w-]+\.(\w+)\.[\w.-]+", lambda host: address(int(host[1]), host[2]), text)
         text = re.sub(r":(2379|2380|2381)\b", lambda port: f":{self.ports[int(port[1])]}", text)
-        return text.replace("/backups/", f"{self.directory}/backups/").replace("/var/lib/etcd", str(self.volume(number)))
+        return text.replace("/backups/", f"{self.backups}/").replace("/var/lib/etcd", str(self.volume(number)))
 
     def volume(self, number: int) -> Path:
         return self.directory / f"volume-{number}"
@@ -103,7 +117,7 @@ class StatefulSet:
 
     def ask(self, number: int, port: int, path: str, body: dict | None = None) -> bytes | None:
         """Returns the answer of a pod, if it is a success."""
-        connection = HTTPConnection(address(number), self.ports[port], timeout=0.5)
+        connection = HTTPConnection(address(number, self.namespace), self.ports[port], timeout=0.5)
         try:
             connection.request("POST" if body else "GET", path, body and json.dumps(body))
             response = connection.getresponse()

@@ -8,18 +8,18 @@ from .tools import run
 
 TREE = Path(__file__).resolve().parents[3]
 
-# The last commit with version 0.2.0 of the chart.
-EARLIER_COMMIT = "6aed1524"
+# A commit with each earlier version of the chart.
+EARLIER_COMMITS = {"0.2.0": "6aed1524", "0.3.0": "37a762a"}
 
 # Python has no parser for YAML, so Helm converts it.
 TO_JSON = '{"all": [{{ range splitList "\\n---\\n" (.Files.Get "input") }}{{ fromYaml . | toJson }},{{ end }}{}]}'
 
 
-def render(helm: Path, chart: Path, values: dict) -> dict[str, dict]:
+def render(helm: Path, chart: Path, values: dict, namespace: str = "default") -> dict[str, dict]:
     """Returns the first object of each kind."""
     with tempfile.TemporaryDirectory() as name:
         converter = Path(name)
-        (converter / "input").write_text(run(helm, "template", "store", chart, "--namespace=default", "--values=-", text=json.dumps(values)))
+        (converter / "input").write_text(run(helm, "template", "store", chart, f"--namespace={namespace}", "--values=-", text=json.dumps(values)))
         (converter / "Chart.yaml").write_text("{apiVersion: v2, name: converter, version: 1.0.0}")
         (converter / "templates").mkdir()
         (converter / "templates/all.json").write_text(TO_JSON)
@@ -27,8 +27,8 @@ def render(helm: Path, chart: Path, values: dict) -> dict[str, dict]:
     return {it["kind"]: it for it in reversed(objects) if it}
 
 
-def earlier_chart(directory: Path) -> Path:
-    """Takes chart 0.2.0 from the history."""
-    archive = directory / "earlier.tgz"
-    run("git", "-C", TREE, "archive", "--prefix=quorate/", f"--output={archive}", f"{EARLIER_COMMIT}:server/packaging/chart")
+def earlier_chart(directory: Path, version: str = "0.2.0") -> Path:
+    """Takes a chart from the history."""
+    archive, commit = directory / f"chart-{version}.tgz", EARLIER_COMMITS[version]
+    run("git", "-C", TREE, "archive", "--prefix=quorate/", f"--output={archive}", f"{commit}:server/packaging/chart")
     return archive

@@ -64,3 +64,17 @@ def generations(kubernetes: Kubernetes) -> None:
         members.wait(3)
         members.has_all_writes(0, 1, 2)
         print("  two lost volumes: the survivor has every write", flush=True)
+
+        # The update stops the last pod first, so that pod misses the following writes.
+        members.upgrade(f"generation=4 survivor={members.pod(2)}")
+        members.waits_for(2, "the source is")
+        members.inside(0, "put", "load/late", "x")
+        members.acknowledged["load/late"] = 0
+        members.delete_pods(0, 1)
+        members.waits_for(2, "has a newer log")
+        advised = re.findall(r'set the generation to \\"(4 survivor=[^\\]+)', space.kubectl("logs", members.pod(2)))[-1]
+        members.upgrade(f"generation={advised}")
+        members.delete_pods(0, 1, 2)
+        members.wait(3)
+        members.has_all_writes(0, 1, 2)
+        print("  a stale survivor names a better one, which has every write", flush=True)

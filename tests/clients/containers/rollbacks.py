@@ -5,6 +5,8 @@ a revision that does not rise.
 """
 
 import json
+import re
+import shutil
 import time
 from base64 import b64encode
 from collections.abc import Callable
@@ -42,10 +44,12 @@ class Release:
         # The acknowledged writes that no restore has undone.
         self.writes: list[Write] = []
         self.backups: set[Path] = set()
+        # The folders with the backups of drills.
+        self.of_drills: set[str] = set()
 
     def apply(self, values: dict) -> None:
         self.history.append(values)
-        self.pods.apply(render(self.helm, self.chart, values))
+        self.pods.apply(render(self.helm, self.chart, values, self.pods.namespace))
 
     def upgrade(self, **changes: object) -> None:
         self.values = self.values | changes
@@ -83,7 +87,7 @@ class Release:
 
     def backed_up(self) -> int:
         """Returns the highest revision in a backup."""
-        found = {it for it in (self.pods.directory / "backups").rglob("*") if it.suffix in (".db", ".incremental")}
+        found = {it for it in self.pods.backups.rglob("*") if it.suffix in (".db", ".incremental") and self.of_drills.isdisjoint(it.parts)}
         expect(self.backups <= found, f"backups are lost: {self.backups - found}")
         self.backups = found
         return max((int(it.stem.split("_")[-1]) for it in found), default=0)
@@ -158,6 +162,48 @@ class Release:
         self.upgrade()
         self.pods.delete(*self.pods.outdated())
 
+    def copy_the_namespace(self) -> None:
+        """Runs the same objects in another namespace, with copies of some volumes. They must neither serve nor disturb."""
+        copy = self.pods.neighbour()
+        copy.spec, copy.variables = self.pods.spec, self.pods.variables
+        for number in self.pods.numbers():
+            if self.random.random() < 0.7:
+                self.pods.delete(number)
+                shutil.copytree(self.pods.volume(number), copy.volume(number))
+        end = time.monotonic() + 2 * WATCH_SECONDS
+
+        def is_over(_: object) -> bool:
+            copy.reconcile()
+            expect(not any(map(copy.is_ready, copy.numbers())), "a pod of the copy is ready")
+            return time.monotonic() > end
+
+        try:
+            self.run_until(is_over, "the clock stands still")
+        finally:
+            copy.delete(*copy.pods)
+
+    def drill(self) -> None:
+        """Another release restores the backups, and writes its own to the same location. Later, this one loses its volumes."""
+        own, self.generation = self.generation, self.generation + 1
+        self.of_drills.add(f"generation-{self.generation}")
+        drill = Release(self.helm, self.chart, self.pods.neighbour(), 0)
+        try:
+            drill.upgrade(**self.values | {"generation": f"{self.generation} backup"})
+            drill.settle()
+            self.run_until(lambda _: self.has_logged(f"after generation {self.generation} had begun"), "no pod notices the drill")
+        finally:
+            drill.pods.delete(*drill.pods.pods)
+        self.settle()
+        revision = self.backed_up()
+        self.pods.lose_volumes(0, 1, 2)
+        self.upgrade(generation=f"{self.generation + 1} backup")
+        advice = rf'{self.generation + 1} (backup of={own} id=[\d.]+)\\" for revision {revision} '
+        self.run_until(lambda served: expect(not any(served), "the drill is restored") or self.has_logged(advice), "no advice")
+        self.begin(self.has_logged(advice)[-1], revision)
+
+    def has_logged(self, pattern: str) -> list[str]:
+        return [found for log in self.pods.directory.glob("*.log") for found in re.findall(pattern, log.read_text())]
+
     def begin(self, source: str, revision: int) -> None:
         """Begins the next generation, with a rollback in the middle. It must have the writes up to this revision."""
         earlier = {it.cluster for it in self.writes}
@@ -176,10 +222,16 @@ class Release:
         self.check()
         losses = [self.lose_one_volume, self.lose_a_majority, self.lose_all_volumes]
         restores = [self.restore_a_revision, self.restore_a_snapshot, self.begin_empty, self.fail_to_restore]
-        for step in self.random.choices([self.change, self.roll_back] * 2 + losses + restores, k=STEPS):
+        copies = [self.copy_the_namespace, self.drill]
+        for step in self.random.choices([self.change, self.roll_back] * 2 + losses + restores + copies, k=STEPS):
             print(f"  {step.__name__}", flush=True)
             step()
             self.check()
+
+    def copy_and_drill(self) -> None:
+        self.upgrade(replicas=3)
+        for step in [self.check, self.copy_the_namespace, self.check, self.drill, self.check]:
+            step()
 
     def reverted_recovery(self) -> None:
         """Restores with the values of chart 0.2.0, and reverts them before the other claims are deleted."""

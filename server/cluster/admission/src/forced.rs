@@ -8,6 +8,7 @@ use quorate_founding::{
     start::{self, Bar, Force, Step},
 };
 use quorate_ids::MemberId;
+use quorate_node::Node;
 use quorate_proto::refusal::Refusal;
 use quorate_replication::peers::PeerClient;
 use quorate_storage::StorageError;
@@ -92,6 +93,21 @@ impl Admission {
     pub async fn record_forced(&self, was_forced: bool) -> Result<(), StorageError> {
         let mut directory = self.directory.lock().await;
         directory.record_forced(was_forced).await
+    }
+
+    /// Stores the revision that a forced member has from its old cluster. Call this before clients can write. After a
+    /// failure, the revision stays unknown, which is safe.
+    pub async fn record_forced_revision(&self, node: &Node) {
+        if node.read_barrier().await.is_ok() {
+            let revision = node.with_state(|state| state.revision());
+            let mut directory = self.directory.lock().await;
+            let _ = directory.record_forced_revision(revision).await;
+        }
+    }
+
+    /// Returns that revision, if this member was forced.
+    pub async fn forced_revision(&self) -> Option<i64> {
+        self.directory.lock().await.forced_revision().await.ok()?
     }
 }
 

@@ -196,6 +196,17 @@ impl Initial {
         }
     }
 
+    /// If this member is a pod that the list has in another namespace of Kubernetes, returns that namespace.
+    pub fn foreign_namespace(&self) -> Option<String> {
+        let namespace = |url: &Url| match url.as_str().split(['.', ':']).collect::<Vec<_>>()[..] {
+            [_scheme, _pod, _service, namespace, "svc", ..] => Some(namespace.to_owned()),
+            _ => None,
+        };
+        let members = parse(self.list.as_deref()?).ok()?;
+        let listed = namespace(members.get(&self.name)?.first()?)?;
+        (listed != namespace(self.advertised.first()?)?).then_some(listed)
+    }
+
     /// Derives the initial cluster. Blocks on the system's resolver if the listed URLs of this
     /// member differ from the advertised ones.
     ///

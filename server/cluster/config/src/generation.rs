@@ -8,8 +8,8 @@ use quorate_founding::generation::Generation;
 /// Revisions grow with the number. Up to this one, they have at most 14 digits, which clients in Lua print exactly.
 const NUMBER_MAX: u32 = 999;
 
-const FORMS: &str = "write N, `N empty`, `N survivor=MEMBER [of=GENERATION]`, `N snapshot=FILE`, or `N backup` with any of \
-                     from=LOCATION, of=GENERATION, id=BACKUP, and time=TIME or revision=REVISION";
+const FORMS: &str = "write N, `N empty`, `N survivor=MEMBER [of=GENERATION] [accept-loss]`, `N snapshot=FILE`, or \
+                     `N backup` with any of from=LOCATION, of=GENERATION, id=BACKUP, and time=TIME or revision=REVISION";
 
 /// A generation, and what it begins with.
 #[derive(Clone, Debug)]
@@ -18,6 +18,9 @@ pub struct GenerationConfig {
     pub generation: Generation,
     /// The first generation has none.
     pub source: Option<GenerationSource>,
+    /// Whether a survivor goes on although other members may have later writes. This is no part of the generation, so
+    /// it can be added after that has begun.
+    pub accepts_loss: bool,
 }
 
 /// The first data of a generation.
@@ -99,6 +102,10 @@ impl FromStr for GenerationConfig {
             .ok()
             .filter(|it| (1..=NUMBER_MAX).contains(it));
         let number = number.ok_or(format!("begin with a number from 1 to {NUMBER_MAX}"))?;
+        let (words, accepts_loss) = match words {
+            [survivor @ .., "accept-loss"] => (survivor, true),
+            all => (all, false),
+        };
         let source = match words {
             [] => None,
             _ if number == 1 => {
@@ -108,11 +115,18 @@ impl FromStr for GenerationConfig {
             ["backup", settings @ ..] => Some(source(true, settings)?),
             settings => Some(source(false, settings)?),
         };
+        if accepts_loss && !matches!(source, Some(GenerationSource::Survivor { .. })) {
+            return Err(FORMS.to_owned());
+        }
         let generation = Generation {
             number,
             source: words.join(" "),
         };
-        Ok(Self { generation, source })
+        Ok(Self {
+            generation,
+            source,
+            accepts_loss,
+        })
     }
 }
 
@@ -147,6 +161,8 @@ mod tests {
             "2 empty x",
             "2 survivor=",
             "2 of=1",
+            "2 accept-loss",
+            "2 backup accept-loss",
             "2 snapshot=a of=1",
             "2 backup x",
             "2 backup x=1",

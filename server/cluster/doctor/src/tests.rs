@@ -12,7 +12,7 @@ fn healthy(id: u64, hash_revision: i64) -> ReportResponse {
     let backups = Backups {
         interval_s: 60.0,
         age_s: (id == 1).then_some(5),
-        failures: 0,
+        ..Backups::default()
     };
     ReportResponse {
         header: Some(ResponseHeader {
@@ -61,6 +61,7 @@ fn backup(report: &mut ReportResponse, age_s: u64, failures: u64) {
         interval_s: 60.0,
         age_s: Some(age_s),
         failures,
+        ..Backups::default()
     });
 }
 

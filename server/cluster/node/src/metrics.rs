@@ -135,6 +135,35 @@ pub struct BackupMetrics {
     pub interval_ms: AtomicU64,
     /// When the backups were last up to date, in seconds since the Unix epoch; 0 if never.
     pub succeeded_at_s: AtomicU64,
+    findings: Mutex<BackupFindings>,
+}
+
+/// What a member knows about the location of its backups.
+#[derive(Clone, Debug, Default)]
+pub struct BackupFindings {
+    /// The file name of the last full backup that it has written.
+    pub last_full: String,
+    /// Why a restore would ask which backup is meant. Only the leader checks that.
+    pub ambiguity: Option<String>,
+    /// Why it believes that another member has another location.
+    pub unshared: Option<String>,
+}
+
+impl BackupMetrics {
+    /// Locks the findings.
+    pub fn findings(&self) -> MutexGuard<'_, BackupFindings> {
+        self.findings.lock().expect("no holder of this lock panics")
+    }
+
+    /// The reasons to doubt that a restore would find the right backup.
+    pub fn doubts(&self) -> Vec<String> {
+        let BackupFindings {
+            ambiguity,
+            unshared,
+            ..
+        } = self.findings().clone();
+        ambiguity.into_iter().chain(unshared).collect()
+    }
 }
 
 /// How long hashes took.

@@ -5,6 +5,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::join_all;
 use quorate_core::{StateMachine, View, alarm::AlarmKind};
 use quorate_doctor::{Answer, NoReport};
 use quorate_ids::MemberId;
@@ -144,11 +145,28 @@ impl Node {
         let metrics = &self.metrics.backups;
         let interval = Duration::from_millis(metrics.interval_ms.load(Relaxed));
         let succeeded_at_s = Some(metrics.succeeded_at_s.load(Relaxed)).filter(|it| *it > 0);
+        let last_full = metrics.findings().last_full.clone();
         (!interval.is_zero()).then(|| Backups {
             interval_s: interval.as_secs_f64(),
             age_s: succeeded_at_s.map(|at| clock::wall().as_secs().saturating_sub(at)),
             failures: metrics.failures.get(),
+            doubts: metrics.doubts(),
+            last_full,
         })
+    }
+
+    /// Asks the other members about their backups. Those that do not answer are left out.
+    pub async fn backups_of_others(&self) -> Vec<Backups> {
+        let members = self.members();
+        let others = members
+            .iter()
+            .map(|it| MemberId(it.id))
+            .filter(|it| *it != self.member_id());
+        let reports = join_all(others.map(|id| self.report_of(id, 0))).await;
+        reports
+            .into_iter()
+            .filter_map(|it| it.ok()?.details?.backups)
+            .collect()
     }
 
     /// Examines all members. Needs no leader.

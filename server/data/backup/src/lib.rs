@@ -1,7 +1,12 @@
 //! Writes, lists, prunes and loads full and incremental backups.
 
 mod catalog;
+mod generations;
 mod load;
+mod names;
+mod retention;
+mod selection;
+mod sharing;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -9,11 +14,15 @@ mod writer;
 
 use std::io;
 
-pub use catalog::{Backup, BackupId, Catalog, Selection, Series};
+pub use catalog::{Catalog, last};
+pub use generations::{Folder, Generations, first_revision};
 pub use load::{load, load_through};
+pub use names::{Backup, BackupId, Series};
 use quorate_snapshot::{DigestError, ExportError, ImportError};
-pub use store::{MemoryStore, Parts, Store};
-pub use writer::{Leadership, Policy, Writer};
+pub use selection::{Doubt, Selection, doubt};
+pub use sharing::check_is_shared;
+pub use store::{Location, MemoryStore, Parts, Store};
+pub use writer::{Forced, Leadership, Policy, Writer};
 
 /// Why a backup cannot be written or loaded.
 #[derive(Debug, thiserror::Error)]
@@ -38,17 +47,28 @@ pub enum BackupError {
     /// No backup matches the selection.
     #[error("there is no such backup; see `quorate backup list`")]
     NotFound,
-    /// The selection does not say which cluster is meant.
+    /// The selection does not say which backup is meant.
+    #[error(transparent)]
+    Doubt(#[from] Doubt),
+    /// The selection has the ID of a backup, but no generation.
+    #[error("each generation numbers its own backups")]
+    WhichGeneration,
+    /// The volume of the restoring member has another generation than the newest backups.
     #[error(
-        "there are backups of several clusters; choose one of `quorate backup list` with --backup"
+        "the newest backups are of generation {later}, but the data here is of generation {stored}"
     )]
-    SeveralClusters,
-    /// Clusters with the same ID but different data have written to the store.
+    OtherGeneration {
+        /// That of the backups.
+        later: u32,
+        /// That of the volume.
+        stored: u32,
+    },
+    /// The series has two files with this ID.
     #[error(
-        "there are backups of several origins, because the cluster was bootstrapped again, restored or forced; choose \
-         one of `quorate backup list` with --backup"
+        "two clusters have written backup {0}, so its series has mixed data from there on; choose an earlier backup or \
+         another series of `quorate backup list --all`"
     )]
-    SeveralOrigins,
+    Mixed(BackupId),
     /// A cluster with another origin has begun a series with the same number.
     #[error("another cluster writes to this location; give each cluster its own --backup-to")]
     Shared,

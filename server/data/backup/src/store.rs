@@ -1,11 +1,11 @@
 //! The place where backups are kept.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     future::ready,
     io,
     ops::Range,
-    sync::{Mutex, MutexGuard},
+    sync::{Arc, Mutex, MutexGuard},
 };
 
 use bytes::Bytes;
@@ -29,6 +29,15 @@ pub trait Store: Send + Sync {
     fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>>;
 }
 
+/// A value of `--backup-to`. It has a store for each generation.
+pub trait Location: Send + Sync {
+    /// Returns the numbers of the generations after the first that have a folder.
+    fn later_generations(&self) -> BoxFuture<'_, io::Result<BTreeSet<u32>>>;
+
+    /// Opens the store of a generation.
+    fn store(&self, generation: u32) -> io::Result<Arc<dyn Store>>;
+}
+
 /// A store in memory, as the simulator uses it.
 #[derive(Debug, Default)]
 pub struct MemoryStore(Mutex<BTreeMap<String, Bytes>>);
@@ -36,6 +45,12 @@ pub struct MemoryStore(Mutex<BTreeMap<String, Bytes>>);
 impl MemoryStore {
     pub(crate) fn files(&self) -> MutexGuard<'_, BTreeMap<String, Bytes>> {
         self.0.lock().expect("no holder of this lock panics")
+    }
+}
+
+impl Clone for MemoryStore {
+    fn clone(&self) -> Self {
+        Self(Mutex::new(self.files().clone()))
     }
 }
 

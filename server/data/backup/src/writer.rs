@@ -1,6 +1,7 @@
 //! Writes backups, and removes old ones.
 
 use std::{
+    cmp::Ordering,
     collections::BTreeMap,
     iter,
     sync::{
@@ -14,14 +15,17 @@ use bytes::Bytes;
 use quorate_core::{View, kv::LeaseId};
 use quorate_snapshot::{DIGEST_BYTES, Export, ExportError, ReadValue};
 
-use crate::{Backup, BackupError, Catalog, Series, Store, catalog::Marker, load};
+use crate::{
+    Backup, BackupError, Catalog, Folder, Series, Store,
+    catalog::twin,
+    last, load,
+    names::{Marker, Note},
+    retention,
+};
 
 /// A series ends when its incremental backups are larger than the full one, and larger than this. This
 /// limits the time and the memory of a restore.
 const INCREMENTAL_BYTES_MAX: u64 = 64 << 20;
-
-/// This many series are kept however old they are, since a clock may jump ahead.
-const SERIES_KEPT_MIN: usize = 3;
 
 /// When full backups are written and removed.
 #[derive(Clone, Copy, Debug)]
@@ -39,10 +43,19 @@ pub struct Leadership {
     pub cluster_id: u64,
     /// The random number in its origin. A cluster of an early release has none until it is upgraded.
     pub origin: Option<u64>,
-    /// That of its previous origin, if `--force-new-cluster` has begun this one.
-    pub forced_from: Option<u64>,
+    /// How `--force-new-cluster` has begun this origin, if it has.
+    pub forced: Option<Forced>,
     /// The term.
     pub term: u64,
+}
+
+/// The beginning of a forced cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Forced {
+    /// The random number in the previous origin.
+    pub from: u64,
+    /// The last revision that the cluster has from that origin. Only the forced member knows it.
+    pub revision: Option<i64>,
 }
 
 /// Writes the backups of one leader.
@@ -53,6 +66,10 @@ pub struct Writer {
     leadership: Leadership,
     /// The highest number of a series that this writer has used.
     number: u64,
+    /// The highest number in the store when this writer first saw it.
+    first_number: Option<u64>,
+    /// The highest sequence number that this writer has used in each of its series.
+    sequences: BTreeMap<Series, u64>,
     open: Option<OpenSeries>,
 }
 
@@ -64,6 +81,8 @@ struct OpenSeries {
     files: Vec<Backup>,
     /// The state in the last of them.
     saved: Summary,
+    /// Whether it has begun during a conflict.
+    has_rival: bool,
 }
 
 /// Differs between two states of a cluster if their backups would restore different data.
@@ -97,6 +116,8 @@ impl Writer {
             values: None,
             leadership,
             number: 0,
+            first_number: None,
+            sequences: BTreeMap::new(),
             open: None,
         }
     }
@@ -113,35 +134,45 @@ impl Writer {
     /// Writes a backup of `view`, and reads it again to verify it. `now` is the time since the Unix
     /// epoch. Returns `None` if the last backup is up to date. Blocks the thread while it encodes.
     ///
+    /// The caller must read the `catalog` first, then confirm that it still leads, and then take the view. The catalog
+    /// then has nothing from the future of this cluster, so whatever is newer comes from another one. The new files are
+    /// added to it.
+    ///
     /// # Errors
     /// [`BackupError::Store`], [`BackupError::Export`], [`BackupError::Damaged`], [`BackupError::Shared`] and
     /// [`BackupError::Behind`]. The next backup includes the changes of the failed one.
     pub async fn back_up(
         &mut self,
+        catalog: &mut Catalog,
         view: View,
         now: Duration,
     ) -> Result<Option<Backup>, BackupError> {
-        // Rounded up, so that a restore to a time contains no later changes.
-        let time = SystemTime::UNIX_EPOCH + Duration::from_secs(now.as_secs() + 1);
-        let catalog = Catalog::read(&*self.store).await?;
-        let summary = Summary::of(&view);
-        let newest = self.newest(&catalog);
+        let (time, summary) = (time_of(now), Summary::of(&view));
+        self.first_number.get_or_insert(catalog.last_number());
+        let newest = self.newest(catalog);
         // The cluster has probably lost its data, and the operator must learn of that.
         if let Some(newest) = newest
             && newest.revision > summary.revision
+            && !self.has_written(catalog)
         {
             return Err(BackupError::Behind(newest.revision, newest.id()));
         }
-        self.open
-            .take_if(|open| !open.may_continue(&catalog, newest, &self.policy, time));
-        if self
-            .open
-            .as_ref()
-            .is_some_and(|open| open.ends_with(&summary))
-        {
+        let rivals = self.rivals(catalog, summary.revision);
+        let has_rival = !rivals.is_empty() || catalog.conflicts().next().is_some();
+        self.open.take_if(|open| {
+            // An upload of the previous leader may have arrived late. During a conflict, the two clusters would take turns.
+            let is_newest = match has_rival {
+                true => open.has_rival && !rivals.contains(&open.files[0].series),
+                false => newest.is_some_and(|it| it.series == open.files[0].series),
+            };
+            !is_newest || !open.may_continue(catalog, &self.policy, time)
+        });
+        if let Some(open) = self.open.as_ref().filter(|it| it.ends_with(&summary)) {
+            self.note_rivals(catalog, open.files[0].series, &rivals)
+                .await?;
             return Ok(None);
         }
-        let (series, sequence, export) = self.next_file(&catalog, view);
+        let (series, sequence, export) = self.next_file(catalog, view);
         let export = match self.values.clone() {
             Some(read) => export?.with_values(read),
             None => export?,
@@ -153,7 +184,9 @@ impl Writer {
             revision: summary.revision,
             bytes: export.bytes() + DIGEST_BYTES,
         };
-        self.write(&backup, export).await?;
+        self.sequences.insert(series, sequence);
+        self.note_rivals(catalog, series, &rivals).await?;
+        self.write(catalog, &backup, export).await?;
         match &mut self.open {
             Some(open) => {
                 open.files.push(backup);
@@ -164,21 +197,94 @@ impl Writer {
                     sequence,
                     files: vec![backup],
                     saved: summary,
+                    has_rival,
                 })
             }
         }
         Ok(Some(backup))
     }
 
+    /// Records that this cluster still runs, although a `later` generation has backups.
+    ///
+    /// # Errors
+    /// [`BackupError::Store`].
+    pub async fn note_outlived(
+        &self,
+        catalog: &mut Catalog,
+        later: &Folder,
+    ) -> Result<(), BackupError> {
+        let Some(own) = self.open.as_ref().map(|it| it.files[0].series) else {
+            return Ok(());
+        };
+        for Marker { origin, .. } in later.catalog.markers.iter().copied() {
+            catalog
+                .note(&*self.store, Note::Outlived { own, origin })
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn has_written(&self, catalog: &Catalog) -> bool {
+        let mut origins = catalog.markers.iter().map(|it| Some(it.origin));
+        origins.any(|it| it == self.leadership.origin)
+    }
+
     /// The newest backup with the ID of this cluster. Once the cluster has begun a series here, backups of other
     /// origins do not count, so that they cannot stop its own.
     fn newest<'a>(&self, catalog: &'a Catalog) -> Option<&'a Backup> {
         let is_own = |origin| Some(origin) == self.leadership.origin;
-        let has_written = catalog.markers.iter().any(|it| is_own(it.origin));
+        let has_written = self.has_written(catalog);
         catalog.backups().iter().rfind(|it| {
             it.series.cluster_id == self.leadership.cluster_id
                 && (!has_written || catalog.origins(it.series).all(is_own))
         })
+    }
+
+    /// The series with the origin of this cluster that it cannot have written, when it has this revision.
+    fn rivals(&self, catalog: &Catalog, revision: i64) -> Vec<Series> {
+        let is_foreign = |it: &Backup| match it.series.term.cmp(&self.leadership.term) {
+            _ if it.revision > revision => true,
+            Ordering::Less => false,
+            // A member can lead the same term again after a restart.
+            Ordering::Equal if Some(it.series.number) <= self.first_number => false,
+            Ordering::Equal => self.sequences.get(&it.series) < Some(&it.sequence),
+            Ordering::Greater => true,
+        };
+        let all = self
+            .leadership
+            .origin
+            .into_iter()
+            .flat_map(|it| catalog.series_of(it));
+        let rivals = all.filter(|files| files.iter().any(is_foreign) || twin(files).is_some());
+        rivals.map(|files| files[0].series).collect()
+    }
+
+    async fn note_rivals(
+        &self,
+        catalog: &mut Catalog,
+        own: Series,
+        rivals: &[Series],
+    ) -> Result<(), BackupError> {
+        for rival in rivals.iter().copied() {
+            if !catalog.conflicts().any(|it| it.1 == rival) {
+                catalog
+                    .note(&*self.store, Note::Conflict { own, rival })
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The previous origin, if this forced cluster has all that is in the backups of that origin.
+    fn continued_origin(&self, catalog: &Catalog, origin: u64) -> Option<u64> {
+        // Its first series has settled that.
+        if let Some(marker) = catalog.markers.iter().find(|it| it.origin == origin) {
+            return marker.forced_from;
+        }
+        let forced = self.leadership.forced?;
+        let mut ends = catalog.series_of(forced.from).map(|it| last(it).revision);
+        ends.all(|it| Some(it) <= forced.revision)
+            .then_some(forced.from)
     }
 
     /// Continues the open series. Begins another one if there is none, or if changes since its last
@@ -221,12 +327,17 @@ impl Writer {
         Ok(())
     }
 
-    async fn write(&mut self, backup: &Backup, export: Export) -> Result<(), BackupError> {
+    async fn write(
+        &mut self,
+        catalog: &mut Catalog,
+        backup: &Backup,
+        export: Export,
+    ) -> Result<(), BackupError> {
         let origin = self.leadership.origin.filter(|_| backup.is_full());
         let marker = origin.map(|origin| Marker {
             series: backup.series,
             origin,
-            forced_from: self.leadership.forced_from,
+            forced_from: self.continued_origin(catalog, origin),
         });
         if let Some(marker) = marker {
             self.mark(marker).await?;
@@ -245,44 +356,57 @@ impl Writer {
             // If the file cannot be removed, no later backup depends on it.
             self.open = None;
             let _ = self.store.remove(&name).await;
+            return verified;
         }
-        verified
+        catalog.markers.extend(marker);
+        catalog.backups.push(*backup);
+        catalog.backups.sort_unstable();
+        Ok(())
     }
 
     /// Removes the series that are marked with the origin of this cluster, and that the retention time does not
-    /// need. `now` is the time since the Unix epoch.
+    /// need. Removes nothing during a conflict. `now` is the time since the Unix epoch.
     ///
     /// # Errors
     /// [`BackupError::Store`].
     pub async fn prune(&self, now: Duration) -> Result<(), BackupError> {
-        let Some((retention, origin)) = self.policy.retention.zip(self.leadership.origin) else {
+        let (Some(_), Some(origin)) = (self.policy.retention, self.leadership.origin) else {
             return Ok(());
         };
-        let oldest_needed = SystemTime::UNIX_EPOCH + now.saturating_sub(retention);
         let catalog = Catalog::read(&*self.store).await?;
-        let own = catalog
-            .series()
-            .filter(|it| catalog.origins(it[0].series).eq([origin]));
-        let own: Vec<&[Backup]> = own.collect();
-        let mut kept: Vec<Series> = own.iter().map(|it| it[0].series).collect();
-        for position in 0..own.len().saturating_sub(SERIES_KEPT_MIN) {
-            // A series covers the time until the next one begins.
-            if own[position + 1][0].time <= oldest_needed {
-                for backup in own[position].iter().rev() {
-                    self.store.remove(&backup.name()).await?;
-                }
-                kept.retain(|it| *it != own[position][0].series);
-            }
+        if catalog.conflicts().next().is_some() {
+            return Ok(());
         }
-        // This includes the markers of failed uploads. Later ones stay, since their uploads may still arrive.
-        let is_unused = |it: &&Marker| {
-            Some(&it.series) < kept.first() && catalog.origins(it.series).eq([origin])
-        };
-        for marker in catalog.markers.iter().filter(is_unused) {
-            self.store.remove(&marker.name()).await?;
+        let own: Vec<&[Backup]> = catalog.series_of(origin).collect();
+        let beginnings: Vec<SystemTime> = own.iter().map(|it| it[0].time).collect();
+        let (expired, kept) = own.split_at(retention::expired_count(
+            &beginnings,
+            &self.policy,
+            time_of(now),
+        ));
+        for backup in expired.iter().flat_map(|it| it.iter().rev()) {
+            self.store.remove(&backup.name()).await?;
+        }
+        // This includes the files of failed uploads. Later ones stay, since their uploads may still arrive.
+        let first_kept = kept.first().map(|it| it[0].series);
+        let is_unused =
+            |series| Some(series) < first_kept && catalog.origins(series).all(|it| it == origin);
+        let notes = catalog.notes.iter().map(|it| (it.folder(), it.name()));
+        let markers = catalog.markers.iter().map(|it| (it.series, it.name()));
+        for (_, name) in notes
+            .chain(markers)
+            .filter(|it| is_unused(it.0))
+            .collect::<Vec<_>>()
+        {
+            self.store.remove(&name).await?;
         }
         Ok(())
     }
+}
+
+/// Rounds up, so that a restore to a time contains no later changes.
+fn time_of(now: Duration) -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(now.as_secs() + 1)
 }
 
 impl OpenSeries {
@@ -294,21 +418,12 @@ impl OpenSeries {
         !has_failed && self.saved == *state
     }
 
-    fn may_continue(
-        &self,
-        catalog: &Catalog,
-        newest: Option<&Backup>,
-        policy: &Policy,
-        now: SystemTime,
-    ) -> bool {
+    fn may_continue(&self, catalog: &Catalog, policy: &Policy, now: SystemTime) -> bool {
         let (full, listed) = (self.files[0], catalog.backups());
         // An operator or a rule of the bucket may have removed files.
         let is_intact = self.files.iter().all(|it| listed.binary_search(it).is_ok());
-        // An upload of the previous leader may have arrived late.
-        let is_newest = newest.is_some_and(|newest| newest.series == full.series);
         let incremental_bytes: u64 = self.files[1..].iter().map(|it| it.bytes).sum();
         is_intact
-            && is_newest
             && incremental_bytes <= full.bytes.max(INCREMENTAL_BYTES_MAX)
             && now
                 .duration_since(full.time)

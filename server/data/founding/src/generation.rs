@@ -12,9 +12,13 @@
 //! A member never serves a generation below the recorded one. So before the new generation serves, all listed volumes
 //! refuse the old one. A volume that was not listed learns of it from the first member that answers.
 
+mod survivor;
+
 use std::fmt;
 
 use quorate_ids::ClusterId;
+
+pub use self::survivor::{LogEnd, OldLog};
 
 quorate_core::points! {
     /// The temporary directory of a generation is filled.
@@ -57,6 +61,8 @@ pub struct Notice {
     pub begun: Generation,
     /// The newest data on its volume.
     pub stored: Stored,
+    /// Its log, if the source in its flags is a survivor.
+    pub old_log: OldLog,
 }
 
 /// A data directory. The default stands for none.
@@ -106,6 +112,8 @@ pub enum Step {
     Start,
     /// All are empty in the first generation. It starts unless there are backups.
     Found,
+    /// It reads the end of its old log, for the survivor to compare.
+    ReadLog,
     /// It fills the temporary directory, unless this generation or a later one has backups.
     Restore,
     /// It gives that directory its final name.
@@ -154,14 +162,37 @@ pub enum Waiting {
     /// The named member has data of a later generation than the survivor.
     #[error("{0} has newer data than this member; name it as the survivor")]
     BetterSurvivor(String),
+    /// Another member has a later log than the survivor.
+    #[error(
+        "{name} has a newer log than this member (revision {} against {}), so acknowledged writes may be lost; to keep \
+         them, set the generation to \"{generation}\"; to give them up, add accept-loss to the present value; then \
+         restart all members (delete their pods)",
+        .revisions.0, .revisions.1
+    )]
+    NewerLog {
+        /// That member.
+        name: String,
+        /// Its revision, and that of the survivor.
+        revisions: (i64, i64),
+        /// The value of the flag that makes it the survivor.
+        generation: String,
+    },
+    /// The log of the named member cannot be compared with that of the survivor, for this reason.
+    #[error(
+        "{0} may have writes that this member lacks ({1}); to give them up, add accept-loss to the generation, and restart \
+         all members (delete their pods); the restore deletes no data"
+    )]
+    UncomparedLog(String, String),
 }
 
-/// Returns the next step of the member with this notice, given one reply from each other member.
-pub fn step(own: &Notice, role: Role<'_>, replies: &[Reply]) -> Step {
+/// Returns the next step of the member with this notice, given one reply from each other member. With `accepts_loss`, a
+/// survivor goes on even if others may have later writes.
+pub fn step(own: &Notice, role: Role<'_>, accepts_loss: bool, replies: &[Reply]) -> Step {
     let Notice {
         wanted,
         begun,
         stored,
+        old_log,
     } = own;
     let answers = replies
         .iter()
@@ -195,15 +226,17 @@ pub fn step(own: &Notice, role: Role<'_>, replies: &[Reply]) -> Step {
     if let Some(waiting) = other_flags.or(silent) {
         return Step::Wait(waiting);
     }
-    match role {
+    let better = named(&|it| it.stored.number > stored.number).filter(|_| role == Role::Survives);
+    let loss = survivor::possible_loss(own, replies).filter(|_| !accepts_loss);
+    match (role, better.map(Waiting::BetterSurvivor).or(loss)) {
         _ if *wanted == Generation::FIRST => Step::Found,
         _ if lacks_source => Step::Wait(Waiting::NoSource(wanted.number)),
-        Role::Joins(name) => Step::Wait(Waiting::Busy(name.to_owned())),
-        Role::Restores => Step::Restore,
-        Role::Survives => named(&|it| it.stored.number > stored.number)
-            .map_or(Step::Restore, |it| Step::Wait(Waiting::BetterSurvivor(it))),
-        Role::HasRestored if begun != wanted => Step::Record(wanted.clone()),
-        Role::HasRestored => named(&|it| it.begun != *wanted)
+        _ if *old_log == OldLog::Unread => Step::ReadLog,
+        (Role::Joins(name), _) => Step::Wait(Waiting::Busy(name.to_owned())),
+        (_, Some(objection)) => Step::Wait(objection),
+        (Role::Restores | Role::Survives, None) => Step::Restore,
+        (Role::HasRestored, None) if begun != wanted => Step::Record(wanted.clone()),
+        (Role::HasRestored, None) => named(&|it| it.begun != *wanted)
             .map_or(Step::Publish, |it| Step::Wait(Waiting::Busy(it))),
     }
 }
@@ -225,6 +258,7 @@ mod tests {
                 number,
                 ..Stored::default()
             },
+            old_log: OldLog::NotReported,
         }
     }
 
@@ -259,7 +293,7 @@ mod tests {
         ] {
             let replies = [(b(), peer.map(notice).ok_or_else(String::new))];
             assert_eq!(
-                step(&notice(own), role, &replies),
+                step(&notice(own), role, false, &replies),
                 expected,
                 "{own:?} {peer:?}"
             );
@@ -275,7 +309,7 @@ mod tests {
         ] {
             let mut own = notice([2, 2, stored]);
             own.wanted.source = source.to_owned();
-            assert_eq!(step(&own, Role::Restores, &[]), expected);
+            assert_eq!(step(&own, Role::Restores, false, &[]), expected);
         }
     }
 }

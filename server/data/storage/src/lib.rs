@@ -31,6 +31,7 @@ mod checkpoint;
 mod chosen;
 mod error;
 mod file;
+mod forced;
 mod identity;
 mod layout;
 mod log;
@@ -247,6 +248,17 @@ impl Directory {
         })
     }
 
+    /// Reads the revision at which this member was forced, if it has stored that for its present origin.
+    pub async fn forced_revision(&self) -> Result<Option<i64>, StorageError> {
+        forced::load(&offloaded(&self.disk)?, self.identity.origin_state()).await
+    }
+
+    /// Stores it. Durable on return.
+    pub async fn record_forced_revision(&mut self, revision: i64) -> Result<(), StorageError> {
+        let origin = self.identity.origin_state();
+        forced::save(&offloaded(&self.disk)?, origin, revision).await
+    }
+
     /// The addresses that other members had announced at the last save.
     pub fn addresses(&self) -> &Addresses {
         &self.addresses
@@ -437,6 +449,7 @@ fn is_own_file(name: &str) -> bool {
         IDENTITY_FILE,
         progress::ACKNOWLEDGED_FILE,
         chosen::CHOSEN_FILE,
+        forced::FORCED_FILE,
         addresses::ADDRESSES_FILE,
         ballast::BALLAST_FILE,
         log::vote_copy::VOTE_FILE,

@@ -1,6 +1,7 @@
 //! Stores backups in a directory or an S3 bucket.
 
 mod bucket;
+mod directory;
 mod listing;
 
 use std::{
@@ -23,8 +24,8 @@ use futures_util::{TryFutureExt as _, TryStreamExt as _};
 use object_store::{
     ObjectStore, ObjectStoreExt as _, local::LocalFileSystem, path::Path, prefix::PrefixStore,
 };
-use quorate_backup::{Parts, Store};
-use quorate_runtime::BoxFuture;
+use quorate_backup::{Location, Parts, Store};
+use quorate_runtime::{BoxFuture, task};
 
 /// Size of the parts of an upload. S3 allows 10,000 parts, so a file can have 80 GiB.
 const PART_BYTES: usize = 8 << 20;
@@ -49,12 +50,12 @@ struct Objects {
     directory: Option<PathBuf>,
 }
 
-/// Like [`open`], but creates a directory that does not exist.
-pub fn create(location: &str) -> io::Result<Arc<dyn Store>> {
-    if !location.contains("://") {
-        create_private(location.as_ref()).map_err(|error| unusable(location, error))?;
+/// Creates a directory that does not exist. A bucket needs nothing.
+pub fn create(location: &str) -> io::Result<()> {
+    match location.contains("://") {
+        true => Ok(()),
+        false => create_private(location.as_ref()).map_err(|error| unusable(location, error)),
     }
-    open(location)
 }
 
 /// Opens a directory, or `s3://BUCKET/PREFIX` with the settings in the `AWS_…` environment variables. A
@@ -74,16 +75,47 @@ pub fn of_generation(location: &str, number: u32) -> String {
     }
 }
 
-/// Returns the numbers of the generations that have a folder, in ascending order.
-pub async fn generations(location: &str) -> io::Result<BTreeSet<u32>> {
-    let listed = objects(location)?.store.list_with_delimiter(None).await;
-    let number = |it: &Path| it.as_ref().strip_prefix(GENERATION_PREFIX)?.parse().ok();
-    Ok(listed
-        .map_err(causes)?
-        .common_prefixes
-        .iter()
-        .filter_map(number)
-        .collect())
+/// Like [`open`], but for all generations.
+pub fn locate(location: &str) -> io::Result<Arc<dyn Location>> {
+    Ok(Arc::new(Root {
+        first: Arc::new(objects(location)?),
+        location: location.to_owned(),
+    }))
+}
+
+/// The number of the generation whose folder has this name.
+fn generation_of(folder: &str) -> Option<u32> {
+    let digits = folder.strip_prefix(GENERATION_PREFIX)?;
+    let number: u32 = digits.parse().ok()?;
+    (number > 1 && number.to_string() == digits).then_some(number)
+}
+
+struct Root {
+    location: String,
+    first: Arc<Objects>,
+}
+
+impl Location for Root {
+    fn later_generations(&self) -> BoxFuture<'_, io::Result<BTreeSet<u32>>> {
+        Box::pin(async {
+            let folders = match self.first.directory.clone() {
+                Some(root) => task::run_blocking(move || directory::folders(&root)).await?,
+                None => {
+                    let listed = self.first.store.list_with_delimiter(None).await;
+                    let prefixes = listed.map_err(causes)?.common_prefixes;
+                    prefixes.into_iter().map(String::from).collect()
+                }
+            };
+            Ok(folders.iter().filter_map(|it| generation_of(it)).collect())
+        })
+    }
+
+    fn store(&self, generation: u32) -> io::Result<Arc<dyn Store>> {
+        match generation {
+            1 => Ok(self.first.clone()),
+            _ => open(&of_generation(&self.location, generation)),
+        }
+    }
 }
 
 fn objects(location: &str) -> io::Result<Objects> {
@@ -155,8 +187,8 @@ fn refused_certificate(error: &(dyn Error + 'static)) -> Option<String> {
     })
 }
 
-async fn list(store: &dyn ObjectStore, prefix: &Path) -> object_store::Result<Vec<(String, u64)>> {
-    let files = store.list(Some(prefix));
+async fn list(store: &dyn ObjectStore) -> object_store::Result<Vec<(String, u64)>> {
+    let files = store.list(None);
     files
         .map_ok(|file| (file.location.into(), file.size))
         .try_collect()
@@ -164,22 +196,10 @@ async fn list(store: &dyn ObjectStore, prefix: &Path) -> object_store::Result<Ve
 }
 
 impl Objects {
-    async fn files(&self) -> object_store::Result<Vec<(String, u64)>> {
-        let mut prefixes = vec![Path::default()];
-        if self.directory.is_some() {
-            // Other directories than those of series, such as lost+found, may not be readable.
-            prefixes = self.store.list_with_delimiter(None).await?.common_prefixes;
-            prefixes.retain(|it| {
-                it.as_ref()
-                    .starts_with(|first: char| first.is_ascii_digit())
-            });
-        }
-        let mut files = Vec::new();
-        for prefix in prefixes {
-            files.extend(list(&*self.store, &prefix).await?);
-        }
+    async fn files_in_bucket(&self) -> object_store::Result<Vec<(String, u64)>> {
+        let mut files = list(&*self.store).await?;
         if let Some(encoded) = &self.encoded {
-            let old = match list(&**encoded, &Path::default()).await {
+            let old = match list(&**encoded).await {
                 // The permissions of a new installation need not cover it.
                 Err(error) if error.to_string().contains(FORBIDDEN) => Vec::new(),
                 old => old?,
@@ -241,7 +261,10 @@ impl Objects {
 
 impl Store for Objects {
     fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
-        Box::pin(self.files().map_err(causes))
+        match self.directory.clone() {
+            Some(root) => Box::pin(task::run_blocking(move || directory::files(&root))),
+            None => Box::pin(self.files_in_bucket().map_err(causes)),
+        }
     }
 
     fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {

@@ -13,6 +13,8 @@ use object_store::{
     },
 };
 
+use super::generation_of;
+
 /// The time limit for an answer includes the upload, so a request with more than this many bytes gets a long
 /// one: enough for a part at 32 kbit/s. The kernel ends a connection on which nothing moves for 30 s.
 const SHORT_REQUEST_BYTES_MAX: usize = 64 << 10;
@@ -63,23 +65,36 @@ impl HttpService for Filtering {
     }
 }
 
-/// In XML, text contains no `<`, so the elements can be found without a parser. What has another form
-/// is kept.
+/// Keeps the objects that may be backups, and the folders of generations.
 fn filter(listing: &str, prefix_parts: usize) -> String {
+    let backups = retain(listing, "Contents", "Key", |key| {
+        may_be_backup(key, prefix_parts)
+    });
+    retain(&backups, "CommonPrefixes", "Prefix", |prefix| {
+        let parts: Vec<_> = prefix.split('/').skip(prefix_parts).collect();
+        matches!(parts[..], [folder, ""] if generation_of(folder).is_some())
+    })
+}
+
+/// Removes each `element` whose `field` is not wanted. In XML, text contains no `<`, so the elements can be found without
+/// a parser. What has another form is kept.
+fn retain(listing: &str, element: &str, field: &str, is_wanted: impl Fn(&str) -> bool) -> String {
     let (mut kept, mut rest) = (String::new(), listing);
-    while let Some((before, after)) = rest.split_once("<Contents>")
-        && let Some((object, after)) = after.split_once("</Contents>")
-    {
+    while let Some((before, content, after)) = split_at(rest, element) {
         kept += before;
-        let key = object
-            .split_once("<Key>")
-            .and_then(|(_, it)| it.split_once("</Key>"));
-        if key.is_none_or(|(key, _)| may_be_backup(key, prefix_parts)) {
-            kept.extend(["<Contents>", object, "</Contents>"]);
+        if split_at(content, field).is_none_or(|it| is_wanted(it.1)) {
+            kept += &rest[before.len()..rest.len() - after.len()];
         }
         rest = after;
     }
     kept + rest
+}
+
+/// Returns the text before the first such element, in it, and after it.
+fn split_at<'a>(text: &'a str, element: &str) -> Option<(&'a str, &'a str, &'a str)> {
+    let (before, rest) = text.split_once(&format!("<{element}>"))?;
+    let (content, after) = rest.split_once(&format!("</{element}>"))?;
+    Some((before, content, after))
 }
 
 /// After the prefix, the key of a backup has a series and a file, which both begin with a number.
@@ -100,6 +115,22 @@ mod tests {
         let object = |key| format!("<Contents><Key>{key}</Key><Size>1</Size></Contents>");
         let objects: String = keys.iter().map(object).collect();
         format!("<Result>{objects}<NextContinuationToken>t</NextContinuationToken></Result>")
+    }
+
+    #[test]
+    fn only_the_folders_of_generations_remain() {
+        let listing = |prefixes: &[&str]| {
+            let folder = |it| format!("<CommonPrefixes><Prefix>{it}</Prefix></CommonPrefixes>");
+            prefixes.iter().map(folder).collect::<String>()
+        };
+        let all = [
+            "a//",
+            "a/../",
+            "a/generation-2/",
+            "a/&#x1;/",
+            "a/generation-02/",
+        ];
+        assert_eq!(filter(&listing(&all), 1), listing(&["a/generation-2/"]));
     }
 
     #[test]

@@ -14,6 +14,11 @@ pub(super) fn add(page: &mut Page, node: &Node) {
         metrics.failures.get(),
     );
     page.gauge(
+        "quorate_backup_doubts",
+        "Number of reasons why a restore would ask which backup is meant, or would miss newer ones.",
+        metrics.doubts().len() as u64,
+    );
+    page.gauge(
         "quorate_backup_interval_seconds",
         "Time between two scheduled backups; 0 if there are none.",
         Duration::from_millis(metrics.interval_ms.load(Relaxed)).as_secs_f64(),

@@ -36,7 +36,7 @@ use quorate_storage::Storage;
 use tokio::sync::Notify;
 
 pub use error::StartError;
-pub use generations::{Source, Volume};
+pub use generations::{RESTORE_SPACE_FACTOR, Source, Volume};
 #[cfg(test)]
 pub(crate) use options::versions;
 pub use options::{Hooks, Tuning};
@@ -104,6 +104,7 @@ struct Participant {
     storage: Storage,
     attributes: MemberAttributes,
     peer_port: Port,
+    is_forced: bool,
 }
 
 impl<'a> Starting<'a> {
@@ -220,6 +221,7 @@ impl<'a> Starting<'a> {
             storage,
             attributes: attributes(config, &identity),
             peer_port,
+            is_forced: opened.is_forced,
         })
     }
 
@@ -255,6 +257,7 @@ impl<'a> Starting<'a> {
             config,
             &node,
             participant.attributes,
+            participant.is_forced.then(|| participant.admission.clone()),
             self.root_password,
             &clients,
             self.hooks.on_fatal,

@@ -10,7 +10,8 @@ use quorate_config::{GenerationConfig, InitialCluster};
 use quorate_founding::{
     OriginState,
     auto_join::Listed,
-    generation::{Generation, Notice, Reply, Stored},
+    generation::{Generation, LogEnd, Notice, OldLog, Reply, Stored},
+    takeover::Mark,
 };
 use quorate_ids::ClusterId;
 use quorate_proto::peer::{
@@ -36,6 +37,7 @@ const WITHOUT_FLAG: Notice = Notice {
         cluster_id: None,
         began_alone: false,
     },
+    old_log: OldLog::NotReported,
 };
 
 /// The notice of this member. Clones share it.
@@ -95,6 +97,7 @@ impl Notices {
             stored: notice.stored.number,
             cluster_id: ClusterId::or_zero(notice.stored.cluster_id),
             began_alone: notice.stored.began_alone,
+            old_log: log_to_wire(notice.old_log),
         });
     }
 
@@ -141,5 +144,54 @@ fn from_wire(wire: NoticeResponse) -> Option<Notice> {
             cluster_id: ClusterId::unless_zero(wire.cluster_id),
             began_alone: wire.began_alone,
         },
+        old_log: wire
+            .old_log
+            .map_or(Some(OldLog::NotReported), log_from_wire)?,
+    })
+}
+
+fn log_to_wire(log: OldLog) -> Option<peer::OldLog> {
+    let read = peer::OldLog {
+        is_read: true,
+        ..peer::OldLog::default()
+    };
+    Some(match log {
+        OldLog::NotReported => return None,
+        OldLog::Unread => peer::OldLog::default(),
+        OldLog::Missing => read,
+        OldLog::Read(generation, Err(error)) => peer::OldLog {
+            generation,
+            error,
+            ..read
+        },
+        OldLog::Read(generation, Ok(end)) => peer::OldLog {
+            generation,
+            origin: end.origin.to_string(),
+            term: end.last.term,
+            index: end.last.index,
+            revision: end.last.revision,
+            is_unreliable: end.is_unreliable,
+            ..read
+        },
+    })
+}
+
+fn log_from_wire(wire: peer::OldLog) -> Option<OldLog> {
+    Some(match wire.generation {
+        _ if !wire.is_read => OldLog::Unread,
+        0 => OldLog::Missing,
+        number if !wire.error.is_empty() => OldLog::Read(number, Err(wire.error)),
+        number => {
+            let end = LogEnd {
+                origin: wire.origin.parse().ok()?,
+                last: Mark {
+                    term: wire.term,
+                    index: wire.index,
+                    revision: wire.revision,
+                },
+                is_unreliable: wire.is_unreliable,
+            };
+            OldLog::Read(number, Ok(end))
+        }
     })
 }

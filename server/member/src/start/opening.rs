@@ -36,6 +36,8 @@ pub(super) struct Opened {
     /// If the member has just taken over the data of etcd for its cluster.
     pub(super) election: Option<FirstElection>,
     pub(super) peer_services: PeerServices,
+    /// Whether `--force-new-cluster` has taken effect in this start.
+    pub(super) is_forced: bool,
 }
 
 /// Opens the data directory, and waits until the member has joined its cluster. It serves the peer
@@ -105,6 +107,7 @@ pub(super) async fn open(
         cluster,
         election,
         peer_services,
+        is_forced: step != Step::Stay,
     })
 }
 

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use quorate_admission::Admission;
 use quorate_config::Config;
 use quorate_core::command::MemberAttributes;
 use quorate_node::Node;
@@ -17,11 +18,12 @@ const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
 const FAILURE_TICK: Duration = Duration::from_millis(200);
 
 /// Starts the task that opens the client port. Before that, it sets root's password, and tries to publish
-/// this member's name and URLs.
+/// this member's name and URLs. A member that was `forced` in this start also records its revision.
 pub(super) fn serve_when_ready(
     config: &Config,
     node: &Arc<Node>,
     attributes: MemberAttributes,
+    forced: Option<Arc<Admission>>,
     root_password: Option<RootPassword>,
     clients: &Port,
     on_fatal: Arc<dyn Fn(String) + Send + Sync>,
@@ -39,6 +41,9 @@ pub(super) fn serve_when_ready(
     let shows_names = config.has_names_in_metrics;
     task::spawn(async move {
         node.ready().await;
+        if let Some(admission) = forced {
+            admission.record_forced_revision(&node).await;
+        }
         if let Some(password) = root_password {
             if let Err(error) = password.establish(&node).await {
                 return on_fatal(error.to_string());

@@ -22,8 +22,11 @@
   {{- fail "recovery.member must be the number of a pod, which is below replicas" }}
 {{- else if and $survivor (ne $generation "1") }}
   {{- fail "recovery works only in generation 1; remove it, and set the next generation with survivor=POD or backup" }}
-{{- else if not (regexMatch "^(1|([2-9]|[1-9][0-9]{1,2})( (empty|survivor=[^ ]+( of=[0-9]+)?|snapshot=/[^ ]+|backup( (from|of|id|time|revision)=[^ ]+)*))?)$" $generation) }}
-  {{- fail (printf "%q is no generation; give 1, or a higher number and one of: empty, survivor=POD [of=GENERATION], snapshot=/FILE, backup [from=LOCATION] [of=GENERATION] [id=BACKUP] [time=TIME | revision=REVISION]" $generation) }}
+{{- else if not (regexMatch "^(1|([2-9]|[1-9][0-9]{1,2})( (empty|survivor=[^ ]+( of=[0-9]+)?( accept-loss)?|snapshot=/[^ ]+|backup( (from|of|id|time|revision)=[^ ]+)*))?)$" $generation) }}
+  {{- fail (printf "%q is no generation; give 1, or a higher number and one of: empty, survivor=POD [of=GENERATION] [accept-loss], snapshot=/FILE, backup [from=LOCATION] [of=GENERATION] [id=BACKUP] [time=TIME | revision=REVISION]" $generation) }}
+{{- end }}
+{{- if and (gt $replicas 1) (not $survivor) (include "quorate.forces" .) }}
+  {{- fail (printf "--force-new-cluster would make each pod a cluster of its own; remove it from extraArgs, extraEnv and extraEnvVars; to go on with the data of one pod, set generation=\"%d survivor=POD\"" (add1 (first (splitList " " $generation)))) }}
 {{- end }}
 {{- range $key, $port := pick $values "tls" "peerTls" }}
   {{- if and (or $port.secret $port.issuer) (not $port.enabled) }}
@@ -34,6 +37,18 @@
   {{- if not (or (hasPrefix "s3://" .) (and $values.backup.claim (hasPrefix "/backups/" .))) }}
     {{- fail (printf "%q is no location of backups; give s3://BUCKET/PREFIX, or /backups/NAME with backup.claim" .) }}
   {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the further flags or variables may set --force-new-cluster. A value from elsewhere may be true. */}}
+{{- define "quorate.forces" -}}
+{{- $false := "(0|f|F|false|FALSE|False)" }}
+{{- range .Values.extraArgs }}
+  {{- if and (regexMatch "^--?force-new-cluster(=|$)" .) (not (regexMatch (printf "=%s$" $false) .)) }}true{{ end }}
+{{- end }}
+{{- range include "quorate.extraEnv" . | fromJsonArray }}
+  {{- $isFalse := and (not .valueFrom) (regexMatch (printf "^%s?$" $false) (toString (.value | default ""))) }}
+  {{- if and (eq (toString .name) "ETCD_FORCE_NEW_CLUSTER") (not $isFalse) }}true{{ end }}
 {{- end }}
 {{- end }}
 
@@ -74,7 +89,7 @@
   {{- fail (printf "the selector, the data directory or the user would change; set bitnami=%s" $bitnami) }}
 {{- else if ne (contains "https://0.0.0.0:2380" $containers) $.Values.peerTls.enabled }}
   {{- fail (printf "the members know each other by their present URLs; set peerTls.enabled=%t" (not $.Values.peerTls.enabled)) }}
-{{- else if not (contains (print (include "quorate.domain" $) ":2380") $containers) }}
+{{- else if not (contains (printf ".svc.%s:2380" $.Values.clusterDomain) $containers) }}
   {{- fail "the members know each other by their present URLs; keep clusterDomain" }}
 {{- else if and $replicas (lt $replicas $before) (ne $replicas (int $.Values.shrinkTo)) }}
   {{- fail (printf "the cluster would keep counting on the pods from %s-%d on; to keep them, set replicas=%d; otherwise remove their members with `etcdctl member remove`, and set shrinkTo=%d" $name $replicas $before $replicas) }}

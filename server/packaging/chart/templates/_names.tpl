@@ -50,6 +50,18 @@ annotations: {{ toJson . }}
 {{ include "quorate.fullname" . }}-headless.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/*
+The variable with the namespace of a pod, and the domain in which that pod advertises itself. A copy of the objects in
+another namespace then has other URLs than --initial-cluster, which makes it wait. extraEnv may have the usual name.
+*/}}
+{{- define "quorate.namespaceVariable" -}}
+{{ ternary "OWN_POD_NAMESPACE" "POD_NAMESPACE" (contains "\"name\":\"POD_NAMESPACE\"" (include "quorate.extraEnv" .)) }}
+{{- end }}
+
+{{- define "quorate.ownDomain" -}}
+{{ include "quorate.fullname" . }}-headless.$({{ include "quorate.namespaceVariable" . }}).svc.{{ .Values.clusterDomain }}
+{{- end }}
+
 {{- define "quorate.clientScheme" -}}
 {{ ternary "https" "http" .Values.tls.enabled }}
 {{- end }}

@@ -11,6 +11,11 @@ lacks the defaults that are newer than itself, so templates must not rely on tho
 {{ .Values.generation | default 1 }}
 {{- end }}
 
+{{/* The further variables of the members, as a JSON array. */}}
+{{- define "quorate.extraEnv" -}}
+{{ toJson (concat (.Values.extraEnv | default list) (.Values.extraEnvVars | default list)) }}
+{{- end }}
+
 {{/* A registry takes the place of the one in the repository. */}}
 {{- define "quorate.image" -}}
 {{- $repository := .Values.image.repository }}

@@ -5,7 +5,7 @@
 {{- $survivor := include "quorate.survivor" . }}
 {{- $client := include "quorate.clientScheme" . }}
 {{- $peer := include "quorate.peerScheme" . }}
-{{- $host := print "$(POD_NAME)." (include "quorate.domain" .) }}
+{{- $host := print "$(POD_NAME)." (include "quorate.ownDomain" .) }}
 {{- $volume := ternary "/var/lib/etcd" "/bitnami/etcd" (not .Values.bitnami) }}
 {{- $user := ternary 65532 1001 (not .Values.bitnami) }}
 {{- $auth := include "quorate.auth" . | fromJson }}
@@ -32,12 +32,13 @@ resources: {{ toJson $.Values.resources }}
 terminationMessagePolicy: FallbackToLogsOnError
 env:
   - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+  - { name: {{ include "quorate.namespaceVariable" $ }}, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
   - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
   {{- /* An image of 0.2.0 ignores this variable. It refuses the flag, which later generations get. */}}
   {{- if eq (include "quorate.generation" $) "1" }}
   - { name: ETCD_GENERATION, value: "1" }
   {{- end }}
-  {{- range concat ($.Values.extraEnv | default list) ($.Values.extraEnvVars | default list) }}
+  {{- range include "quorate.extraEnv" $ | fromJsonArray }}
   - {{ toJson . }}
   {{- end }}
 envFrom:

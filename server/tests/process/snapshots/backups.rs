@@ -214,37 +214,97 @@ fn backups_in_a_directory_are_restored_and_verified() {
     });
 }
 
+/// Starts MinIO, with the bucket `bucket`.
+fn start_s3(program: &Path, directory: &Path, port: &Port) -> (Process, Place) {
+    let buckets = create(directory, "buckets");
+    create(&buckets, "bucket");
+    let mut command = Command::new(program);
+    let address = format!("127.0.0.1:{}", port.number());
+    command.args(["server", text(&buckets), "--address", &address]);
+    command.env_clear().envs([
+        ("HOME", text(directory)),
+        ("MINIO_ROOT_USER", SECRET),
+        ("MINIO_ROOT_PASSWORD", SECRET),
+        ("MINIO_BROWSER", "off"),
+        ("MINIO_UPDATE", "off"),
+    ]);
+    let place = Place {
+        location: "s3://bucket/some/prefix".to_owned(),
+        environment: vec![
+            ("AWS_ENDPOINT_URL", port.url()),
+            ("AWS_ACCESS_KEY_ID", SECRET.to_owned()),
+            ("AWS_SECRET_ACCESS_KEY", SECRET.to_owned()),
+        ],
+    };
+    (
+        Process::spawn(&mut command, &directory.join("s3.log")),
+        place,
+    )
+}
+
 #[test]
 fn backups_in_a_bucket_are_restored() {
     let Some(program) = provide("s3-server", &[]) else {
         return;
     };
     run(async |directory| {
-        let (port, buckets) = (Port::free(), create(&directory, "buckets"));
-        create(&buckets, "bucket");
-        let mut command = Command::new(program);
-        command.args([
-            "server",
-            text(&buckets),
-            "--address",
-            &format!("127.0.0.1:{}", port.number()),
-        ]);
-        command.env_clear().envs([
-            ("HOME", text(&directory)),
-            ("MINIO_ROOT_USER", SECRET),
-            ("MINIO_ROOT_PASSWORD", SECRET),
-            ("MINIO_BROWSER", "off"),
-            ("MINIO_UPDATE", "off"),
-        ]);
-        let _server = Process::spawn(&mut command, &directory.join("s3.log"));
-        let place = Place {
-            location: "s3://bucket/some/prefix".to_owned(),
-            environment: vec![
-                ("AWS_ENDPOINT_URL", port.url()),
-                ("AWS_ACCESS_KEY_ID", SECRET.to_owned()),
-                ("AWS_SECRET_ACCESS_KEY", SECRET.to_owned()),
-            ],
+        let port = Port::free();
+        let (_server, place) = start_s3(program.as_ref(), &directory, &port);
+        place.recover(&directory).await;
+    });
+}
+
+#[test]
+fn a_bucket_with_object_lock_takes_backups_with_checksums() {
+    let Some(program) = provide("s3-server", &[]) else {
+        return;
+    };
+    let help = Command::new("curl").args(["--help", "all"]).output();
+    if !help.is_ok_and(|it| String::from_utf8_lossy(&it.stdout).contains("--aws-sigv4")) {
+        return println!("skipped: Object Lock: needs a curl that signs requests");
+    }
+    run(async |directory| {
+        let port = Port::free();
+        let (_server, mut place) = start_s3(program.as_ref(), &directory, &port);
+        let put = async |path: &str, arguments: &[&str]| {
+            let mut command = Command::new("curl");
+            command.args([
+                "--noproxy",
+                "*",
+                "--fail-with-body",
+                "--silent",
+                "--request",
+                "PUT",
+            ]);
+            command.args([
+                "--aws-sigv4",
+                "aws:amz:us-east-1:s3",
+                "--user",
+                &format!("{SECRET}:{SECRET}"),
+            ]);
+            command.args(["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"]);
+            command
+                .args(arguments)
+                .arg(format!("{}/{path}", port.url()));
+            execute(command).await.map_err(Seen::from)
         };
+        let create = async || {
+            put(
+                "locked",
+                &["--header", "x-amz-bucket-object-lock-enabled: true"],
+            )
+            .await
+        };
+        eventually("the bucket is created", LIMIT, create).await;
+        let rule = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
+                    <Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+        put("locked?object-lock=", &["--data", rule])
+            .await
+            .expect("a retention");
+        "s3://locked/main".clone_into(&mut place.location);
+        place
+            .environment
+            .push(("AWS_CHECKSUM_ALGORITHM", "sha256".to_owned()));
         place.recover(&directory).await;
     });
 }

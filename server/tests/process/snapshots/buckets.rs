@@ -93,8 +93,19 @@ async fn answer(State(objects): State<Arc<Objects>>, request: Request) -> Respon
             if prefix.contains('%') && objects.refuses_encoded.load(Relaxed) {
                 return StatusCode::FORBIDDEN.into_response();
             }
+            let has_delimiter = head.uri.query().is_some_and(|it| it.contains("delimiter="));
             let mut listing = String::new();
             for (key, content) in all.iter().filter(|(key, _)| key.starts_with(&prefix)) {
+                if let Some((folder, _)) = key[prefix.len()..]
+                    .split_once('/')
+                    .filter(|_| has_delimiter)
+                {
+                    let _ = write!(
+                        listing,
+                        "<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>"
+                    );
+                    continue;
+                }
                 let (size, time) = (
                     content.len(),
                     "<LastModified>2026-01-01T00:00:00Z</LastModified>",
@@ -225,7 +236,12 @@ impl Bucket {
 fn foreign_objects_stay_and_old_backups_are_removed_one_by_one() {
     run(async |directory| {
         let bucket = Bucket::start(None).await;
-        let foreign = ["main/../x", "main//notes.txt", "main/000001_1_1//x"];
+        let foreign = [
+            "main/../x",
+            "main//notes.txt",
+            "main/000001_1_1//x",
+            "main/generation-2//x",
+        ];
         let objects = foreign.map(|key| (key.to_owned(), Bytes::new()));
         bucket.objects.all.lock().expect("no panic").extend(objects);
         bucket.objects.refuses_deletes.store(true, Relaxed);

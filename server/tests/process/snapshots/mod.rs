@@ -3,6 +3,8 @@
 mod backups;
 mod buckets;
 mod contents;
+mod doubts;
+mod generations;
 mod migration;
 pub(crate) mod mistakes;
 pub(crate) mod round_trip;

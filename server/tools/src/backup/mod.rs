@@ -1,22 +1,30 @@
 //! `quorate backup`: lists, verifies and restores scheduled backups.
 
+mod choice;
+
 use std::{
     env,
     fs::File,
     io::{self, Write as _},
     path::{self, Path},
     process,
-    sync::Arc,
 };
 
 use humantime::format_rfc3339_seconds as format_time;
-use quorate_backup::{Backup, BackupId, Catalog, Selection, Store, load_through};
+use quorate_backup::{
+    Backup, BackupId, Catalog, Doubt, Folder, Selection, Store, last, load_through,
+};
+use quorate_doctor::units::bytes;
+use quorate_member::RESTORE_SPACE_FACTOR;
 use quorate_offline::import::Imported;
-use quorate_runtime::disk;
+use quorate_runtime::disk::{self, Disk as _, RealDisk};
 
+pub(super) use self::choice::{candidates, choose, read_all};
 use super::{
-    Result, at,
-    cli::{BackupCommand, RestoreBackup},
+    Result,
+    advice::word,
+    at,
+    cli::{BackupCommand, DEFAULT_BUMP_REVISION, RestoreBackup},
     data_dir,
     progress::{Counted, Step},
     restore::{self, Input},
@@ -31,36 +39,29 @@ pub(crate) async fn run(command: BackupCommand) -> Result {
     }
 }
 
-pub(super) async fn open(location: &str) -> Result<(Arc<dyn Store>, Catalog)> {
-    let store = quorate_stores::open(location)?;
-    let catalog = Catalog::read(&*store).await?;
-    // The backups here are usable even if that listing fails.
-    for number in quorate_stores::generations(location)
-        .await
-        .unwrap_or_default()
-    {
-        let later = quorate_stores::of_generation(location, number);
-        let _ = writeln!(
-            io::stderr(),
-            "note: the backups of generation {number} are in {later}"
-        );
-    }
-    match catalog.backups() {
-        [] => Err(format!("{location}: no backups").into()),
-        _ => Ok((store, catalog)),
-    }
-}
-
-/// The last backup of a series, or of its beginning.
-pub(super) fn last(backups: &[Backup]) -> &Backup {
-    backups.last().expect("no series is empty")
+fn warn(text: String) {
+    let _ = writeln!(io::stderr(), "{text}");
 }
 
 async fn list(location: &str, all: bool) -> Result {
-    let (_, catalog) = open(location).await?;
+    let generations = read_all(location).await?;
+    for Folder { generation, .. } in generations.folders().iter().filter(|it| it.generation > 1) {
+        let later = quorate_stores::of_generation(location, *generation);
+        warn(format!(
+            "note: the backups of generation {generation} are in {later}"
+        ));
+    }
+    let first = generations.folders().iter().find(|it| it.generation == 1);
+    let catalog = first
+        .map(|it| &it.catalog)
+        .filter(|it| !it.backups().is_empty());
+    let catalog = catalog.ok_or(format!("{location}: no backups"))?;
+    if let Some(doubt) = quorate_backup::doubt(catalog) {
+        warn(format!("warning: {doubt}"));
+    }
     let mut rows =
         vec![["BACKUP", "CLUSTER", "TIME", "REVISION", "SIZE", "ORIGIN"].map(String::from)];
-    let row = |backups| row(&catalog, backups);
+    let row = |backups| row(catalog, backups);
     match all {
         true => rows.extend(catalog.backups().chunks(1).map(row)),
         false => rows.extend(catalog.series().map(row)),
@@ -83,46 +84,81 @@ fn row(catalog: &Catalog, backups: &[Backup]) -> [String; 6] {
         (first, last) if first == last => first,
         (first, last) => format!("{first} to {last}"),
     };
-    let bytes: u64 = backups.iter().map(|it| it.bytes).sum();
+    let size: u64 = backups.iter().map(|it| it.bytes).sum();
     [
         span(|it| it.id().to_string()),
         span(|it| format!("{:x}", it.series.cluster_id)),
         span(|it| format_time(it.time).to_string()),
         span(|it| it.revision.to_string()),
-        format!("{:.2} MB", bytes as f64 / 1e6),
+        format!("{:.2} MB", size as f64 / 1e6),
         origins
             .reduce(|all, next| format!("{all},{next}"))
             .unwrap_or("unknown".to_owned()),
     ]
 }
 
+/// Without an ID, this restores each series of each generation.
 pub(super) async fn verify(location: &str, id: Option<BackupId>) -> Result {
-    let (store, catalog) = open(location).await?;
-    let selected = match id {
-        Some(_) => vec![catalog.select(&Selection {
+    if id.is_some() {
+        let selection = Selection {
             id,
             ..Selection::default()
-        })?],
-        None => catalog.series().collect(),
+        };
+        let (folder, backups) = choose(location, &selection, |it| {
+            format!("quorate backup verify {it}")
+        })
+        .await?;
+        return match verify_series(&folder, &backups).await? {
+            true => Ok(()),
+            false => Err("1 of 1 series cannot be restored completely".into()),
+        };
+    }
+    let all = read_all(location).await?;
+    let (mut total, mut failed, mut problems) = (0, 0, Vec::new());
+    for folder in all.folders() {
+        for backups in folder.catalog.series() {
+            total += 1;
+            failed += usize::from(!verify_series(folder, backups).await?);
+        }
+        let place = quorate_stores::of_generation(location, folder.generation);
+        match quorate_backup::doubt(&folder.catalog) {
+            _ if folder.catalog.backups().is_empty() => {
+                problems.push(format!("{place}: no backups"))
+            }
+            // All other doubts are between backups that were just verified.
+            Some(doubt @ Doubt::Elsewhere(_)) => {
+                problems.push(format!("{place}: {doubt}; {}", doubt.remedy()))
+            }
+            Some(doubt) => warn(format!("warning: {place}: {doubt}")),
+            None => {}
+        }
+    }
+    problems.extend(
+        (failed > 0).then(|| format!("{failed} of {total} series cannot be restored completely")),
+    );
+    problems.extend(
+        all.folders()
+            .is_empty()
+            .then(|| format!("{location}: no backups")),
+    );
+    match problems.is_empty() {
+        true => Ok(()),
+        false => Err(problems.join("\n").into()),
+    }
+}
+
+/// Prints the result, and returns whether the backups can be restored.
+async fn verify_series(folder: &Folder, backups: &[Backup]) -> Result<bool> {
+    let described = describe(&*folder.store, backups, spool()?).await;
+    let name = match folder.generation {
+        1 => last(backups).id().to_string(),
+        later => format!("{} of generation {later}", last(backups).id()),
     };
-    let mut failed = 0;
-    for backups in &selected {
-        let verdict = describe(&*store, backups, spool()?)
-            .await
-            .unwrap_or_else(|error| {
-                failed += 1;
-                format!("FAILED: {error}")
-            });
-        say(format!("backup {}: {verdict}", last(backups).id()));
+    match &described {
+        Ok(content) => say(format!("backup {name}: {content}")),
+        Err(error) => say(format!("backup {name}: FAILED: {error}")),
     }
-    match failed {
-        0 => Ok(()),
-        _ => Err(format!(
-            "{failed} of {} series cannot be restored completely",
-            selected.len()
-        )
-        .into()),
-    }
+    Ok(described.is_ok())
 }
 
 pub(super) fn spool() -> Result<File> {
@@ -175,6 +211,42 @@ fn source_of(command: &RestoreBackup) -> String {
     parts.into_iter().flatten().collect()
 }
 
+/// The same command for another backup, which these words name.
+fn with_backup(command: &RestoreBackup, backup: &str) -> String {
+    let bump = Some(command.bump.bump_revision).filter(|it| *it != DEFAULT_BUMP_REVISION);
+    let flags = command
+        .member
+        .to_flags()
+        .into_iter()
+        .map(|flag| match flag.split_once('=') {
+            Some((name, value)) => format!("{name} {}", word(value)),
+            None => flag,
+        });
+    flags
+        .chain(command.revision.map(|it| format!("--revision {it}")))
+        .chain(bump.map(|it| format!("--bump-revision {it}")))
+        .chain(command.once.then(|| "--once".to_owned()))
+        .fold(format!("quorate backup restore {backup}"), |line, flag| {
+            format!("{line} {flag}")
+        })
+}
+
+/// The need is an upper bound, so the restore is tried anyway.
+async fn warn_of_space(directory: &Path, backups: &[Backup]) {
+    let needed = backups
+        .iter()
+        .map(|it| it.bytes)
+        .sum::<u64>()
+        .saturating_mul(RESTORE_SPACE_FACTOR);
+    let free = RealDisk::read_only(directory).free_bytes().await;
+    if let Some(free) = free.ok().filter(|it| *it < needed) {
+        let (needed, free, directory) = (bytes(needed), bytes(free), directory.display());
+        warn(format!(
+            "warning: the restore and the first start can need {needed}, but {directory} has only {free} free"
+        ));
+    }
+}
+
 async fn restore(command: &RestoreBackup) -> Result {
     let source = source_of(command);
     if command.once && data_dir::is_restored(&command.member, &source).await? {
@@ -182,22 +254,25 @@ async fn restore(command: &RestoreBackup) -> Result {
         return Ok(());
     }
     let config = data_dir::configuration(&command.member)?;
-    let (store, catalog) = open(&command.location).await?;
-    let backups = catalog.select(&Selection {
+    let selection = Selection {
         id: command.backup,
         time: command.time,
         revision: command.revision,
-    })?;
+    };
+    let (folder, backups) =
+        &choose(&command.location, &selection, |it| with_backup(command, it)).await?;
     let (id, time) = (last(backups).id(), format_time(last(backups).time));
     say(format!("reading backup {id} of {time}"));
     // The data directory may not exist yet, but the nearest one that does is on the same disk.
     let directory = path::absolute(&config.data_dir).map_err(at(&config.data_dir))?;
     let existing = directory.ancestors().find(|it| it.is_dir());
+    let existing = existing.unwrap_or(&directory);
+    warn_of_space(existing, backups).await;
     let data = load(
-        &*store,
+        &*folder.store,
         backups,
         command.revision,
-        spool_in(existing.unwrap_or(&directory))?,
+        spool_in(existing)?,
     )
     .await?;
     let revision = command.revision.map(|it| format!(" --revision {it}"));

@@ -92,17 +92,19 @@ impl Source {
                 finish(data, Vec::new(), vec![("source", "snapshot".to_owned())])
             }
             Self::Backups(location, id) => {
-                let advice = |error| {
-                    format!(
-                        "{error}; give a data directory, a snapshot, or the location of --backup-to"
-                    )
-                };
-                let (store, catalog) = backup::open(location).await.map_err(advice)?;
-                let backups = catalog.select(&Selection {
+                if backup::read_all(location).await?.folders().is_empty() {
+                    let advice =
+                        "give a data directory, a snapshot, or the location of --backup-to";
+                    return Err(format!("{location}: no backups; {advice}").into());
+                }
+                let selection = Selection {
                     id: *id,
                     ..Selection::default()
-                })?;
-                let last = backup::last(backups);
+                };
+                let (folder, backups) =
+                    &backup::choose(location, &selection, |it| format!("quorate inspect {it}"))
+                        .await?;
+                let last = quorate_backup::last(backups);
                 let facts = vec![
                     (
                         "source",
@@ -111,7 +113,7 @@ impl Source {
                     ("cluster", format!("{:x}", last.series.cluster_id)),
                 ];
                 finish(
-                    backup::load(&*store, backups, None, backup::spool()?).await?,
+                    backup::load(&*folder.store, backups, None, backup::spool()?).await?,
                     Vec::new(),
                     facts,
                 )

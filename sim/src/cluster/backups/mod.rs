@@ -1,34 +1,30 @@
 //! The store for the members' backups, and clusters that are restored from it.
 
+mod access;
+mod mistakes;
+
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     error::Error,
     io,
-    ops::Range,
     sync::{Arc, Mutex, MutexGuard},
-    time::{Duration, UNIX_EPOCH},
+    time::Duration,
 };
 
-use bytes::Bytes;
 use madsim::{
     runtime::Handle,
-    time::{sleep, timeout},
+    time::{Instant, sleep},
 };
-use quorate_backup::{
-    Backup, BackupError, Catalog, Leadership, MemoryStore, Parts, Policy, Selection, Store, Writer,
-    load,
-};
-use quorate_core::{
-    Import, StateMachine, Valid, kv::KeyRange, request::RangeRequest, response::RangeResponse,
-};
+use quorate_backup::{Backup, BackupError, Catalog, Location, MemoryStore, Selection, last, load};
+use quorate_core::{Import, Valid, kv::KeyRange, request::RangeRequest, response::RangeResponse};
 use quorate_member::RestoredMember;
-use quorate_runtime::BoxFuture;
 
+use self::access::{Access, Place};
 use super::{Flags, Start, options};
 use crate::{
     disk::{Occupied, SimDisk},
     history::{FIRST_LINEAGE, Incident, What},
-    plan::{Plan, Stream},
+    plan::{BackupMistake, Backups, Plan, Stream},
     recorder::Recorder,
 };
 
@@ -38,9 +34,6 @@ const FIRST_RESTORED: u64 = 100;
 /// More revisions than any run has.
 pub const BUMP_REVISION: i64 = 1_000_000;
 
-/// Maximum delay of an upload that arrives after it has failed, in milliseconds.
-const LATE_MS_MAX: u64 = 3_000;
-
 /// How often the store is listed while a backup is awaited.
 const POLL: Duration = Duration::from_millis(200);
 
@@ -49,9 +42,14 @@ const FOREIGN_TERM: u64 = u64::MAX;
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// A slow store whose operations may fail. A failed upload may arrive later.
+/// The location of the backups of one lineage.
 pub struct BackupStore {
     files: Arc<MemoryStore>,
+    /// The folder of generation 2, which only a drill uses.
+    of_drill: Arc<MemoryStore>,
+    /// With [`BackupMistake::OwnDisks`], the files of each member.
+    on_own_disks: Mutex<BTreeMap<u64, Arc<MemoryStore>>>,
+    made: Mutex<BTreeSet<BackupMistake>>,
     plan: Plan,
     random: Mutex<Stream>,
     recorder: Recorder,
@@ -59,16 +57,13 @@ pub struct BackupStore {
     occupied: Mutex<BTreeMap<String, Occupied>>,
 }
 
-/// The store as one member uses it. A backup needs room on the disk of that member, as one in a local folder does.
-pub(super) struct SharedDisk {
-    pub(super) store: Arc<BackupStore>,
-    pub(super) disk: SimDisk,
-}
-
 impl BackupStore {
     pub(super) fn new(plan: &Plan, recorder: &Recorder) -> Self {
         Self {
             files: Arc::default(),
+            of_drill: Arc::default(),
+            on_own_disks: Mutex::default(),
+            made: Mutex::default(),
             plan: plan.clone(),
             random: Mutex::new(Stream::new(plan.seed, "backup-store")),
             recorder: recorder.clone(),
@@ -76,8 +71,45 @@ impl BackupStore {
         }
     }
 
+    /// The location for a new process of this member.
+    pub(super) fn for_process(self: &Arc<Self>, member: u64, disk: SimDisk) -> Arc<dyn Location> {
+        let files = match self.plan.has_own_backup_disks() {
+            true => {
+                self.mislead();
+                self.on_own_disks().entry(member).or_default().clone()
+            }
+            false => self.files.clone(),
+        };
+        Arc::new(Place(Arc::new(Access {
+            store: self.clone(),
+            files,
+            disk,
+            deeds: Mutex::default(),
+        })))
+    }
+
+    fn settings(&self) -> Backups {
+        (self.plan.backups).expect("members make backups only if the plan has them")
+    }
+
     fn occupied(&self) -> MutexGuard<'_, BTreeMap<String, Occupied>> {
         self.occupied.lock().expect("lock is not poisoned")
+    }
+
+    fn on_own_disks(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<MemoryStore>>> {
+        self.on_own_disks.lock().expect("lock is not poisoned")
+    }
+
+    fn made(&self) -> MutexGuard<'_, BTreeSet<BackupMistake>> {
+        self.made.lock().expect("lock is not poisoned")
+    }
+
+    fn fail(&self, text: String) {
+        self.recorder.push(What::NotRestored { text });
+    }
+
+    fn record(&self, result: Result<(), Failure>) {
+        result.unwrap_or_else(|error| self.fail(error.to_string()));
     }
 
     fn draw(&self, max: u64) -> u64 {
@@ -89,10 +121,7 @@ impl BackupStore {
 
     /// Takes the time of an operation, and decides whether it fails.
     async fn operate(&self) -> io::Result<()> {
-        let backups = self
-            .plan
-            .backups
-            .expect("members make backups only if the plan has them");
+        let backups = self.settings();
         sleep(Duration::from_millis(self.draw(backups.store_ms))).await;
         if self.recorder.is_quiet() || self.draw(99) >= backups.failures_percent {
             return Ok(());
@@ -108,89 +137,85 @@ impl BackupStore {
             return;
         }
         let revision = self.recorder.revision();
-        let complete = async {
-            while newest(&self.files).await < Some(revision) {
-                sleep(POLL).await;
-            }
-        };
-        match timeout(Duration::from_millis(self.plan.schedule.quiet_ms), complete).await {
-            Ok(()) => self.restore(0).await,
-            Err(_) => {
-                let text = format!("the newest backup does not reach revision {revision}");
-                self.recorder.push(What::NotRestored { text });
+        let deadline = Instant::now() + Duration::from_millis(self.plan.schedule.quiet_ms);
+        loop {
+            match self.complete_files(revision).await {
+                Ok(files) => return self.record(self.try_restore(&files, 0).await),
+                Err(error) if Instant::now() > deadline => return self.fail(error.to_string()),
+                Err(_) => sleep(POLL).await,
             }
         }
+    }
+
+    /// Returns the files that have this revision, if a restore from any files would take that or ask.
+    async fn complete_files(&self, revision: i64) -> Result<Arc<MemoryStore>, Failure> {
+        self.check_strangers_are_noticed().await?;
+        let all: Vec<_> = self
+            .on_own_disks()
+            .values()
+            .chain([&self.files])
+            .cloned()
+            .collect();
+        let mut complete = None;
+        for files in all {
+            let catalog = Catalog::read(&*files).await?;
+            if self.newest_revision(&catalog) >= Some(revision) {
+                complete = Some(files);
+            } else if Selection::default().choose(&catalog).is_ok() {
+                return Err(format!("the newest backup does not reach revision {revision}").into());
+            }
+        }
+        Ok(complete.ok_or(format!("no backup reaches revision {revision}"))?)
     }
 
     /// Restores the newest backup without its last `back` revisions, and records the keys of the new
     /// cluster. Does nothing if there is no backup yet, or if this revision was compacted.
     pub async fn restore(&self, back: u64) {
-        if let Err(error) = self.try_restore(back).await {
-            let text = error.to_string();
-            self.recorder.push(What::NotRestored { text });
-        }
-    }
-
-    /// Writes and prunes the backups of an empty cluster with the same ID, unless the store is empty.
-    pub async fn add_foreign(&self, series: u8) {
-        if let Err(error) = self.try_add_foreign(series).await {
-            let text = error.to_string();
-            self.recorder.push(What::NotRestored { text });
-        }
-    }
-
-    async fn try_add_foreign(&self, series: u8) -> Result<(), Failure> {
-        let before = Catalog::read(&*self.files).await?;
-        let Some(real) = own(&before).next_back() else {
-            return Ok(());
-        };
-        self.recorder
-            .harmless("another cluster writes backups".to_owned());
-        let leadership = Leadership {
-            cluster_id: real.series.cluster_id,
-            origin: Some(1),
-            forced_from: None,
-            term: FOREIGN_TERM,
-        };
-        let policy = Policy {
-            full_interval: Duration::ZERO,
-            retention: Some(Duration::ZERO),
-        };
-        let mut writer = Writer::new(self.files.clone(), policy, leadership);
-        let mut data = Import::of(&StateMachine::new());
-        data.bump_revision(BUMP_REVISION);
-        let (state, now) = (
-            data.finish(Vec::new())?,
-            real.time.duration_since(UNIX_EPOCH)?,
-        );
-        for _ in 0..series {
-            writer.back_up(state.view(), now).await?;
-        }
-        writer.prune(2 * now).await?;
-        match own(&Catalog::read(&*self.files).await?).eq(own(&before)) {
-            true => Ok(()),
-            false => Err("another cluster has removed backups".into()),
-        }
+        self.record(self.try_restore(&self.files, back).await);
     }
 
     /// Reads the newest backup, if there is one.
     pub async fn newest(&self) -> Option<Import> {
         let catalog = Catalog::read(&*self.files).await.ok()?;
-        let backups = catalog.select(&Selection::default()).ok()?;
+        let backups = Selection::default().choose(&catalog).ok()?;
         let data = load(&*self.files, backups, None).await;
         Some(data.expect("a verified backup can be read"))
     }
 
-    async fn try_restore(&self, back: u64) -> Result<(), Failure> {
+    /// Selects a backup as an operator does, who names one only when asked to, or when a copy is known to run.
+    fn select<'a>(
+        &self,
+        catalog: &'a Catalog,
+        revision: Option<i64>,
+    ) -> Result<&'a [Backup], BackupError> {
+        let mut selection = Selection {
+            revision,
+            ..Selection::default()
+        };
+        let has_foreign = own(catalog).count() < catalog.backups().len();
+        if self.has_copy()
+            || has_foreign && matches!(selection.choose(catalog), Err(BackupError::Doubt(_)))
+        {
+            selection.id = own(catalog).max_by_key(|it| it.revision).map(Backup::id);
+        }
+        selection.choose(catalog)
+    }
+
+    /// The revision of the backup that the operator restores.
+    fn newest_revision(&self, catalog: &Catalog) -> Option<i64> {
+        own(catalog).next()?;
+        Some(last(self.select(catalog, None).ok()?).revision)
+    }
+
+    async fn try_restore(&self, files: &MemoryStore, back: u64) -> Result<(), Failure> {
         // These operations take no time, so the files do not change in between.
-        let files = &*self.files;
-        let Some(newest) = newest(files).await else {
+        let catalog = Catalog::read(files).await?;
+        let Some(newest) = self.newest_revision(&catalog) else {
             return Ok(());
         };
         let promised = newest.saturating_sub_unsigned(back).max(1);
         let revision = (back > 0).then_some(promised);
-        let catalog = Catalog::read(files).await?;
-        let backups = select(&catalog, revision)?;
+        let backups = self.select(&catalog, revision)?;
         let mut data = match load(files, backups, revision).await {
             Err(BackupError::Compacted { .. }) => return Ok(()),
             loaded => loaded?,
@@ -223,26 +248,6 @@ fn own(catalog: &Catalog) -> impl DoubleEndedIterator<Item = &Backup> {
         .filter(|it| it.series.term != FOREIGN_TERM)
 }
 
-/// Selects a backup as an operator does, who names one only when asked to.
-fn select(catalog: &Catalog, revision: Option<i64>) -> Result<&[Backup], BackupError> {
-    let mut selection = Selection {
-        revision,
-        ..Selection::default()
-    };
-    let has_foreign = own(catalog).count() < catalog.backups().len();
-    if has_foreign && matches!(catalog.select(&selection), Err(BackupError::SeveralOrigins)) {
-        selection.id = own(catalog).next_back().map(Backup::id);
-    }
-    catalog.select(&selection)
-}
-
-/// The revision of the backup that is restored by default.
-async fn newest(files: &MemoryStore) -> Option<i64> {
-    let catalog = Catalog::read(files).await.ok()?;
-    own(&catalog).next()?;
-    Some(select(&catalog, None).ok()?.last()?.revision)
-}
-
 /// Restores a member, which loses its power before its first start. Returns all of its keys.
 async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeResponse, Failure> {
     let config = Flags::new(Start::New(vec![number])).config(&plan, number, FIRST_LINEAGE);
@@ -268,73 +273,4 @@ async fn start_and_read(plan: Plan, number: u64, data: Import) -> Result<RangeRe
     let mut read = view.range(&Valid::<RangeRequest>::check(all)?)?;
     server.node().values().load(&mut read).await?;
     Ok(read)
-}
-
-impl Store for BackupStore {
-    fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
-        Box::pin(async {
-            self.operate().await?;
-            self.files.list().await
-        })
-    }
-
-    fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
-        Box::pin(async move {
-            let Err(error) = self.operate().await else {
-                return self.files.write(name, parts).await;
-            };
-            if self.draw(1) == 0 {
-                let (files, name) = (self.files.clone(), name.to_owned());
-                let delay = Duration::from_millis(self.draw(LATE_MS_MAX));
-                madsim::task::spawn(async move {
-                    sleep(delay).await;
-                    files.write(&name, parts).await
-                });
-            }
-            Err(error)
-        })
-    }
-
-    fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
-        Box::pin(async move {
-            self.operate().await?;
-            self.files.read(name, range).await
-        })
-    }
-
-    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
-        Box::pin(async move {
-            self.operate().await?;
-            self.occupied().remove(name);
-            self.files.remove(name).await
-        })
-    }
-}
-
-impl Store for SharedDisk {
-    fn list(&self) -> BoxFuture<'_, io::Result<Vec<(String, u64)>>> {
-        self.store.list()
-    }
-
-    fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
-        if self.store.plan.surroundings.disk_bytes.is_none() {
-            return self.store.write(name, parts);
-        }
-        Box::pin(async move {
-            let parts: Vec<Vec<u8>> = parts.collect::<io::Result<_>>()?;
-            let room = (self.disk).occupy(parts.iter().map(|it| it.len() as u64).sum())?;
-            let parts = Box::new(parts.into_iter().map(Ok));
-            self.store.write(name, parts).await?;
-            self.store.occupied().insert(name.to_owned(), room);
-            Ok(())
-        })
-    }
-
-    fn read<'a>(&'a self, name: &'a str, range: Range<u64>) -> BoxFuture<'a, io::Result<Bytes>> {
-        self.store.read(name, range)
-    }
-
-    fn remove<'a>(&'a self, name: &'a str) -> BoxFuture<'a, io::Result<()>> {
-        self.store.remove(name)
-    }
 }

@@ -9,14 +9,16 @@ use madsim::time::{TimeHandle, sleep};
 use quorate_client::{CallOptions, Client};
 use quorate_config::{Config, GenerationConfig, GenerationSource};
 use quorate_core::{Import, StateMachine};
+use quorate_founding::{generation::LogEnd, takeover::Mark};
 use quorate_member::{Hooks, RestoredMember, RunningMember, Source, StartError, Starting, Volume};
 use quorate_net::ChannelOptions;
-use quorate_offline::stopped;
+use quorate_offline::stopped::{self, Survivor};
 use quorate_runtime::{
     BoxFuture,
     disk::{Disk as _, Overlay},
 };
 use quorate_snapshot::{Export, Snapshot};
+use quorate_storage::Values;
 
 use super::{Life, Member};
 use crate::{
@@ -118,6 +120,8 @@ impl Life {
                 disk: self.disk.clone(),
                 volume: volume.clone(),
                 stored,
+                life: self.clone(),
+                start,
             })
         };
         let mut starting = Starting::bind(&config, self.tuning.clone(), hooks).await?;
@@ -157,21 +161,31 @@ struct Restore {
     volume: Volume,
     /// The newest generation whose data this member has, or 0.
     stored: u32,
+    life: Arc<Life>,
+    /// The number of its process.
+    start: u64,
 }
 
 impl Restore {
-    async fn read(&self) -> Result<Import> {
-        let source = self
-            .config
-            .generation
-            .as_ref()
-            .and_then(|it| it.source.as_ref());
-        if !matches!(source, Some(GenerationSource::Survivor { .. })) {
-            return Ok(Import::of(&StateMachine::new()));
+    /// The generation that a survivor continues.
+    fn continued(&self) -> Option<u32> {
+        match self.config.generation.as_ref()?.source {
+            Some(GenerationSource::Survivor { of, .. }) => of.or(Some(self.stored)),
+            _ => None,
         }
-        let path = self.volume.directory(self.stored);
+    }
+
+    async fn read_stopped(&self, generation: u32) -> Result<(Survivor, StateMachine, Values)> {
+        let path = self.volume.directory(generation);
         let unchanged = Arc::new(Overlay::new(self.disk.folder(&path)));
-        let (_, state, values) = stopped::stored_state(path, unchanged, &[], SEGMENT_BYTES).await?;
+        Ok(stopped::stored_state(path, unchanged, &[], SEGMENT_BYTES).await?)
+    }
+
+    async fn read(&self) -> Result<Import> {
+        let Some(generation) = self.continued() else {
+            return Ok(Import::of(&StateMachine::new()));
+        };
+        let (_, state, values) = self.read_stopped(generation).await?;
         let parts = Export::new(&with_all_values(&state, &values))?;
         let file = parts.collect::<Result<Vec<_>, _>>()?.concat();
         Ok(Snapshot::read(Cursor::new(file))?.data)
@@ -181,6 +195,26 @@ impl Restore {
 impl Source for Restore {
     fn check_is_new(&self) -> BoxFuture<'_, Result> {
         Box::pin(async { Ok(()) })
+    }
+
+    fn log_end(&self, generation: u32) -> BoxFuture<'_, Result<LogEnd>> {
+        Box::pin(async move {
+            let (member, ..) = self.read_stopped(generation).await?;
+            let (term, index) = member.last.map_or((0, 0), |it| (it.term, it.index + 1));
+            Ok(LogEnd {
+                origin: member.origin_state,
+                last: Mark {
+                    term,
+                    index,
+                    revision: member.revision,
+                },
+                is_unreliable: member.has_lost_end || member.has_diverged,
+            })
+        })
+    }
+
+    fn size(&self) -> BoxFuture<'_, Result<u64>> {
+        Box::pin(async { Ok(0) })
     }
 
     fn preview(&self) -> BoxFuture<'_, Result<String>> {
@@ -206,6 +240,14 @@ impl Source for Restore {
             let member = RestoredMember::new(&alone, data)?;
             let disk = self.disk.open_folder(&restoring).await?;
             member.write(disk, SEGMENT_BYTES).await?;
+            let accepts_loss = self
+                .config
+                .generation
+                .as_ref()
+                .is_some_and(|it| it.accepts_loss);
+            let source = self.continued().filter(|_| !accepts_loss).unwrap_or(0);
+            self.life
+                .tell(self.start, GenerationEvent::Continues(source.into()));
             Ok(content)
         })
     }

@@ -41,6 +41,7 @@ text_form!(Incident(write, read) {
     ConnectionsBreak { member } = "connections of n{} with members break",
     ClockSkips { member, by_ms } = "clock of n{} skips {} ms",
     BackupStoreFails = "the store of backups fails once",
+    BackupsMisled = "the backups become doubtful",
     HashFlips { member } = "a bit flips in the running hash of n{}",
     Harmless(text) = "harmless: {}",
     DelayEnds(links) = "no delay {}",
@@ -210,6 +211,7 @@ connections work again: n1 refuses peers
 connections of n1 with members break
 clock of n1 skips 40 ms
 the store of backups fails once
+the backups become doubtful
 a bit flips in the running hash of n1
 harmless: n1 is asked to defragment
 n1 is asked to hand over to n2

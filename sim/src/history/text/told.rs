@@ -37,6 +37,7 @@ text_form!(Told {
 
 text_form!(GenerationEvent {
     Starts { wanted, begun } = "starts wanted={} begun={}",
+    Continues(generation) = "continues {}",
     Enters(generation) = "enters {}",
     Reads { cluster, revision } = "reads cluster={} revision={}",
     Writes(revision) = "writes revision={}",

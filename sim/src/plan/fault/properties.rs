@@ -91,6 +91,7 @@ impl Fault {
             }
             Self::RunCopies { for_ms } => ("run-copies", for_ms, Vec::new()),
             Self::ForeignBackups { .. } => ("foreign-backups", 0, Vec::new()),
+            Self::MisleadBackups { .. } => ("mislead-backups", 0, Vec::new()),
             Self::SetQuota { .. } => ("set-quota", 0, Vec::new()),
             Self::FlipHash { target } => ("flip-hash", 0, vec![target]),
             Self::SetBack {
@@ -177,6 +178,7 @@ impl Fault {
                 | Self::SetQuota { .. }
                 | Self::Node { .. }
                 | Self::ForeignBackups { .. }
+                | Self::MisleadBackups { .. }
                 | Self::Restore { .. }
         )
     }
@@ -200,6 +202,7 @@ impl Fault {
                     | Self::ChangeMember { .. }
                     | Self::ReplaceMember { .. }
                     | Self::ForeignBackups { .. }
+                    | Self::MisleadBackups { .. }
                     | Self::Restore { .. }
             )
     }

@@ -20,6 +20,7 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
     found.extend(full_disks(cluster));
     found.extend(missing_backups(cluster));
     found.extend(old_backup(cluster));
+    found.extend(doubtful_backups(cluster));
     found
 }
 
@@ -166,6 +167,19 @@ fn missing_backups(cluster: &Cluster<'_>) -> Option<Finding> {
     Some(CHECK.found(Severity::Warning, summary, evidence))
 }
 
+fn doubtful_backups(cluster: &Cluster<'_>) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "backups-in-doubt",
+        cause: "In an emergency, a restore would stop and ask which backup is meant, or the newest backups would be on a lost machine.",
+        next_step: "Do what the evidence says. docs/recover/backup.md#when-backups-are-in-doubt explains each case.",
+    };
+    let doubts = cluster.details().flat_map(|(name, it)| {
+        let doubts = it.backups.iter().flat_map(|it| &it.doubts);
+        doubts.map(move |doubt| format!("{name}: {doubt}"))
+    });
+    Some(CHECK.found(Severity::Warning, "The backups are in doubt", list(doubts)?))
+}
+
 fn old_backup(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "old-backup",
@@ -176,10 +190,10 @@ fn old_backup(cluster: &Cluster<'_>) -> Option<Finding> {
     let (name, leader) =
         reports.find(|(_, it)| it.header.is_some_and(|own| own.member_id == it.leader))?;
     let details = leader.details.as_ref()?;
-    let own = details.backups?;
+    let own = details.backups.as_ref()?;
     let newest = cluster
         .details()
-        .filter_map(|(_, it)| it.backups?.age_s)
+        .filter_map(|(_, it)| it.backups.as_ref()?.age_s)
         .min();
     let leading_s = details
         .election_ages_s

@@ -19,6 +19,8 @@ use quorate_runtime::BoxFuture;
 
 use super::*;
 
+mod doubts;
+
 const HOUR: Duration = Duration::from_secs(3600);
 const POLICY: Policy = Policy {
     full_interval: Duration::from_secs(10 * 3600),
@@ -42,7 +44,7 @@ impl Store for Faulty {
     }
 
     fn write<'a>(&'a self, name: &'a str, parts: Parts) -> BoxFuture<'a, io::Result<()>> {
-        if name.ends_with(".origin") {
+        if Backup::parse(name, 0).is_none() {
             return self.0.write(name, parts);
         }
         let fault = self.1.lock().unwrap().take();
@@ -84,7 +86,7 @@ impl Leader {
         let leadership = Leadership {
             cluster_id,
             origin,
-            forced_from: None,
+            forced: None,
             term: 2,
         };
         Self {
@@ -92,6 +94,22 @@ impl Leader {
             writer: Writer::new(store.clone(), POLICY, leadership),
             store,
             now: Duration::ZERO,
+        }
+    }
+
+    /// A leader with the same data and store, in this term.
+    fn copy(&self, term: u64) -> Self {
+        let leadership = Leadership {
+            cluster_id: 1,
+            origin: Some(1),
+            forced: None,
+            term,
+        };
+        Self {
+            state: Import::of(&self.state).finish(Vec::new()).unwrap(),
+            store: self.store.clone(),
+            writer: Writer::new(self.store.clone(), POLICY, leadership),
+            now: self.now,
         }
     }
 
@@ -109,8 +127,9 @@ impl Leader {
 
     fn back_up(&mut self) -> Result<Option<Backup>, BackupError> {
         self.now += HOUR;
+        let mut catalog = self.catalog();
         self.writer
-            .back_up(self.state.view(), self.now)
+            .back_up(&mut catalog, self.state.view(), self.now)
             .now_or_never()
             .unwrap()
     }
@@ -141,7 +160,7 @@ impl Leader {
         let catalog = self.catalog();
         let loaded = load(
             &*self.store,
-            catalog.select(&selection)?,
+            selection.choose(&catalog)?,
             selection.revision,
         );
         let state = loaded.now_or_never().unwrap()?.finish(Vec::new()).unwrap();
@@ -221,21 +240,28 @@ fn restores_nothing_that_is_later_than_the_time() {
 fn restores_the_highest_revision_if_two_leaders_overlap() {
     let mut replaced = Leader::new(Arc::default(), 1);
     replaced.run(2);
-    let mut successor = Leader::new(replaced.store.clone(), 1);
+    let mut successor = replaced.copy(3);
     let (view, now) = (replaced.state.view(), replaced.now);
-    let full = successor.writer.back_up(view, now).now_or_never().unwrap();
+    let full = successor
+        .writer
+        .back_up(&mut replaced.catalog(), view, now)
+        .now_or_never()
+        .unwrap();
     let name = full.unwrap().unwrap().name();
     let uploading = replaced.store.0.files().remove(&name).unwrap();
     replaced.run(1);
     replaced.store.0.files().insert(name, uploading);
     let default = || {
         let catalog = replaced.catalog();
-        let selected = catalog.select(&Selection::default()).unwrap();
+        let selected = Selection::default().choose(&catalog).unwrap();
         selected.last().unwrap().id().to_string()
     };
     assert_eq!(default(), "1.2");
 
-    let next = successor.writer.back_up(replaced.state.view(), now);
+    let mut catalog = replaced.catalog();
+    let next = successor
+        .writer
+        .back_up(&mut catalog, replaced.state.view(), now);
     next.now_or_never().unwrap().unwrap();
     assert_eq!(default(), "2.1", "the later series wins a tie");
 }
@@ -261,12 +287,15 @@ fn removes_only_old_series_of_its_own_cluster() {
         assert!(leader.store.0.files().contains_key("notes.txt"));
         numbers
     };
-    // Series 4 covers the hours from 21 to 31.
-    assert_eq!(kept_at(70 * HOUR), [1, 4, 5, 6, 7, 8]);
-    assert_eq!(kept_at(9_000 * HOUR), [1, 6, 7, 8]);
-    assert_eq!(leader.catalog().markers.len(), 4);
+    // Series 3 covers the hours from 11 to 21, and series 8 has begun in hour 61.
+    assert_eq!(kept_at(61 * HOUR), [1, 3, 4, 5, 6, 7, 8]);
+    assert_eq!(kept_at(9_000 * HOUR), [1, 3, 4, 5, 6, 7, 8]);
+    assert_eq!(leader.catalog().markers.len(), 7);
     let ambiguous = leader.restore(Selection::default());
-    assert!(matches!(ambiguous, Err(BackupError::SeveralClusters)));
+    assert!(matches!(
+        ambiguous,
+        Err(BackupError::Doubt(Doubt::SeveralClusters))
+    ));
     for (id, revision) in [("1", 2), ("8.1", 63), ("8", 71)] {
         let id = id.parse().ok();
         let restored = leader.restore(Selection {
@@ -318,7 +347,7 @@ fn backups_continue_when_a_role_with_too_long_a_name_is_deleted() {
         leader.apply(auth(AuthRequest::RoleDelete { name: name.clone() }));
         leader.run(1);
         let (catalog, store) = (leader.catalog(), &*leader.store);
-        let loaded = load(store, catalog.select(&Selection::default()).unwrap(), None);
+        let loaded = load(store, Selection::default().choose(&catalog).unwrap(), None);
         assert_eq!(
             loaded.now_or_never().unwrap().unwrap().revision,
             leader.state.revision()
@@ -346,7 +375,10 @@ fn a_cluster_with_the_same_id_neither_hides_nor_removes_nor_stops_backups() {
     first.run(3);
     overtake(&first);
     let ambiguous = first.restore(Selection::default());
-    assert!(matches!(ambiguous, Err(BackupError::SeveralOrigins)));
+    assert!(matches!(
+        ambiguous,
+        Err(BackupError::Doubt(Doubt::SeveralOrigins))
+    ));
     first.run(1);
     let own = Selection {
         id: "1".parse().ok(),
@@ -362,7 +394,10 @@ fn a_forced_cluster_continues_the_backups_of_its_source_unless_that_goes_on() {
     let forced = Leadership {
         cluster_id: 1,
         origin: Some(7),
-        forced_from: Some(1),
+        forced: Some(Forced {
+            from: 1,
+            revision: Some(3),
+        }),
         term: 3,
     };
     let source = leader.writer;
@@ -372,7 +407,10 @@ fn a_forced_cluster_continues_the_backups_of_its_source_unless_that_goes_on() {
     leader.writer = source;
     leader.run(1);
     let ambiguous = leader.restore(Selection::default());
-    assert!(matches!(ambiguous, Err(BackupError::SeveralOrigins)));
+    assert!(matches!(
+        ambiguous,
+        Err(BackupError::Doubt(Doubt::SeveralOrigins))
+    ));
 }
 
 #[test]

@@ -2,15 +2,18 @@
 
 mod volume;
 
-use std::{error::Error, sync::Arc, time::Duration};
+use std::{error::Error, future, sync::Arc, time::Duration};
 
 use quorate_config::{GenerationConfig, GenerationSource};
 use quorate_core::probe;
-use quorate_founding::generation::{self, Notice, Point, Reply, Role, Step, Waiting};
+use quorate_founding::generation::{
+    self, LogEnd, Notice, OldLog, Point, Reply, Role, Step, Waiting,
+};
 use quorate_runtime::{BoxFuture, clock, task};
 
 pub use self::volume::Volume;
 use super::{StartError, Starting, notices::Notices, takeover::TakeoverStatus};
+use crate::http::Activity;
 
 type Result<T = (), E = Box<dyn Error + Send + Sync>> = std::result::Result<T, E>;
 
@@ -21,10 +24,21 @@ const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 /// Pause after a step has failed. Each attempt may read a whole backup.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
+/// A restore keeps a copy of the source, the restored directory, and its first checkpoint at the same time.
+pub const RESTORE_SPACE_FACTOR: u64 = 3;
+
+const MB: u64 = 1_000_000;
+
 /// The first data of the generation in the flags. Its errors are shown to the operator.
 pub trait Source: Send + Sync {
     /// Checks that neither this generation nor a later one has served before, as far as backups show it.
     fn check_is_new(&self) -> BoxFuture<'_, Result>;
+
+    /// Reads the end of this member's log of a generation whose data it has. May block.
+    fn log_end(&self, generation: u32) -> BoxFuture<'_, Result<LogEnd>>;
+
+    /// The size of the source, in bytes. This member's data stands in for that of a survivor. May block.
+    fn size(&self) -> BoxFuture<'_, Result<u64>>;
 
     /// Describes the source, if it can be restored. May block.
     fn preview(&self) -> BoxFuture<'_, Result<String>>;
@@ -46,13 +60,19 @@ impl Starting<'_> {
         source: &'a (dyn Fn(u32) -> Arc<dyn Source> + Sync),
     ) -> BoxFuture<'a, Result<(), StartError>> {
         Box::pin(async move {
+            if let Some(namespace) = self.config.initial.foreign_namespace() {
+                self.wait_as_copy(&namespace).await;
+            }
             let listed = super::lookups::initial_cluster(&self.config.initial).await?;
             let name = &self.config.name;
             let own = volume.notice(&wanted.generation).await;
-            let own = own.map_err(StartError::Generation)?;
+            let mut own = own.map_err(StartError::Generation)?;
             let names = listed.members.iter().map(|it| &it.name);
             let restorer = match &wanted.source {
-                Some(GenerationSource::Survivor { name, .. }) => name,
+                Some(GenerationSource::Survivor { name, .. }) => {
+                    own.old_log = OldLog::Unread;
+                    name
+                }
                 _ => names.min().unwrap_or(name),
             };
             let outgoing = self.certificates.outgoing(self.config);
@@ -65,17 +85,32 @@ impl Starting<'_> {
                 volume,
                 source: source(own.stored.number),
                 given: wanted.source.clone(),
+                accepts_loss: wanted.accepts_loss,
                 other_restorer: (restorer != name).then(|| restorer.clone()),
                 own,
                 replies: Vec::new(),
                 has_restored: false,
                 preview: None,
+                size: None,
             };
             member.wait().await;
             let on_fatal = self.hooks.on_fatal.clone();
             task::spawn(async move { on_fatal(member.watch().await) });
             Ok(())
         })
+    }
+
+    /// The listed members are those of the original, and may trust the certificate of this one. So it never calls them.
+    async fn wait_as_copy(&mut self, namespace: &str) {
+        let reason = format!(
+            "this pod is a copy of one in the namespace {namespace}, so it neither serves nor calls the members there; to \
+             use the copy, follow docs/start/helm.md#use-a-copy-of-the-namespace"
+        );
+        tracing::warn!(code = "possible-copy", "{reason}");
+        let activity = Arc::new(Activity::default());
+        activity.set(&reason);
+        self.gates.serve_pages(&activity);
+        future::pending().await
     }
 }
 
@@ -85,6 +120,7 @@ struct Member {
     source: Arc<dyn Source>,
     /// The source as the flag names it.
     given: Option<GenerationSource>,
+    accepts_loss: bool,
     /// The name of the member that restores the source, unless this one does.
     other_restorer: Option<String>,
     own: Notice,
@@ -93,6 +129,8 @@ struct Member {
     has_restored: bool,
     /// What the source contained when this member read it.
     preview: Option<String>,
+    /// Its size at that time, in bytes.
+    size: Option<u64>,
 }
 
 impl Member {
@@ -120,6 +158,7 @@ impl Member {
                 self.volume.record(&begun).await?;
                 self.own.begun = begun;
             }
+            Step::ReadLog => self.own.old_log = self.read_old_log().await,
             Step::Restore => {
                 self.notices.activity.set("restoring");
                 let content = self.on_other_thread(|it| it.write()).await?;
@@ -141,8 +180,51 @@ impl Member {
         Ok(false)
     }
 
+    async fn read_old_log(&self) -> OldLog {
+        let number = match self.given {
+            Some(GenerationSource::Survivor { of: Some(of), .. }) => of,
+            _ => self.own.stored.number,
+        };
+        if number == 0 || self.volume.stored(number).await.number != number {
+            return OldLog::Missing;
+        }
+        self.notices.activity.set("reading its log");
+        let end = self.on_other_thread(move |it| it.log_end(number)).await;
+        OldLog::Read(
+            number,
+            end.map_err(|it| format!("its log cannot be read: {it}")),
+        )
+    }
+
+    /// Says so if the volume may be too small for the restore. The volumes of the other members are usually like it.
+    async fn lack_of_space(&mut self) -> Result<Option<String>> {
+        let size = match self.size {
+            Some(size) => size,
+            None => self.on_other_thread(|it| it.size()).await?,
+        };
+        self.size = Some(size);
+        let (needed, free) = (
+            size.saturating_mul(RESTORE_SPACE_FACTOR),
+            self.volume.free_bytes().await,
+        );
+        Ok((free < needed).then(|| {
+            format!(
+                "the restore can need {} MB on each volume, but only {} MB are free here; keep the other members running, \
+                 and enlarge the volumes, or go back to the previous generation",
+                needed.div_ceil(MB),
+                free / MB
+            )
+        }))
+    }
+
     /// While the earlier generation still serves, tries the source, so that the operator stops it only for a good one.
     async fn explain(&mut self, waiting: &Waiting) -> Result<String> {
+        if matches!(waiting, Waiting::OtherFlags(_))
+            && self.given.is_some()
+            && let Some(reason) = self.lack_of_space().await?
+        {
+            return Ok(reason);
+        }
         let (Waiting::OtherFlags(_) | Waiting::Busy(_), Some(source)) = (waiting, &self.given)
         else {
             return Ok(waiting.to_string());
@@ -199,7 +281,7 @@ impl Member {
             (_, Some(GenerationSource::Survivor { of: None, .. })) => Role::Survives,
             _ => Role::Restores,
         };
-        generation::step(&self.own, role, &self.replies)
+        generation::step(&self.own, role, self.accepts_loss, &self.replies)
     }
 
     /// Keeps the notice of a started member up to date. Returns when the member must stop, with the reason.
@@ -220,7 +302,7 @@ impl Member {
                     self.own.begun = begun;
                 }
                 Step::Wait(replaced @ Waiting::Replaced(_)) => return replaced.to_string(),
-                Step::Restore => {
+                Step::ReadLog | Step::Restore => {
                     return "the other members have lost their data; start this one again"
                         .to_owned();
                 }
@@ -230,10 +312,10 @@ impl Member {
     }
 
     /// Reading and writing data blocks a thread, and this one answers the other members.
-    async fn on_other_thread(
+    async fn on_other_thread<T: Send + 'static>(
         &self,
-        work: fn(&dyn Source) -> BoxFuture<'_, Result<String>>,
-    ) -> Result<String> {
+        work: impl FnOnce(&dyn Source) -> BoxFuture<'_, Result<T>> + Send + 'static,
+    ) -> Result<T> {
         let source = self.source.clone();
         let thread = task::spawn_thread("restore", move || async move { work(&*source).await })?;
         thread.join().await.ok_or("the restore has panicked")?

@@ -15,7 +15,7 @@ use std::{
 
 use quorate_config::{GenerationConfig, ids};
 use quorate_core::probe;
-use quorate_founding::generation::{Generation, Notice, Point, Stored};
+use quorate_founding::generation::{Generation, Notice, OldLog, Point, Stored};
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, EtcdFiles, IDENTITY_FILE, MEMBER_DIRECTORY};
 
@@ -103,7 +103,14 @@ impl Volume {
             stored: self.stored(begun.number.max(wanted.number)).await,
             wanted: wanted.clone(),
             begun,
+            old_log: OldLog::NotReported,
         })
+    }
+
+    /// A file system that does not tell counts as large enough.
+    pub(super) async fn free_bytes(&self) -> u64 {
+        let disk = (self.disks)(self.root());
+        disk.free_bytes().await.unwrap_or(u64::MAX)
     }
 
     /// Returns the newest data up to this generation. A directory that cannot be read counts as data.

@@ -1,0 +1,100 @@
+//! Finds the backup that the operator means, or lists the candidates.
+
+use std::collections::BTreeSet;
+
+use humantime::format_rfc3339_seconds as format_time;
+use quorate_backup::{Backup, BackupError, BackupId, Doubt, Folder, Generations, Selection, last};
+
+use crate::{Result, advice::word};
+
+/// A list of candidates has this many of the newest series of each generation, and those that explain the doubt.
+const NEWEST_CANDIDATES_MAX: usize = 3;
+
+/// A backup that the operator may mean.
+pub(crate) struct Candidate {
+    pub(crate) generation: u32,
+    pub(crate) id: BackupId,
+    pub(crate) description: String,
+}
+
+/// Lists the backups of all generations.
+pub(crate) async fn read_all(location: &str) -> Result<Generations> {
+    Ok(Generations::read(&*quorate_stores::locate(location)?, 1).await?)
+}
+
+/// Returns the files of the first generation in a location, and those to restore. If there is a doubt, the error has a
+/// command for each candidate. `command` makes it from the words that name the backup.
+pub(crate) async fn choose(
+    location: &str,
+    selection: &Selection,
+    command: impl Fn(&str) -> String,
+) -> Result<(Folder, Vec<Backup>)> {
+    let all = read_all(location).await?;
+    if all.folders().is_empty() {
+        return Err(format!("{location}: no backups").into());
+    }
+    let chosen = all
+        .first(selection)
+        .and_then(|it| Ok((it.clone(), selection.choose(&it.catalog)?.to_vec())));
+    chosen.map_err(|error| {
+        let mut text = error.to_string();
+        if let BackupError::Doubt(doubt) = error {
+            text += match doubt {
+                Doubt::Elsewhere(_) => {
+                    ". Look for newer backups on the other machines, or choose one of these:"
+                }
+                _ => ". Choose one of these backups, or another one of `quorate backup list`:",
+            };
+            for it in candidates(all.folders(), selection, &error) {
+                let folder = word(quorate_stores::of_generation(location, it.generation));
+                let line = command(&format!("{folder} --backup {}", it.id));
+                text += &format!("\n\n  # {}\n  {line}", it.description);
+            }
+        }
+        text.into()
+    })
+}
+
+/// The backups that the selection allows, newest first.
+pub(crate) fn candidates(
+    folders: &[Folder],
+    selection: &Selection,
+    error: &BackupError,
+) -> Vec<Candidate> {
+    let mut found = Vec::new();
+    for Folder {
+        generation,
+        catalog,
+        ..
+    } in folders.iter().rev()
+    {
+        let mut origins = BTreeSet::new();
+        for (position, backup) in selection
+            .candidates(catalog)
+            .into_iter()
+            .map(last)
+            .enumerate()
+        {
+            let (series, origin) = (backup.series, catalog.origins(backup.series).next());
+            let is_named = matches!(error, BackupError::Doubt(Doubt::Conflict(one, other)) if [*one, *other].contains(&series.number));
+            if origins.insert((series.cluster_id, origin))
+                || position < NEWEST_CANDIDATES_MAX
+                || is_named
+            {
+                let origin = origin.map_or("unknown".to_owned(), |it| format!("{it:016x}"));
+                found.push(Candidate {
+                    generation: *generation,
+                    id: backup.id(),
+                    description: format!(
+                        "revision {} of {}, generation {generation}, cluster {:x}, origin {origin}, term {}",
+                        backup.revision,
+                        format_time(backup.time),
+                        series.cluster_id,
+                        series.term
+                    ),
+                });
+            }
+        }
+    }
+    found
+}
