@@ -125,9 +125,9 @@ where
         let mut fields = Fields::default();
         event.record(&mut fields);
         if let Some(advice) = self.0 {
-            fields.message = advice.adapt(&fields.message).into_owned();
+            fields.message = advice.adapt(&fields.message);
             if let Some(Value::String(error)) = fields.others.get_mut("error") {
-                *error = advice.adapt(error).into_owned();
+                *error = advice.adapt(error);
             }
         }
 

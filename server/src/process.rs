@@ -270,9 +270,9 @@ async fn run_member(
     };
     let config = &generations::with_own_paths(given);
     let backup = config.backup.as_ref();
-    let location = backup.zip(given.backup.as_ref()).map(|(own, given)| {
-        quorate_stores::create(&own.location)?;
-        quorate_stores::locate(&given.location)
+    let location = given.backup.as_ref().map(|it| {
+        quorate_stores::create(&it.location)?;
+        quorate_stores::locate(&it.location)
     });
     let location = location.transpose().map_err(StartError::BackupStore)?;
     // This may have to wait for another process or for other members.
@@ -287,6 +287,8 @@ async fn run_member(
     };
     placement::mark_as_used(&config.data_dir);
     if let Some((backup, location)) = backup.zip(location) {
+        // The folder of a generation shows that it has begun, so a restore that is given up must leave none.
+        quorate_stores::create(&backup.location).map_err(StartError::BackupStore)?;
         let generation = given
             .generation
             .as_ref()

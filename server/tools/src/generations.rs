@@ -111,8 +111,7 @@ impl Source for Restore {
     }
 
     fn size(&self) -> BoxFuture<'_, Result<u64>> {
-        // The preview reports a source that cannot be read.
-        Box::pin(async { Ok(self.source_bytes().await.unwrap_or(0)) })
+        Box::pin(self.source_bytes())
     }
 
     fn preview(&self) -> BoxFuture<'_, Result<String>> {
@@ -170,6 +169,40 @@ impl Restore {
         ).into())
     }
 
+    /// A survivor with this revision may lack writes of lost members that a backup still has.
+    async fn check_no_newer_backup(&self, revision: i64) -> Result {
+        let (Some(GenerationSource::Survivor { of, .. }), Some(backup), false) = (
+            &self.wanted.source,
+            &self.config.backup,
+            self.wanted.accepts_loss,
+        ) else {
+            return Ok(());
+        };
+        let (of, all) = (
+            of.unwrap_or(self.stored),
+            backup::read_all(&backup.location).await?,
+        );
+        let backups = all
+            .folders()
+            .iter()
+            .filter(|it| it.generation == of)
+            .flat_map(|it| it.catalog.backups());
+        let Some(newer) = backups
+            .filter(|it| it.revision > revision)
+            .max_by_key(|it| it.revision)
+        else {
+            return Ok(());
+        };
+        Err(format!(
+            "a backup has revision {}, but this member only {revision}, so acknowledged writes may be lost; to keep them, set \
+             the generation to \"{} backup of={of} id={}\"; to give them up, add accept-loss to the present value",
+            newer.revision,
+            self.wanted.generation.number,
+            newer.id()
+        )
+        .into())
+    }
+
     async fn build(&self) -> Result<(String, RestoredMember)> {
         self.check_is_new().await?;
         let advice = |it| {
@@ -179,6 +212,7 @@ impl Restore {
         };
         let (name, mut imported) = self.read().await.map_err(advice)?;
         let (number, revision) = (self.wanted.generation.number, imported.data.revision);
+        self.check_no_newer_backup(revision).await?;
 
         let to_floor = first_revision(number).saturating_sub(revision);
         imported
@@ -230,8 +264,11 @@ impl Restore {
         Ok(match self.wanted.source.as_ref().ok_or("none is given")? {
             GenerationSource::Empty => 0,
             GenerationSource::Survivor { of, .. } => {
-                let (_, (state, _)) = self.read_stopped(of.unwrap_or(self.stored)).await?;
-                Export::new(&state)?.bytes()
+                match self.read_stopped(of.unwrap_or(self.stored)).await {
+                    Ok((_, (state, _))) => Export::new(&state)?.bytes(),
+                    // Only the survivor needs its data.
+                    Err(_) => 0,
+                }
             }
             GenerationSource::Snapshot(path) => path.metadata()?.len(),
             GenerationSource::Backup {

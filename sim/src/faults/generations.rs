@@ -96,11 +96,11 @@ impl Generations {
     async fn advised_survivor(&self) -> Option<GenerationConfig> {
         for (number, _) in self.cluster.members() {
             let channel = Channel::new(
-                [client_addr(number, FIRST_LINEAGE)],
+                client_addr(number, FIRST_LINEAGE),
                 ChannelOptions::for_clients(),
             );
             let page = channel
-                .page("/readyz", PAGE_BYTES_MAX, Some(PAGE_TIMEOUT))
+                .page_or_refusal("/readyz", PAGE_BYTES_MAX, Some(PAGE_TIMEOUT))
                 .await;
             let text = page
                 .map(|it| String::from_utf8_lossy(it.body()).into_owned())

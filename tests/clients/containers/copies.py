@@ -91,9 +91,10 @@ def salvage(kubernetes: Kubernetes, program: Path) -> None:
         with members.writing("writes"):
             pass
         for number in (0, 1):
-            (Path(volume_of(space, f"data-{members.pod(number)}")) / "data/member/identity").write_text("damaged")
+            with min(Path(volume_of(space, f"data-{members.pod(number)}")).glob("data/member/log-*")).open("r+b") as log_file:
+                log_file.write(b"damaged")
         members.delete_pods(0, 1)
-        members.waits_for(0, "with the Helm chart")
+        members.waits_for(0, "copy the data out of the pod")
         log = space.kubectl("logs", members.pod(0))
         expect("--force-new-cluster" not in log and "`quorate" not in log, f"a pod gives advice that it cannot follow: {log}")
 
@@ -103,7 +104,7 @@ def salvage(kubernetes: Kubernetes, program: Path) -> None:
 
         hold, copy, examine, bring, release = steps("Save, compare or salvage the data")
         follow(hold + copy)
-        said = follow(examine.replace("\n", " || true\n"))
+        said = follow(examine.replace("\n", " 2>&1 || true\n"))
         expect((Path(work) / "salvaged.db").exists() and (Path(work) / "pod-2.db").exists(), f"nothing is saved: {said}")
         follow(bring + release)
         members.wait(3)

@@ -16,7 +16,7 @@ STAYS_OFF = "if systemctl is-active quorate || systemctl is-enabled quorate; the
 # How etcd gets a data directory that the default settings do not name, that directory, and how Quorate gets the settings.
 SETUPS = [
     (
-        """printf 'name: main\\ndata-dir: "/srv/etcd" # the large disk\\n' >/etc/etcd.yml
+        """printf 'name: main\\ndata-dir: "/srv/etcd" # the large disk\\n# data-dir: /old\\n' >/etc/etcd.yml
         echo ETCD_CONFIG_FILE=/etc/etcd.yml >>/etc/default/etcd""",
         "/srv/etcd",
         """sed 's|/srv/etcd|/var/lib/quorate/default|' /etc/etcd.yml >/etc/quorate.yml
@@ -26,7 +26,7 @@ SETUPS = [
         """mkdir /etc/systemd/system/etcd.service.d
         printf '[Service]\\nEnvironment=ETCD_DATA_DIR=/var/lib/etcd\\n' >/etc/systemd/system/etcd.service.d/data.conf""",
         "/var/lib/etcd",
-        "rm -r /etc/systemd/system/etcd.service.d; systemctl daemon-reload",
+        "rm -r /etc/systemd/system/etcd.service.d",
     ),
 ]
 
@@ -131,8 +131,8 @@ def debian_setups(podman: Podman, root: Path, packages: Path, directory: Path) -
             expect(f"because {data} has the data" in advice, f"the package names another directory than {data}: {advice}")
             shell.reboot()
             # As if somebody had not read the advice at first.
-            shell(f"{STAYS_OFF}\nsystemctl start quorate\n{configure_quorate}")
-            shell("\n".join(re.findall(r"^  ((?:systemctl|mv|chown) .*)", advice, flags=re.MULTILINE)))
+            shell(f"{STAYS_OFF}\nsystemctl start quorate || true\n{configure_quorate}")
+            shell("\n".join(re.findall(r"^  ((?:systemctl|mkdir|mv|chown) .*)", advice, flags=re.MULTILINE)))
             has_greeting(shell, "/usr/bin/quorate")
             shell.reboot()
             has_greeting(shell, "/usr/bin/quorate")

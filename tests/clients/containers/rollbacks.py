@@ -139,7 +139,8 @@ class Release:
         survivor, revision = self.random.choice(self.pods.numbers()), self.writes[-1].revision
         self.keys(survivor)
         self.pods.lose_volumes(*{0, 1, 2} - {survivor})
-        self.begin(f"survivor={NAME}-{survivor}", revision)
+        # The last backup may have a write that the survivor has not received.
+        self.begin(f"survivor={NAME}-{survivor} accept-loss", revision)
 
     def restore_a_revision(self) -> None:
         revision, mistake = self.backed_up(), len(self.writes)

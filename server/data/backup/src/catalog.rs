@@ -91,6 +91,13 @@ impl Catalog {
         })
     }
 
+    /// Whether a cluster of this store has noted that it still ran beside a supposed successor with this origin.
+    pub(crate) fn has_outlived(&self, successor: u64) -> bool {
+        let is_it =
+            |note: &Note| matches!(note, Note::Outlived { origin, .. } if *origin == successor);
+        self.notes.iter().any(is_it)
+    }
+
     /// Whether the store has a file with the name of this backup.
     pub(crate) fn has(&self, backup: &Backup) -> bool {
         let without_size = |it: &Backup| Backup { bytes: 0, ..*it };

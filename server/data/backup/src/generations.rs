@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{BackupError, Catalog, Doubt, Location, Selection, Store, names::Note};
+use crate::{BackupError, Catalog, Doubt, Location, Selection, Store};
 
 /// Each generation begins at a multiple of this revision, or later. So one that goes back to old data does not repeat
 /// the revisions of those in between, which clients use as fencing tokens.
@@ -45,10 +45,11 @@ impl Folder {
 
     /// Whether this cluster still ran when the `later` one had backups. The times show that if no member has noted it.
     fn has_outlived(&self, later: &Self) -> bool {
-        let is_noted = self.catalog.notes.iter().any(|note| {
-            let mut origins = later.catalog.markers.iter().map(|it| it.origin);
-            matches!(note, Note::Outlived { origin, .. } if origins.any(|it| it == *origin))
-        });
+        let is_noted = later
+            .catalog
+            .markers
+            .iter()
+            .any(|it| self.catalog.has_outlived(it.origin));
         let mut both = self
             .catalog
             .backups
@@ -59,8 +60,13 @@ impl Folder {
     }
 }
 
-/// The generations that have written backups, oldest first.
-pub struct Generations(Vec<Folder>);
+/// The folders of the generations in a location.
+pub struct Generations {
+    /// Those with any file of a member, oldest first.
+    used: Vec<Folder>,
+    /// The numbers of the other folders after the first.
+    empty: Vec<u32>,
+}
 
 impl Generations {
     /// Lists the generations from this one on.
@@ -70,18 +76,30 @@ impl Generations {
     pub async fn read(location: &dyn Location, from: u32) -> Result<Self, BackupError> {
         let mut numbers = location.later_generations().await?;
         numbers.insert(1);
-        let mut all = Vec::new();
+        let (mut used, mut empty) = (Vec::new(), Vec::new());
         for number in numbers.range(from..) {
-            all.push(Folder::read(location, *number).await?);
+            let folder = Folder::read(location, *number).await?;
+            let Catalog {
+                backups,
+                markers,
+                notes,
+            } = &folder.catalog;
+            match backups.is_empty() && markers.is_empty() && notes.is_empty() {
+                true => empty.extend(Some(*number).filter(|it| *it > 1)),
+                false => used.push(folder),
+            }
         }
-        // A marker remains if only the backups were deleted. A restore that was given up leaves an empty folder.
-        all.retain(|it| !it.catalog.backups.is_empty() || !it.catalog.markers.is_empty());
-        Ok(Self(all))
+        Ok(Self { used, empty })
     }
 
-    /// All of them.
+    /// Those in which members have written files, oldest first.
     pub fn folders(&self) -> &[Folder] {
-        &self.0
+        &self.used
+    }
+
+    /// The later generations whose folders have no files of a member.
+    pub fn empty_folders(&self) -> &[u32] {
+        &self.empty
     }
 
     /// Returns the generation for an operator who has named only the location. That is the first one, whose backups are
@@ -90,7 +108,7 @@ impl Generations {
     /// # Errors
     /// [`BackupError::NotFound`], and [`Doubt::LaterGeneration`] if the selection may mean another one.
     pub fn first(&self, selection: &Selection) -> Result<&Folder, BackupError> {
-        let first = self.0.first().filter(|it| it.generation == 1);
+        let first = self.used.first().filter(|it| it.generation == 1);
         let ends = first.and_then(|it| it.catalog.backups.last());
         let is_before_the_end = selection
             .time
@@ -100,9 +118,12 @@ impl Generations {
             let is_too_late = is_before_the_end && selection.candidates(&it.catalog).is_empty();
             it.generation > 1 && it.may_have(selection) && !is_too_late
         };
-        match self.0.iter().rfind(may_be_meant) {
+        match self.used.iter().rfind(may_be_meant) {
             Some(later) if selection.id.is_none() => {
-                Err(Doubt::LaterGeneration(later.generation).into())
+                let doubt = self.outlived(later);
+                Err(doubt
+                    .unwrap_or(Doubt::LaterGeneration(later.generation))
+                    .into())
             }
             _ => first.ok_or(BackupError::NotFound),
         }
@@ -118,26 +139,30 @@ impl Generations {
         selection: &Selection,
         stored: Option<u32>,
     ) -> Result<&Folder, BackupError> {
-        let found = self.0.iter().rfind(|it| it.may_have(selection));
+        let found = self.used.iter().rfind(|it| it.may_have(selection));
         let found = found.ok_or(BackupError::NotFound)?;
         let later = found.generation;
-        let mut earlier = self.0.iter().filter(|it| it.generation < later);
         // Each generation numbers its own backups.
-        if selection.id.is_some() && self.0.len() > 1 {
+        if selection.id.is_some() && self.used.len() > 1 {
             return Err(BackupError::WhichGeneration);
         }
         match stored {
             _ if selection.revision.is_some() => Ok(found),
             Some(stored) if stored == later => Ok(found),
             Some(stored) => Err(BackupError::OtherGeneration { later, stored }),
-            None => match earlier.rfind(|it| it.has_outlived(found)) {
-                Some(Folder { generation, .. }) => Err(Doubt::Outlived {
-                    earlier: *generation,
-                    later,
-                }
-                .into()),
-                None => Ok(found),
-            },
+            None => self.outlived(found).map_or(Ok(found), |it| Err(it.into())),
         }
+    }
+
+    /// Says so if an earlier generation still ran beside this one.
+    pub fn outlived(&self, later: &Folder) -> Option<Doubt> {
+        let mut earlier = self
+            .used
+            .iter()
+            .filter(|it| it.generation < later.generation);
+        Some(Doubt::Outlived {
+            earlier: earlier.rfind(|it| it.has_outlived(later))?.generation,
+            later: later.generation,
+        })
     }
 }

@@ -31,7 +31,7 @@ impl Series {
         Self::parse(&mut name.split('_')).is_some_and(|it| it.name() == name)
     }
 
-    fn name(self) -> String {
+    pub(crate) fn name(self) -> String {
         format!("{:06}_{:x}_{}", self.number, self.cluster_id, self.term)
     }
 
@@ -167,7 +167,8 @@ impl fmt::Display for BackupId {
 pub(crate) enum Note {
     /// `OWN/0_RIVAL.conflict`: the two series have the same origin, but different histories.
     Conflict { own: Series, rival: Series },
-    /// `OWN/0_ORIGIN.outlived`: the cluster of this series still ran when a later generation with that origin had backups.
+    /// `OWN/0_ORIGIN.outlived`: the cluster of this series still ran when a later generation or a forced cluster with that
+    /// origin had backups.
     Outlived { own: Series, origin: u64 },
     /// The name of a full backup, followed by `.elsewhere`: another member has written it, but not to this store.
     Elsewhere(Backup),

@@ -26,9 +26,9 @@ pub enum Doubt {
     Conflict(u64, u64),
     /// A member has written this backup to another store.
     #[error(
-        "another member has written a series that is missing here, from revision {} on, so the members do not share this \
-         location",
-        .0.revision
+        "another member has written the series {} from revision {} on, which is missing here, so the members do not share \
+         this location",
+        .0.series.name(), .0.revision
     )]
     Elsewhere(Backup),
     /// The first of these backups was written before the second, but has a later time.
@@ -39,6 +39,11 @@ pub enum Doubt {
     /// This generation has backups, but the operator has named the location of the first one.
     #[error("generation {0} has backups, too")]
     LaterGeneration(u32),
+    /// The directory of this generation is empty.
+    #[error(
+        "the folder of generation {0} has no backups, so they were deleted, or none has succeeded"
+    )]
+    Emptied(u32),
     /// The cluster of the `earlier` generation still ran when the `later` one had backups.
     #[error(
         "the cluster of generation {earlier} still ran after generation {later} had begun, so one of the two is a copy, \
@@ -57,18 +62,21 @@ impl Doubt {
     pub fn remedy(self) -> &'static str {
         match self {
             Self::SeveralClusters | Self::SeveralOrigins => {
-                "move the series of the other clusters and origins out of the location, or give this cluster a new --backup-to"
+                "give this cluster a new --backup-to; or stop the others, and move the series that have another origin than \
+                 its own out of the location"
             }
             Self::Conflict(..) => {
                 "no old backups are removed meanwhile; stop the copy or give it another --backup-to, and then move its \
                  series out of the location"
             }
             Self::Elsewhere(_) => {
-                "give all members one --backup-to that they share, such as a bucket or a network file system"
+                "give all members one --backup-to that they share, such as a bucket or a network file system; if that member \
+                 belongs to a copy of the cluster, remove the folder of that series here"
             }
             Self::Clock(..) => {
                 "synchronize the clocks of all members, and restore by revision instead of by time"
             }
+            Self::Emptied(_) => "if that generation has never served, remove the folder",
             Self::LaterGeneration(_) | Self::Outlived { .. } => {
                 "stop the copy or give it another --backup-to, and then remove the folder of its generation"
             }
@@ -116,7 +124,12 @@ impl Selection {
     /// [`BackupError::NotFound`], [`BackupError::Doubt`] and [`BackupError::Mixed`].
     pub fn choose<'a>(&self, catalog: &'a Catalog) -> Result<&'a [Backup], BackupError> {
         let candidates = self.candidates(catalog);
-        let oldest = *candidates.last().ok_or(BackupError::NotFound)?;
+        let Some(&oldest) = candidates.last() else {
+            let elsewhere = self
+                .newer_elsewhere(catalog, None)
+                .filter(|_| self.id.is_none());
+            return Err(elsewhere.map_or(BackupError::NotFound, BackupError::Doubt));
+        };
         if (self.id.is_none() || candidates.len() > 1)
             && let Some(doubt) = self.several_histories(catalog, &candidates)
         {
@@ -148,7 +161,8 @@ impl Selection {
         });
         // The origin may change only where a forced cluster has succeeded its source.
         let has_one_origin = marked.is_sorted_by(|(new, new_files), (old, old_files)| {
-            let has_ended = old_files.iter().all(|it| it.time <= new_files[0].time);
+            let has_ended = old_files.iter().all(|it| it.time <= new_files[0].time)
+                && !catalog.has_outlived(new.origin);
             new.origin == old.origin || (new.forced_from == Some(old.origin) && has_ended)
         });
         let cluster = |series: &[Backup]| series[0].series.cluster_id;

@@ -272,6 +272,20 @@ impl Writer {
                     .await?;
             }
         }
+        // A cluster that was forced from this one is no successor, since this one still runs.
+        let is_forced_copy =
+            |it: &&Marker| it.forced_from.is_some() && it.forced_from == self.leadership.origin;
+        let forced: Vec<u64> = catalog
+            .markers
+            .iter()
+            .filter(is_forced_copy)
+            .map(|it| it.origin)
+            .collect();
+        for origin in forced {
+            catalog
+                .note(&*self.store, Note::Outlived { own, origin })
+                .await?;
+        }
         Ok(())
     }
 

@@ -134,7 +134,13 @@ impl Schedule {
     async fn back_up(&self, writer: &mut Writer, term: u64) -> Result<(), Box<dyn Error>> {
         let (node, metrics) = (&self.node, &self.node.metrics().backups);
         let mut catalog = Catalog::read(&*self.store).await?;
-        node.read_barrier().await?;
+        if let Err(error) = node.read_barrier().await {
+            return if node.is_stopping() {
+                Ok(())
+            } else {
+                Err(error.into())
+            };
+        }
         let (view, now) = (node.view().await, clock::wall());
         // A leader that was replaced would take the backups of its successor for those of a copy.
         if self.leading_term() != Some(term) {
@@ -223,11 +229,16 @@ impl Schedule {
     /// Logs a doubt, unless it is `known` already.
     fn report(&self, doubt: Option<Doubt>, known: &mut Option<String>) {
         let text = doubt.map(|it| format!("{it}; {}", it.remedy()));
+        let origin = match self.node.peers().origin_state() {
+            OriginState::Known(origin) => format!("{:016x}", origin.nonce),
+            OriginState::Undecided(_) | OriginState::Missing => "unknown".to_owned(),
+        };
         if let Some(text) = text.as_ref().filter(|_| text != *known) {
             let location = &self.config.location;
             tracing::warn!(
                 code = "backups-in-doubt",
                 location,
+                own_origin = origin,
                 "the backups are in doubt: {text}"
             );
         }

@@ -11,7 +11,7 @@ use super::{
     doubts::{Backups, alone, assert_warns},
     text,
 };
-use crate::harness::{Cluster, FAST, Member, eventually, run};
+use crate::harness::{Cluster, FAST, Member, copy_directory, eventually, run};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -72,6 +72,13 @@ fn the_commands_neither_miss_nor_guess_a_later_generation() {
             .await
             .expect_err("the current backups are destroyed");
         assert!(said.contains("of generation 2: FAILED"), "{said}");
+        fs::remove_dir_all(&second.0)
+            .and_then(|()| fs::create_dir(&second.0))
+            .expect("writable");
+        first.ask(&["verify"]).await.expect_err("they are deleted");
+        first
+            .assert_offers("generation 2 has no backups", old)
+            .await;
     });
 }
 
@@ -184,5 +191,28 @@ fn a_pod_in_another_namespace_waits() {
             .await;
         assert!(!member.data_dir().exists());
         assert!(member.stop().await.success());
+    });
+}
+
+#[test]
+fn a_survivor_does_not_hide_a_newer_backup() {
+    run(async |directory| {
+        let backups = Backups(directory.join("backups"));
+        let mut cluster = alone(&directory, "member");
+        let (member, stale) = (&mut cluster.members[0], directory.join("stale"));
+        backups.add_to(member);
+        restart_as(member, "1");
+        backups.write(member, 1).await;
+        member.kill();
+        copy_directory(&member.data_dir(), &stale);
+        member.start();
+        backups.write(member, 3).await;
+        member.kill();
+        fs::remove_dir_all(member.data_dir()).expect("removed");
+        copy_directory(&stale, &member.data_dir());
+        restart_as(member, "2 survivor=m1");
+        member.wait_for_log("2 backup of=1 id=").await;
+        restart_as(member, "2 survivor=m1 accept-loss");
+        assert_eq!(count_keys(member).await, 1);
     });
 }

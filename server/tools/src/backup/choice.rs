@@ -22,6 +22,15 @@ pub(crate) async fn read_all(location: &str) -> Result<Generations> {
     Ok(Generations::read(&*quorate_stores::locate(location)?, 1).await?)
 }
 
+/// A member creates the directory of its generation when it starts to serve, so an empty one has lost its backups. A bucket
+/// has such a folder only because of a foreign object.
+pub(crate) fn emptied_folder(location: &str, all: &Generations) -> Option<u32> {
+    all.empty_folders()
+        .last()
+        .copied()
+        .filter(|_| !location.contains("://"))
+}
+
 /// Returns the files of the first generation in a location, and those to restore. If there is a doubt, the error has a
 /// command for each candidate. `command` makes it from the words that name the backup.
 pub(crate) async fn choose(
@@ -33,8 +42,9 @@ pub(crate) async fn choose(
     if all.folders().is_empty() {
         return Err(format!("{location}: no backups").into());
     }
-    let chosen = all
-        .first(selection)
+    let emptied = emptied_folder(location, &all).filter(|_| selection.id.is_none());
+    let chosen = emptied
+        .map_or_else(|| all.first(selection), |it| Err(Doubt::Emptied(it).into()))
         .and_then(|it| Ok((it.clone(), selection.choose(&it.catalog)?.to_vec())));
     chosen.map_err(|error| {
         let mut text = error.to_string();

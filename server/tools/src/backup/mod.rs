@@ -12,7 +12,7 @@ use std::{
 
 use humantime::format_rfc3339_seconds as format_time;
 use quorate_backup::{
-    Backup, BackupId, Catalog, Doubt, Folder, Selection, Store, last, load_through,
+    Backup, BackupId, Catalog, Doubt, Folder, Generations, Selection, Store, last, load_through,
 };
 use quorate_doctor::units::bytes;
 use quorate_member::RESTORE_SPACE_FACTOR;
@@ -43,8 +43,15 @@ fn warn(text: String) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 
+fn warn_of_drills(all: &Generations) {
+    for doubt in all.folders().iter().filter_map(|it| all.outlived(it)) {
+        warn(format!("warning: {doubt}"));
+    }
+}
+
 async fn list(location: &str, all: bool) -> Result {
     let generations = read_all(location).await?;
+    warn_of_drills(&generations);
     for Folder { generation, .. } in generations.folders().iter().filter(|it| it.generation > 1) {
         let later = quorate_stores::of_generation(location, *generation);
         warn(format!(
@@ -114,6 +121,7 @@ pub(super) async fn verify(location: &str, id: Option<BackupId>) -> Result {
         };
     }
     let all = read_all(location).await?;
+    warn_of_drills(&all);
     let (mut total, mut failed, mut problems) = (0, 0, Vec::new());
     for folder in all.folders() {
         for backups in folder.catalog.series() {
@@ -141,6 +149,8 @@ pub(super) async fn verify(location: &str, id: Option<BackupId>) -> Result {
             .is_empty()
             .then(|| format!("{location}: no backups")),
     );
+    let emptied = choice::emptied_folder(location, &all).map(Doubt::Emptied);
+    problems.extend(emptied.map(|it| format!("{location}: {it}; {}", it.remedy())));
     match problems.is_empty() {
         true => Ok(()),
         false => Err(problems.join("\n").into()),

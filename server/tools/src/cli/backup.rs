@@ -18,7 +18,7 @@ pub enum BackupCommand {
         #[arg(long)]
         all: bool,
     },
-    /// Restore each series of each generation in memory, and report those that fail
+    /// Restore each series of each generation on trial, and report those that fail
     Verify {
         /// Directory or s3://BUCKET/PREFIX
         location: String,

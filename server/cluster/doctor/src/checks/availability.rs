@@ -31,7 +31,7 @@ fn unreachable(member: &Member) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "unreachable-member",
         cause: "It is stopped, was never started, or the network or TLS does not let the call through.",
-        next_step: "Start it, and do what its log says. If its data is lost and a majority works, run `quorate member replace` with an empty directory.",
+        next_step: "Start it, and do what its log says. If its data is lost and a majority works, run `quorate member replace` with an empty directory; with Helm, delete its claim and its pod instead.",
     };
     const LEARNER: Check = Check {
         next_step: "Start this learner, and do what its log says. If its data is lost, run `quorate member replace` with --serve-as-learner, or remove it.",

@@ -16,7 +16,8 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Option<Finding> {
                 empty directories. Each side may have writes that the other lacks. Or a peer URL leads to another cluster.",
         next_step: "Keep all directories. If you are sure that the majority has the data that you want, replace the \
                     others. Otherwise stop all members, and look at both sides with `quorate inspect`. Start a member \
-                    with the right data with --force-new-cluster, and add the others with empty directories and --join.",
+                    with the right data with --force-new-cluster, and add the others with empty directories and --join. \
+                    With Helm, set `generation` to a survivor instead.",
     };
     let members = cluster.members.iter();
     let own = members.map(|member| format!("{}: {}", name(member), member.error));

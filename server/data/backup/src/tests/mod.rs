@@ -400,12 +400,14 @@ fn a_forced_cluster_continues_the_backups_of_its_source_unless_that_goes_on() {
         }),
         term: 3,
     };
+    let unchanged = leader.copy(2).state;
     let source = leader.writer;
     leader.writer = Writer::new(leader.store.clone(), POLICY, forced);
     leader.run(1);
     assert_eq!(leader.restore(Selection::default()).unwrap().revision(), 4);
-    leader.writer = source;
-    leader.run(1);
+    // The source is idle, so its backups do not show that it runs.
+    (leader.writer, leader.state) = (source, unchanged);
+    assert_eq!(leader.back_up().unwrap(), None);
     let ambiguous = leader.restore(Selection::default());
     assert!(matches!(
         ambiguous,

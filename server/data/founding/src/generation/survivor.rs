@@ -57,6 +57,9 @@ pub(super) fn possible_loss(own: &Notice, replies: &[Reply]) -> Option<Waiting> 
             OldLog::Read(_, Ok(end)) if !is_same_lineage(end.origin, own_end.origin) => {
                 "its data is of another cluster"
             }
+            OldLog::Read(..) if own_end.is_unreliable => {
+                "this member has a damaged log, or has diverged"
+            }
             OldLog::Read(_, Ok(end)) if end.is_unreliable => {
                 "its log is damaged, or it has diverged"
             }

@@ -197,31 +197,31 @@ impl Member {
     }
 
     /// Says so if the volume may be too small for the restore. The volumes of the other members are usually like it.
-    async fn lack_of_space(&mut self) -> Result<Option<String>> {
-        let size = match self.size {
-            Some(size) => size,
-            None => self.on_other_thread(|it| it.size()).await?,
-        };
-        self.size = Some(size);
+    async fn lack_of_space(&mut self) -> Option<String> {
+        if self.size.is_none() {
+            // The preview reports a source that cannot be read.
+            self.size = self.on_other_thread(|it| it.size()).await.ok();
+        }
+        let size = self.size?;
         let (needed, free) = (
             size.saturating_mul(RESTORE_SPACE_FACTOR),
             self.volume.free_bytes().await,
         );
-        Ok((free < needed).then(|| {
+        (free < needed).then(|| {
             format!(
                 "the restore can need {} MB on each volume, but only {} MB are free here; keep the other members running, \
                  and enlarge the volumes, or go back to the previous generation",
                 needed.div_ceil(MB),
                 free / MB
             )
-        }))
+        })
     }
 
     /// While the earlier generation still serves, tries the source, so that the operator stops it only for a good one.
     async fn explain(&mut self, waiting: &Waiting) -> Result<String> {
         if matches!(waiting, Waiting::OtherFlags(_))
             && self.given.is_some()
-            && let Some(reason) = self.lack_of_space().await?
+            && let Some(reason) = self.lack_of_space().await
         {
             return Ok(reason);
         }
