@@ -138,8 +138,10 @@ def debian_setups(podman: Podman, root: Path, packages: Path, directory: Path) -
             has_greeting(shell, "/usr/bin/quorate")
             shell("apt purge quorate etcd-server")
 
-        shell(f"{INSTALL}; etcdctl member add absent --peer-urls=http://127.0.0.1:1")
-        expect("is not ready yet" in shell(f"timeout 120 {INSTALL} --reinstall"), "the package does not say why it has waited")
+        shell(f"{INSTALL}; systemctl stop quorate; rm -r /var/lib/quorate/default")
+        shell("echo ETCD_INITIAL_CLUSTER=$(hostname)=http://localhost:2380,absent=http://127.0.0.1:1 >>/etc/default/quorate")
+        said = shell(f"timeout 120 {INSTALL} --reinstall; systemctl show --property=ActiveState quorate")
+        expect("is not ready yet" in said and "activating" in said, f"the package does not say why it has waited: {said}")
 
 
 def archive(podman: Podman, root: Path, packages: Path, directory: Path) -> None:
