@@ -14,7 +14,10 @@ use crate::{
     harness::{Cluster, FAST, Member, QUORATE, Writers, assert_kept, eventually, run},
     second_founding::assert_second_founding_is_refused,
     sharing::{fill, quota, set_quota},
-    snapshots::mistakes::assert_restored_founder_stays_alone,
+    snapshots::{
+        doubts::{Backups, alone},
+        mistakes::assert_restored_founder_stays_alone,
+    },
 };
 
 /// Environment variable with the path of the newest release.
@@ -105,6 +108,30 @@ fn leadership_moves_between_this_version_and_the_newest_release() {
 #[ignore = "needs an older server; ci/upgrade runs it"]
 fn leadership_moves_between_this_version_and_the_release_before_quotas() {
     move_leadership(&program(BEFORE_QUOTAS), false);
+}
+
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn backups_of_each_release_are_restored_and_continued() {
+    for release in [PREVIOUS, BEFORE_QUOTAS, BEFORE_GENERATIONS, NEWEST] {
+        run(async move |directory| {
+            let (backups, mut cluster) = (
+                Backups(directory.join("backups")),
+                alone(&directory, "member"),
+            );
+            let member = &mut cluster.members[0];
+            backups.add_to(member);
+            for program in [program(release), QUORATE.into()] {
+                member.set_program(&program);
+                member.start();
+                backups.write(member, 1).await;
+                let revision = backups.write(member, 2).await;
+                member.stop().await;
+                backups.ask(&["verify"]).await.expect("all are intact");
+                backups.assert_restores(revision).await;
+            }
+        });
+    }
 }
 
 fn move_leadership(old: &Path, knows_quotas: bool) {

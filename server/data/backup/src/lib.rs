@@ -5,6 +5,7 @@ mod generations;
 mod load;
 mod names;
 mod retention;
+mod rivals;
 mod selection;
 mod sharing;
 mod store;

@@ -209,3 +209,20 @@ impl Note {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_names_of_notes_stay() {
+        for name in [
+            "000008_cd_5/0_000007_cd_6.conflict",
+            "000008_cd_5/0_8f1c55d0a7be3042.outlived",
+            "000001_cd_5/000000_2026-01-31T10.15.00Z_4711.db.elsewhere",
+        ] {
+            assert_eq!(Note::parse(name).map(Note::name).as_deref(), Some(name));
+            assert!(Backup::parse(name, 0).is_none() && Marker::parse(name).is_none());
+        }
+    }
+}

@@ -1,7 +1,6 @@
 //! Writes backups, and removes old ones.
 
 use std::{
-    cmp::Ordering,
     collections::BTreeMap,
     iter,
     sync::{
@@ -16,11 +15,10 @@ use quorate_core::{View, kv::LeaseId};
 use quorate_snapshot::{DIGEST_BYTES, Export, ExportError, ReadValue};
 
 use crate::{
-    Backup, BackupError, Catalog, Folder, Series, Store,
-    catalog::twin,
-    last, load,
+    Backup, BackupError, Catalog, Folder, Series, Store, last, load,
     names::{Marker, Note},
     retention,
+    rivals::Rivals,
 };
 
 /// A series ends when its incremental backups are larger than the full one, and larger than this. This
@@ -66,10 +64,7 @@ pub struct Writer {
     leadership: Leadership,
     /// The highest number of a series that this writer has used.
     number: u64,
-    /// The highest number in the store when this writer first saw it.
-    first_number: Option<u64>,
-    /// The highest sequence number that this writer has used in each of its series.
-    sequences: BTreeMap<Series, u64>,
+    rivals: Rivals,
     open: Option<OpenSeries>,
 }
 
@@ -116,8 +111,7 @@ impl Writer {
             values: None,
             leadership,
             number: 0,
-            first_number: None,
-            sequences: BTreeMap::new(),
+            rivals: Rivals::new(leadership),
             open: None,
         }
     }
@@ -148,7 +142,6 @@ impl Writer {
         now: Duration,
     ) -> Result<Option<Backup>, BackupError> {
         let (time, summary) = (time_of(now), Summary::of(&view));
-        self.first_number.get_or_insert(catalog.last_number());
         let newest = self.newest(catalog);
         // The cluster has probably lost its data, and the operator must learn of that.
         if let Some(newest) = newest
@@ -157,7 +150,7 @@ impl Writer {
         {
             return Err(BackupError::Behind(newest.revision, newest.id()));
         }
-        let rivals = self.rivals(catalog, summary.revision);
+        let rivals = self.rivals.find(catalog, summary.revision);
         let has_rival = !rivals.is_empty() || catalog.conflicts().next().is_some();
         self.open.take_if(|open| {
             // An upload of the previous leader may have arrived late. During a conflict, the two clusters would take turns.
@@ -168,7 +161,8 @@ impl Writer {
             !is_newest || !open.may_continue(catalog, &self.policy, time)
         });
         if let Some(open) = self.open.as_ref().filter(|it| it.ends_with(&summary)) {
-            self.note_rivals(catalog, open.files[0].series, &rivals)
+            self.rivals
+                .note(&*self.store, catalog, open.files[0].series, &rivals)
                 .await?;
             return Ok(None);
         }
@@ -184,8 +178,10 @@ impl Writer {
             revision: summary.revision,
             bytes: export.bytes() + DIGEST_BYTES,
         };
-        self.sequences.insert(series, sequence);
-        self.note_rivals(catalog, series, &rivals).await?;
+        self.rivals.add_own(&backup);
+        self.rivals
+            .note(&*self.store, catalog, series, &rivals)
+            .await?;
         self.write(catalog, &backup, export).await?;
         match &mut self.open {
             Some(open) => {
@@ -238,55 +234,6 @@ impl Writer {
             it.series.cluster_id == self.leadership.cluster_id
                 && (!has_written || catalog.origins(it.series).all(is_own))
         })
-    }
-
-    /// The series with the origin of this cluster that it cannot have written, when it has this revision.
-    fn rivals(&self, catalog: &Catalog, revision: i64) -> Vec<Series> {
-        let is_foreign = |it: &Backup| match it.series.term.cmp(&self.leadership.term) {
-            _ if it.revision > revision => true,
-            Ordering::Less => false,
-            // A member can lead the same term again after a restart.
-            Ordering::Equal if Some(it.series.number) <= self.first_number => false,
-            Ordering::Equal => self.sequences.get(&it.series) < Some(&it.sequence),
-            Ordering::Greater => true,
-        };
-        let all = self
-            .leadership
-            .origin
-            .into_iter()
-            .flat_map(|it| catalog.series_of(it));
-        let rivals = all.filter(|files| files.iter().any(is_foreign) || twin(files).is_some());
-        rivals.map(|files| files[0].series).collect()
-    }
-
-    async fn note_rivals(
-        &self,
-        catalog: &mut Catalog,
-        own: Series,
-        rivals: &[Series],
-    ) -> Result<(), BackupError> {
-        for rival in rivals.iter().copied() {
-            if !catalog.conflicts().any(|it| it.1 == rival) {
-                catalog
-                    .note(&*self.store, Note::Conflict { own, rival })
-                    .await?;
-            }
-        }
-        // A cluster that was forced from this one is no successor, since this one still runs.
-        let is_forced_copy =
-            |it: &&Marker| it.forced_from.is_some() && it.forced_from == self.leadership.origin;
-        let forced: Vec<u64> = catalog
-            .markers
-            .iter()
-            .filter(is_forced_copy)
-            .map(|it| it.origin)
-            .collect();
-        for origin in forced {
-            catalog
-                .note(&*self.store, Note::Outlived { own, origin })
-                .await?;
-        }
-        Ok(())
     }
 
     /// The previous origin, if this forced cluster has all that is in the backups of that origin.

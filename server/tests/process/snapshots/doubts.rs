@@ -19,24 +19,24 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A directory with backups.
-pub(super) struct Backups(pub(super) PathBuf);
+pub(crate) struct Backups(pub(crate) PathBuf);
 
 impl Backups {
-    pub(super) fn add_to(&self, member: &mut Member) {
+    pub(crate) fn add_to(&self, member: &mut Member) {
         member.add_flags(&[
             &format!("--backup-to={}", text(&self.0)),
             "--backup-interval=100ms",
         ]);
     }
 
-    pub(super) async fn ask(&self, words: &[&str]) -> Result<String, String> {
+    pub(crate) async fn ask(&self, words: &[&str]) -> Result<String, String> {
         let mut command = Command::new(QUORATE);
         command.arg("backup").args(words).arg(&self.0);
         execute(command).await
     }
 
     /// Puts keys, and waits until a backup has them. Returns their revision.
-    pub(super) async fn write(&self, member: &Member, count: usize) -> i64 {
+    pub(crate) async fn write(&self, member: &Member, count: usize) -> i64 {
         let mut revision = 0;
         for number in 0..count {
             let put = async || member.client().put(&format!("k{number}"), "v").await;
@@ -52,7 +52,7 @@ impl Backups {
     }
 
     /// Restores to a new directory beside the backups.
-    pub(super) async fn restore(&self, flags: &[&str]) -> Result<String, String> {
+    pub(crate) async fn restore(&self, flags: &[&str]) -> Result<String, String> {
         let target = self.0.with_file_name("restored");
         let _ = fs::remove_dir_all(&target);
         self.ask(&[&["restore", "--data-dir", text(&target)], flags].concat())
@@ -60,7 +60,7 @@ impl Backups {
     }
 
     /// Expects a refusal for this reason, and runs the command that it offers for this revision.
-    pub(super) async fn assert_offers(&self, reason: &str, revision: i64) {
+    pub(crate) async fn assert_offers(&self, reason: &str, revision: i64) {
         let said = self.restore(&[]).await.expect_err("it is in doubt");
         assert!(said.contains(reason), "{said}");
         let mut lines = said
@@ -78,7 +78,7 @@ impl Backups {
         );
     }
 
-    async fn assert_restores(&self, revision: i64) {
+    pub(crate) async fn assert_restores(&self, revision: i64) {
         let said = self.restore(&[]).await.expect("no doubt");
         assert!(
             said.contains(&format!("restored revision {revision} ")),
@@ -88,13 +88,13 @@ impl Backups {
 }
 
 /// Waits until the member names a doubt in its log, its metrics, and the doctor.
-pub(super) async fn assert_warns(member: &Member, reason: &str) {
+pub(crate) async fn assert_warns(member: &Member, reason: &str) {
     member.wait_for_log(reason).await;
     finds(member, "warning backups-in-doubt").await;
     assert!(member.client().metric("quorate_backup_doubts").await > 0.0);
 }
 
-pub(super) fn alone(directory: &Path, name: &str) -> Cluster {
+pub(crate) fn alone(directory: &Path, name: &str) -> Cluster {
     Cluster::stopped(&create(directory, name), 1, FAST_ALONE)
 }
 

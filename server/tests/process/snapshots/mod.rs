@@ -3,7 +3,7 @@
 mod backups;
 mod buckets;
 mod contents;
-mod doubts;
+pub(crate) mod doubts;
 mod generations;
 mod migration;
 pub(crate) mod mistakes;
