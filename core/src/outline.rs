@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::{
     error::Error,
     kv::{KeyRange, LeaseId},
-    store::record::Record,
+    store::{record::Record, size::deletion_bytes},
     values::{Load, NotLoaded},
     view::View,
 };
@@ -41,6 +41,11 @@ impl<'a> Outline<'a> {
             value_bytes: record.value_bytes(),
             lease: record.lease(),
         }
+    }
+
+    /// What this version counts towards a quota: its key, its value, and a fixed overhead.
+    pub fn size_bytes(&self) -> u64 {
+        deletion_bytes(self.key) + self.value_bytes as u64
     }
 
     /// Whether the key was deleted.

@@ -11,42 +11,32 @@ use quorate_config::Config;
 /// The beginning and the end of a remedy, and what to say in its place. The words in capitals are in [`STEPS`].
 #[rustfmt::skip]
 const REMEDIES: &[(&str, &str, &str)] = &[
-    ("save them with `quorate export --allow-minority`, or", "what was salvaged", "SAVE; then REPLACE, or, to keep this data instead of that of the cluster, CONTINUE, with this pod and accept-loss"),
-    ("save them with `quorate export --allow-minority`; then stop", "member replace`", "SAVE; then REPLACE, or, to drop the writes since the takeover, CONTINUE, with this pod and accept-loss"),
-    ("save them with `quorate export --allow-minority`; then move", "--join", "SAVE; to add the member again, REPLACE"),
-    ("save them with `quorate export --salvage`", "this directory", "SAVE"),
-    ("save what is left with", "restore that", "SAVE, and restore what can be salvaged"),
-    ("recover its data with", "backup.md", "SAVE"),
-    ("follow docs/recover/emergency.md and use", "directories", "SAVE"),
-    ("stop all, and use `quorate export", "--salvage`", "SAVE"),
-    ("`quorate export --salvage` saves", "them", "to save them, SAVE"),
-    ("`quorate export --salvage` still", "reads it", "to save its data first, SAVE"),
-    ("move the data directory away before", "--join", "to add it again, REPLACE"),
-    ("move the directory away before", "--join", "to add it again, REPLACE"),
-    ("remove the member from the cluster, move", "add it again", "REPLACE"),
-    ("run `etcdctl member remove", "add the member again", "REPLACE"),
-    ("move this one away, and start", "separate cluster", "REPLACE; what clients have written to this member alone is only on its volume, so first SAVE"),
-    ("empty this directory and use `quorate member replace ", "--force-new-cluster)", "and REPLACE; if the majority is lost for good, CONTINUE"),
-    ("empty this directory and use `quorate", "replace`", "REPLACE"),
-    ("move its directory away and use", "replace`", "REPLACE"),
+    ("save them with `quorate export", "saved.db`", "SAVE"),
+    ("check with `quorate doctor`", "members serve", "check whether the other pods are ready"),
+    ("and `quorate export --salvage", "recovers its data", "and to recover its data, SAVE"),
+    ("move this directory away and use", "the usual flags", "REPLACE"),
+    ("move this directory away and use", "PEER_URL`", "REPLACE"),
     ("move this directory away and use", "replace`", "REPLACE"),
+    ("stop all, and use `quorate export", "--salvage`", "SAVE"),
+    ("move the data directory away before", "--join", "to add it again, REPLACE"),
+    ("empty this directory and use `quorate", "replace`", "REPLACE"),
     ("move this one away and use", "replace`", "REPLACE"),
     ("empty the directory and add", "again", "REPLACE"),
     ("move their data directories", "away", "delete their claims"),
-    ("start it once with --force-new-cluster", "instead", "CONTINUE"),
     ("compare their data, stop them", "alarm disarm`", "SAVE, and compare their data; then CONTINUE, with the pod whose data counts and accept-loss"),
     ("start the member that `quorate member compare`", "--force-new-cluster", "CONTINUE"),
-    ("force the one that `quorate", "recommends", "CONTINUE"),
-    ("force only the member that `quorate", "recommends", "CONTINUE"),
-    ("use it on the member that `quorate", "recommends", "CONTINUE"),
     ("restore a backup, or start them with", "empty cluster", "or set the generation to \"NEXT backup\", or to \"NEXT empty\" for an empty cluster"),
     ("restore that with `--backup", "--backup-to", "set the generation to \"NEXT backup\", or give another backup.to"),
     ("to use a copy as a separate", "new generation", "to use a copy, follow docs/start/helm.md#use-a-copy-of-the-namespace"),
     ("make a snapshot with `quorate", "--salvage`", "SAVE"),
+    ("docs/recover/emergency.md#a-member-was", "-removed", "HELM"),
+    ("docs/recover/emergency.md#a-member-has-the", "-directory", "HELM"),
+    ("docs/recover/emergency.md#a-data", "-damaged", "HELM"),
 ];
 
 /// `NEXT` stands for the number of the next generation.
-const STEPS: [(&str, &str); 3] = [
+const STEPS: [(&str, &str); 4] = [
+    ("HELM", "docs/start/helm.md#a-volume-is-lost-or-refused"),
     (
         "SAVE",
         "copy the data out of the pod (docs/start/helm.md#save-compare-or-salvage-the-data)",
@@ -131,6 +121,41 @@ mod tests {
                     .filter(|it| it.contains('"') && !it.starts_with("//"))
                     .map(String::from),
             );
+        }
+    }
+
+    /// The files with the errors that end a member.
+    const FATAL: [&str; 5] = [
+        "cluster/admission/src/error.rs",
+        "data/storage/src/error.rs",
+        "member/src/start/error.rs",
+        "member/src/start/joining/error.rs",
+        "member/src/start/takeover/error.rs",
+    ];
+
+    #[test]
+    fn a_fatal_message_is_short_and_leaves_conditions_to_a_page_that_exists() {
+        let (tree, mut texts) = (Path::new(env!("CARGO_MANIFEST_DIR")), Vec::new());
+        FATAL
+            .iter()
+            .for_each(|it| read_texts(&tree.join(it), &mut texts));
+        for text in texts {
+            let has_conditions = ["; if ", "(if ", "otherwise"]
+                .iter()
+                .any(|it| text.contains(it));
+            assert!(text.len() <= 400 && !has_conditions, "{text}");
+            let page = text
+                .split_once("see docs/")
+                .and_then(|it| it.1.split('"').next()?.split_once('#'));
+            if let Some((page, anchor)) = page {
+                let page = fs::read_to_string(tree.join("../docs").join(page)).unwrap();
+                assert!(
+                    page.to_lowercase()
+                        .replace(' ', "-")
+                        .contains(&format!("#-{anchor}\n")),
+                    "{text}"
+                );
+            }
         }
     }
 

@@ -12,8 +12,7 @@ use std::{
     env,
     ffi::OsString,
     fmt,
-    fs::File,
-    io::{self, IsTerminal as _, Read as _, Write as _},
+    io::{self, IsTerminal as _, Write as _},
     iter,
     process::ExitCode,
 };
@@ -23,7 +22,7 @@ use quorate_config::{
     cli::{self, Invocation, Sources},
     version,
 };
-use quorate_member::RootPassword;
+use quorate_member::{RootPassword, StartError};
 use quorate_tools::{
     self as tools,
     cli::{
@@ -35,6 +34,7 @@ use quorate_tools::{
 };
 
 use log_outputs::LogOutputs;
+use process::Until;
 
 const NO_GRPC_PROXY: &str = "there is no grpc-proxy; etcd's works with Quorate, too: etcd grpc-proxy \
                              start --endpoints=ADDRESSES";
@@ -45,7 +45,7 @@ const NOT_OPTIMIZED: &str =
 fn main() -> ExitCode {
     let arguments: Vec<_> = env::args_os().collect();
     let code = match Subcommand::select(&arguments) {
-        Ok(None) => run_member(arguments.into_iter().skip(1)),
+        Ok(None) => run_member(arguments.into_iter().skip(1), Until::Signal),
         Ok(Some(subcommand)) => run_subcommand(subcommand),
         Err(error) if error.use_stderr() => error.exit(),
         Err(help) => {
@@ -80,11 +80,24 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
         Subcommand::Inspect(command) => finish(commands::inspect(command)),
         Subcommand::Kv(command) => exit(commands::kv(*command)),
         Subcommand::Man(_) => success(manual()),
-        Subcommand::Member(MemberCommand::Compare { directories }) => {
-            finish(commands::compare(directories))
-        }
-        Subcommand::Member(MemberCommand::Replace { member, flags }) => {
-            run_member(iter::once(format!("--replace={member}").into()).chain(flags.flags))
+        Subcommand::Member(MemberCommand::Compare {
+            directories,
+            strict,
+        }) => finish(commands::compare(directories, strict)),
+        Subcommand::Member(MemberCommand::Replace {
+            member,
+            flags,
+            exit_when_joined,
+        }) => {
+            let until = if exit_when_joined {
+                Until::Joined
+            } else {
+                Until::Signal
+            };
+            run_member(
+                iter::once(format!("--replace={member}").into()).chain(flags.flags),
+                until,
+            )
         }
         Subcommand::Migrate(command) => finish(commands::migrate(*command)),
         Subcommand::Quota(command) => finish(commands::quota(*command)),
@@ -94,23 +107,33 @@ fn run_subcommand(subcommand: Subcommand) -> ExitCode {
     }
 }
 
-fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
+fn run_member(flags: impl Iterator<Item = OsString>, until: Until) -> ExitCode {
     let arguments: Vec<OsString> = iter::once("quorate".into()).chain(flags).collect();
     if arguments[1..] == ["-h"] {
         return success(short_help());
     }
-    let (options, warnings) = match with_sources(|sources| cli::parse(arguments, sources)) {
+    let (mut options, warnings) = match with_sources(|sources| cli::parse(arguments, sources)) {
         Ok(Invocation::Run { options, warnings }) => (options, warnings),
         Ok(Invocation::Help) => return success(help()),
         Ok(Invocation::Print(text)) => return success(text),
         Err(error) => return refuse(&error, error.exit_code()),
     };
+    if until == Until::Joined {
+        // This process may run as root, and the service could not write to the files that it creates there.
+        (options.log_outputs, options.audit_log) = ("stderr".to_owned(), String::new());
+        (options.enable_log_rotation, options.backup.backup_to) = (false, None);
+    }
     let (log_level, log_format) = (options.log_level, options.log_format);
     let outputs = LogOutputs::new(&options);
     let config = match Config::new(*options) {
         Ok(config) => config,
         Err(error) => return refuse(&error, ExitCode::FAILURE),
     };
+    if until == Until::Joined
+        && let Err(error) = tools::new_member::check_has_no_member(&config.data_dir)
+    {
+        return refuse(&error, ExitCode::FAILURE);
+    }
     let opened = outputs.and_then(|it| Ok((it.is_terminal(), it.open()?, it.open_audit_log()?)));
     let (is_terminal, writer, audit_file) = match opened {
         Ok(opened) => opened,
@@ -124,10 +147,26 @@ fn run_member(flags: impl Iterator<Item = OsString>) -> ExitCode {
         writer,
     );
     log_start(&config, &warnings);
-    match process::run(&config, audit_file) {
-        Ok(()) => ExitCode::SUCCESS,
+    conclude(process::run(&config, audit_file, until), &config, until)
+}
+
+/// Reports how a member has ended, and returns the exit code.
+fn conclude(ended: Result<Until, StartError>, config: &Config, until: Until) -> ExitCode {
+    if until == Until::Joined && !matches!(ended, Ok(Until::Joined)) {
+        tools::new_member::say_owner(&config.data_dir);
+    }
+    match ended {
+        Ok(Until::Joined) => {
+            tools::new_member::say_joined(config);
+            ExitCode::SUCCESS
+        }
+        Ok(Until::Signal) if until == Until::Joined => refuse(
+            &"the member has stopped before it had joined; move its data directory away, and run the command again",
+            ExitCode::FAILURE,
+        ),
+        Ok(Until::Signal) => ExitCode::SUCCESS,
         // A service manager must not start it again.
-        Err(error) if error.is_removal() => {
+        Err(error) if error.is_removal() && until == Until::Signal => {
             tracing::error!(code = "member-removed", "{error}");
             ExitCode::SUCCESS
         }
@@ -227,11 +266,7 @@ fn with_sources<T>(parse: impl FnOnce(&Sources<'_>) -> T) -> T {
         .collect();
     parse(&Sources {
         environment: &environment,
-        read_file: &|path| {
-            let (mut content, limit) = (Vec::new(), cli::FILE_BYTES_MAX as u64 + 1);
-            File::open(path)?.take(limit).read_to_end(&mut content)?;
-            Ok(content)
-        },
+        read_file: &tools::read_config_file,
         has_data: &tools::has_data,
         similar_subcommand: tools::cli::similar,
     })

@@ -73,6 +73,15 @@ const FILES_PREPARED: u64 = 65_536;
 /// Whether the member has stopped. Threads that are left may then miss its runtime, which is no failure.
 static HAS_ENDED: AtomicBool = AtomicBool::new(false);
 
+/// How long a member runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Until {
+    /// Until SIGTERM or SIGINT, or until it is removed from its cluster.
+    Signal,
+    /// Only until it has joined its cluster and is ready for clients.
+    Joined,
+}
+
 /// Raises the soft limit for open files to the hard limit, because each connection needs one. The
 /// soft limit is usually 1024, for the sake of programs that use `select`. Returns the new limit;
 /// `None` means that there is none.
@@ -198,11 +207,15 @@ fn handle_panics() {
     });
 }
 
-/// Runs the server until SIGTERM or SIGINT, and then shuts it down gracefully.
+/// Runs the server, and then shuts it down gracefully. Returns what has ended it.
 ///
 /// # Errors
 /// The member cannot be started.
-pub(crate) fn run(config: &Config, audit_file: Option<Writer>) -> Result<(), StartError> {
+pub(crate) fn run(
+    config: &Config,
+    audit_file: Option<Writer>,
+    until: Until,
+) -> Result<Until, StartError> {
     handle_panics();
     let file_limit = raise_file_limit();
     prepare_file_table(file_limit);
@@ -215,7 +228,12 @@ pub(crate) fn run(config: &Config, audit_file: Option<Writer>) -> Result<(), Sta
     let audit_log =
         audit_file.map(|file| AuditLog::start(file, quorate_auth::audit::QUEUE_BYTES_MAX));
     let audit_log = audit_log.transpose().map_err(StartError::System)?;
-    let ended = runtime.block_on(run_member(config, client_connections, audit_log.clone()));
+    let ended = runtime.block_on(run_member(
+        config,
+        client_connections,
+        audit_log.clone(),
+        until,
+    ));
     if let Some(log) = audit_log {
         runtime.block_on(log.close());
     }
@@ -252,7 +270,8 @@ async fn run_member(
     given: &Config,
     client_connections: ConnectionLimit,
     audit_log: Option<AuditLog>,
-) -> Result<(), StartError> {
+    until: Until,
+) -> Result<Until, StartError> {
     let mut stop_signals = StopSignals::new().map_err(StartError::System)?;
     let mut hangup = signal(SignalKind::hangup()).map_err(StartError::System)?;
     let tuning = Tuning {
@@ -281,7 +300,7 @@ async fn run_member(
         biased;
         name = stop_signals.next() => {
             tracing::info!(signal = name, "stopped during startup");
-            return Ok(());
+            return Ok(Until::Signal);
         }
         started = start => started.map_err(|it| it.with_advice_for_copies(&config.data_dir))?,
     };
@@ -297,13 +316,21 @@ async fn run_member(
             .schedule_backups(backup, location, generation)
             .map_err(StartError::System)?;
     }
+    let mut ended = Until::Signal;
     tokio::select! {
         biased;
         reason = server.removed() => tracing::error!(code = "member-removed", "{reason}"),
+        () = server.ready(), if until == Until::Joined => ended = until,
         name = serve(config, &server, &mut stop_signals, &mut hangup) => {
             tracing::info!(signal = name, "stopping");
         }
     }
+    stop(server, &mut stop_signals).await;
+    Ok(ended)
+}
+
+/// A further signal ends the shutdown at once.
+async fn stop(server: RunningMember, stop_signals: &mut StopSignals) {
     tokio::select! {
         biased;
         () = server.stop() => tracing::info!("stopped"),
@@ -314,7 +341,6 @@ async fn run_member(
             "exiting without graceful shutdown"
         ),
     }
-    Ok(())
 }
 
 /// `config` has the paths of the generation in the `given` flags.

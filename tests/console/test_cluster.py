@@ -109,7 +109,7 @@ class Activity(Case):
     def test_it_shows_changes_and_statistics(self):
         self.store.put_all([("/big/files/1", "x" * 10_000)] + [(f"/hot/counters/{it}", "") for it in range(9)])
         self.open("activity")
-        expect(self.region("Largest prefixes").locator("tbody tr").first).to_have_text("/big/files/19.8 KiB")
+        expect(self.region("Largest prefixes").locator("tbody tr").first).to_have_text("/big/files/19.9 KiB")
         expect(self.region("Busiest prefixes").locator("tbody tr").first).to_have_text("/hot/counters/90 %")
         self.store.delete("/hot/counters/3")
         expect(self.region("Changes").locator("tbody tr").first).to_contain_text("Deleted/hot/counters/3")

@@ -35,7 +35,7 @@ class Review(Case):
         self.press("Import")
         self.page.get_by_label("Or a directory").set_input_files(self.directory)
         self.confirm("Preview")
-        self.shows("200 keys: 200 created", "port = 0")
+        self.shows("200 keys: would create 200", "port = 0")
         self.confirm("Import")
         self.shows("Changed 200 keys at revision 2.")
         expect(self.row("10.conf").first).to_contain_text("port = 10")
@@ -88,7 +88,7 @@ class Review(Case):
         self.store.put_all([("/registry/pod", "new"), ("/app/b", "fixed")])
         self.open("history")
         self.row("/app/extra").get_by_role("button", name="Undo this revision").click()
-        self.shows("Undo revision 3", "2 keys: 1 changed, 1 deleted", "1 key changed again later")
+        self.shows("Undo revision 3", "2 keys: would change 1, would delete 1", "1 key changed again later")
         self.confirm("Undo")
         self.shows("Changed 2 keys")
         self.assertEqual(
@@ -175,7 +175,7 @@ class Review(Case):
             (b'{"a": null}', "has no value"),
             (b'{"a": "", "a": ""}', "Entry 2: this key appears twice"),
             (b'[{"key": "a", "flags": 1, "value": ""}]', "has flags"),
-            (printed, "3 keys: 3 created"),
+            (printed, "3 keys: would create 3"),
         ]:
             file = {"name": "keys.json", "mimeType": "application/json", "buffer": content}
             self.page.get_by_label("A JSON file").set_input_files(file)
@@ -190,8 +190,8 @@ class Review(Case):
         self.store.enable_authentication()
         self.open("keys")
         self.log_in("app")
-        self.page.get_by_label("Text in names and values").fill("db-7")
-        self.press("Find")
+        self.page.get_by_label("Prefix, or text in names and values").fill("db-7")
+        self.press("Search")
         self.shows("2 of 2 keys", "host = DB-7")
         expect(self.page.locator("body")).not_to_contain_text("/other")
 

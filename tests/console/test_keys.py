@@ -205,7 +205,7 @@ class Editing(Case):
         self.store.call("lease/revoke", ID=lease)
         self.store.put("/p/7", "newer")
         self.press("Undo")
-        self.shows("73 keys: 73 created", "Skipped: 1 key with a lease", "This needs 2 transactions")
+        self.shows("73 keys: would create 73", "Skipped: 1 key with a lease", "This needs 2 transactions")
         self.confirm("Restore")
         self.shows("Changed 73 keys")
         self.assertEqual([self.store.get(key) for key in ["/p/7", "/p/69", "/p0"]], [b"newer", b"69", b"stays"])

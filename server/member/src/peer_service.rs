@@ -356,6 +356,17 @@ impl peer_server::Peer for PeerService {
         Ok(Response::new(node.report(revision).await))
     }
 
+    async fn diverged(
+        &self,
+        request: Request<peer::DivergedRequest>,
+    ) -> Result<Response<peer::DivergedResponse>, Status> {
+        self.check(&request)?;
+        if let Some(caller_id) = Claim::of(request.metadata()).member_id {
+            self.stage.node()?.note_diverged(caller_id);
+        }
+        Ok(Response::new(peer::DivergedResponse {}))
+    }
+
     async fn survey(
         &self,
         request: Request<peer::SurveyRequest>,

@@ -195,7 +195,7 @@ fn check_start(directory: &Path, states: &States) -> bool {
     let Err(error) = started.map_err(|error| error.to_string()) else {
         return true;
     };
-    let remedies = ["--salvage", "--force-new-cluster"];
+    let remedies = ["--salvage", "emergency.md#a-data-directory-is-damaged"];
     assert!(remedies.iter().any(|it| error.contains(it)), "{error}");
     false
 }

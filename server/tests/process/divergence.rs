@@ -71,18 +71,44 @@ fn a_member_with_writes_that_a_majority_has_lost_stops_and_keeps_them() {
         let error = member.fails_to_start().await;
         assert!(error.contains(DIVERGED), "{error}");
         assert_eq!(keys(&cluster.members[b]).await, [b"k/new"]);
+        crate::doctor::finds(&cluster.members[b], "failure diverged-member").await;
 
-        // Both remedies of the error work.
+        // The remedy of the error works, and so does the force that the manual describes.
         let mut export = Command::new(QUORATE);
         export.args(["export", "--allow-minority", "--output"]);
         export.args([directory.join("saved.db"), cluster.members[a].data_dir()]);
         execute(export).await.expect("the directory can be read");
         cluster.members[a].add_flags(&["--force-new-cluster"]);
         let error = cluster.members[a].fails_to_start().await;
-        assert!(error.contains("stop all other members first"), "{error}");
+        assert!(
+            error.contains("is running, or another server at its peer URL"),
+            "{error}"
+        );
         for member in [b, c] {
             cluster.members[member].kill();
         }
+        let compare = |more: &[&str]| {
+            let mut command = Command::new(QUORATE);
+            command
+                .args(["member", "compare"])
+                .args(cluster.members.iter().map(Member::data_dir))
+                .args(more);
+            execute(command)
+        };
+        let said = compare(&[]).await.expect("it only informs");
+        assert!(said.contains("choose yourself"), "{said}");
+        compare(&["--strict"])
+            .await
+            .expect_err("no member has all the data");
+        let said = compare(&["no-such-directory"])
+            .await
+            .expect_err("one is unreadable");
+        assert!(
+            said.contains("LOG INDEX")
+                && said.contains("No member is recommended")
+                && !said.contains("choose yourself"),
+            "{said}"
+        );
         let mut export = Command::new(QUORATE);
         export
             .args(["export", "--output"])

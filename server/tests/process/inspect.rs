@@ -90,9 +90,10 @@ async fn assert_shows_the_data(path: &Path) {
     assert_eq!(
         shows("sizes --limit 2").await,
         "KEYS  SIZE      HISTORY  PREFIX\n\
-         1     11.7 KiB  0 B      /c/d/\n\
-         1     14 B      24 B     /a/b/\n\
-         4     11.8 KiB  32 B     (all)\n"
+         1     11.9 KiB  0 B      /c/d/\n\
+         1     142 B     408 B    /a/b/\n\
+         2     266 B     136 B    (smaller folders)\n\
+         4     12.3 KiB  544 B    (all)\n"
     );
     assert_eq!(shows("keys /a/ --revision 3").await, "/a/b/1\n/a/b/2\n");
     assert_eq!(

@@ -23,13 +23,9 @@ fn a_member_that_has_lost_its_directory_is_refused() {
             let line = cluster.members[lost].fails_to_start().await;
             let begin = format!("knows this member, {id:x}, with another data directory");
             assert!(line.contains(&begin), "{line}");
-            let remedy = format!(
-                "if that very directory was moved, move it back (not an older copy of it), \
-                 otherwise start all other members, empty this directory and use \
-                 `quorate member replace {id:x}`"
-            );
+            let remedy =
+                format!("move this directory away and use `quorate member replace {id:x}`");
             assert!(line.contains(&remedy), "{line}");
-            assert!(line.contains("`quorate member compare`"), "{line}");
         }
         let leader = cluster.leader().await;
         let writers = Writers::start(&cluster.clients()[leader..=leader], 2, "w/");

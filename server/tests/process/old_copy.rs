@@ -39,7 +39,7 @@ fn a_member_with_an_older_copy_of_its_directory_is_refused() {
         let reason = "is outdated or incomplete";
         let line = cluster.members[old].fails_to_start().await;
         assert!(line.contains(reason), "{line}");
-        assert!(line.contains("`etcdctl member remove "), "{line}");
+        assert!(line.contains("`quorate member replace "), "{line}");
         // Together with the member that was down, it would be a majority without these writes.
         cluster.members[leader].kill();
         cluster.members[behind].start();

@@ -20,9 +20,8 @@ const CHECKPOINTS_MIN: usize = 2;
 
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
-const REMEDY: &str = "if a majority of the members is intact, remove the member from the cluster, \
-                      move its data directory away and add it again; otherwise keep all directories, \
-                      save what is left with `quorate export --salvage`, and restore that";
+const REMEDY: &str =
+    "keep the data directory, and check with `quorate doctor` whether the other members serve";
 
 pub(crate) const FIRST_SEGMENT: &str = "log-0000000000000001";
 
@@ -144,9 +143,7 @@ fn a_damaged_identity_is_refused() {
         stopped.assert_refused(&[cause, REMEDY]).await;
         fs::remove_file(stopped.restore().join("identity")).expect("open the file");
         let cause = "/identity: missing, but ";
-        stopped
-            .assert_refused(&[cause, "if it was moved, move it back", REMEDY])
-            .await;
+        stopped.assert_refused(&[cause, REMEDY]).await;
     });
 }
 
@@ -175,9 +172,7 @@ fn a_damaged_log_is_refused() {
 
         fs::remove_file(stopped.restore().join(FIRST_SEGMENT)).expect("open the file");
         let missing = format!("/{FIRST_SEGMENT}: missing, and its entries are still needed");
-        stopped
-            .assert_refused(&[&missing, "if it was moved, move it back", REMEDY])
-            .await;
+        stopped.assert_refused(&[&missing, REMEDY]).await;
         // A log without any segment is not treated as a new log.
         for segment in files(&stopped.restore(), "log-") {
             fs::remove_file(segment).expect("open the file");
@@ -239,8 +234,12 @@ fn a_single_member_with_a_damaged_last_batch_stops_until_the_loss_is_accepted() 
         for _ in 0..2 {
             let error = member.fails_to_start().await;
             assert!(error.contains("the end of the log is lost"), "{error}");
-            assert!(error.contains("--force-new-cluster"), "{error}");
+            assert!(
+                error.contains("emergency.md#a-data-directory-is-damaged"),
+                "{error}"
+            );
         }
+        // That page names this flag for a single member.
         member.add_flags(&["--force-new-cluster"]);
         member.start();
         member.serves().await;

@@ -1,11 +1,13 @@
-//! The commands that subcommands suggest. Pasted into any shell, they reach the same cluster as the original, and
-//! they contain no password or token.
+//! The commands that subcommands suggest. They always name their cluster, because a variable may have been set for one
+//! command only. They leave out all other options that came from variables, and they contain no password or token.
 
 use std::{
     env,
     path::{self, PathBuf},
     time::Duration,
 };
+
+use quorate_config::cli::GoDuration;
 
 use crate::{
     cli::{ConnectionFlags, MigrateCommand},
@@ -22,6 +24,9 @@ const CONNECTING: [&str; 6] = [
     "quorate services",
 ];
 
+/// Without these flags, a command could reach another cluster.
+const NAMING_THE_CLUSTER: [&str; 3] = ["endpoints", "discovery-srv", "discovery-srv-name"];
+
 /// The end of a command that the present user may not run.
 pub(crate) const AS_ROOT: &str = " --user=root";
 
@@ -33,7 +38,6 @@ const TIMEOUT_USUAL_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct Advice(Vec<(&'static str, String)>);
 
 impl Advice {
-    /// Includes what came from variables and defaults, because these may differ when the command is pasted.
     pub(crate) fn of(flags: &ConnectionFlags) -> Self {
         let mut advice = Self::default();
         match &flags.discovery_srv {
@@ -64,10 +68,14 @@ impl Advice {
                 (limit > TIMEOUT_USUAL_MAX).then(|| format!("{}s", limit.as_secs_f64())),
             );
         }
-        advice.with_login(
-            [&flags.cacert, &flags.cert, &flags.key],
-            flags.user.as_deref(),
-        )
+        // This flag would hide the password in the variable.
+        let user = flags.user.as_deref();
+        let user = user.filter(|it| env::var("ETCDCTL_USER").as_deref() != Ok(it));
+        let mut advice = advice.with_login([&flags.cacert, &flags.cert, &flags.key], user);
+        advice.0.retain(|(name, value)| {
+            NAMING_THE_CLUSTER.contains(name) || !is_in_environment(name, value)
+        });
+        advice
     }
 
     /// For the etcd that is copied.
@@ -86,8 +94,6 @@ impl Advice {
                     .and_then(|it| Some(path::absolute(it).ok()?.display().to_string())),
             );
         }
-        // The flag would hide the password in the variable.
-        let user = user.filter(|it| env::var("ETCDCTL_USER").as_deref() != Ok(it));
         self.add("user", user.and_then(|it| it.split(':').next()));
         self
     }
@@ -111,10 +117,9 @@ impl Advice {
 
     /// The assignments that precede a command, each with a space.
     pub(crate) fn variables(&self) -> String {
-        let variable = |name: &str| name.to_uppercase().replace('-', "_");
         self.0
             .iter()
-            .map(|(name, value)| format!("ETCDCTL_{}={} ", variable(name), word(value)))
+            .map(|(name, value)| format!("{}={} ", variable(name), word(value)))
             .collect()
     }
 
@@ -131,6 +136,22 @@ impl Advice {
             .map(complete)
             .collect()
     }
+}
+
+/// Returns `ETCDCTL_DIAL_TIMEOUT` for `dial-timeout`.
+fn variable(flag: &str) -> String {
+    format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
+}
+
+/// Whether the variable of a flag has this value, in any spelling.
+fn is_in_environment(flag: &str, value: &str) -> bool {
+    let Ok(set) = env::var(variable(flag)) else {
+        return false;
+    };
+    let time = set.parse::<GoDuration>();
+    set == value
+        || path::absolute(&set).is_ok_and(|it| it.as_os_str() == value)
+        || time.is_ok() && time == value.parse()
 }
 
 /// Returns a text as one word of a shell.

@@ -62,8 +62,8 @@ pub fn services(command: ServicesCommand) -> Result {
 }
 
 /// Runs `quorate member compare`.
-pub fn compare(directories: Vec<PathBuf>) -> Result {
-    run(crate::compare::run(directories))
+pub fn compare(directories: Vec<PathBuf>, is_strict: bool) -> Result {
+    run(crate::compare::run(directories, is_strict))
 }
 
 /// Runs `quorate doctor --before-takeover`, for the member that etcd's flags describe, or the error in them.

@@ -10,41 +10,64 @@ use super::{
     stopped::{self, Stopped, StoppedDirectory},
 };
 
-pub(crate) async fn run(directories: Vec<PathBuf>) -> Result {
+pub(crate) async fn run(directories: Vec<PathBuf>, is_strict: bool) -> Result {
     let values = stopped::open_values(&directories).await;
-    let (mut ids, mut members) = (Vec::new(), Vec::new());
+    let (mut ids, mut members, mut unreadable) = (Vec::new(), Vec::new(), Vec::new());
     for directory in &directories {
-        let (id, member, _) = StoppedDirectory(directory)
+        match StoppedDirectory(directory)
             .read(&values, "use `quorate export --salvage`")
-            .await?;
-        ids.push(id);
-        members.push(member);
+            .await
+        {
+            Ok((id, member, _)) => {
+                ids.push(id);
+                members.push(member);
+            }
+            Err(error) => unreadable.push(error.to_string()),
+        }
     }
-    say(format!(
-        "{:<16}  {:<16}  {:>6}  {:>10}  {:>10}  DIRECTORY",
-        "NAME", "ID", "TERM", "LOG INDEX", "REVISION"
-    ));
-    for (id, member) in ids.iter().zip(&members) {
-        let (name, last, directory) = (&member.name, member.log.last, member.directory.display());
-        say(format!(
-            "{name:<16}  {id:<16x}  {:>6}  {:>10}  {:>10}  {directory}",
-            last.term, last.index, last.revision
-        ));
+    if !members.is_empty() {
+        print_table(&ids, &members);
+    }
+    if !unreadable.is_empty() {
+        let errors = unreadable.join("\n");
+        return Err(format!("{errors}\nNo member is recommended, because an unreadable directory may have the newest data.").into());
     }
     let newest = members.iter().max_by_key(|it| it.rank());
     let newest = newest.ok_or("no directory was given")?;
-    let contradicting = stopped::contradicting(newest, &members).await?;
+    let verdict = verdict(
+        newest,
+        &members,
+        stopped::contradicting(newest, &members).await?,
+    );
+    let (Ok(last) | Err(last)) = &verdict;
     let remarks = members
         .iter()
         .filter_map(remark)
         .chain(stopped::uncompared_etcd_log(&members));
     for remark in remarks
         .chain(absent_voters(&ids, &members))
-        .chain(verdict(&members, contradicting))
+        .chain([last.clone()])
     {
         say(format!("\n{remark}"));
     }
-    Ok(())
+    match verdict {
+        Err(_) if is_strict => Err("no member is known to have all the data".into()),
+        _ => Ok(()),
+    }
+}
+
+fn print_table(ids: &[MemberId], members: &[Stopped]) {
+    say(format!(
+        "{:<16}  {:<16}  {:>6}  {:>10}  {:>10}  DIRECTORY",
+        "NAME", "ID", "TERM", "LOG INDEX", "REVISION"
+    ));
+    for (id, member) in ids.iter().zip(members) {
+        let (name, last, directory) = (&member.name, member.log.last, member.directory.display());
+        say(format!(
+            "{name:<16}  {id:<16x}  {:>6}  {:>10}  {:>10}  {directory}",
+            last.term, last.index, last.revision
+        ));
+    }
 }
 
 fn remark(member: &Stopped) -> Option<String> {
@@ -68,11 +91,14 @@ fn absent_voters(ids: &[MemberId], members: &[Stopped]) -> Option<String> {
     })
 }
 
-/// Says which member has the newest data, or why none has all of it.
-fn verdict(members: &[Stopped], contradicting: Option<&Stopped>) -> Option<String> {
-    let best = members.iter().max_by_key(|it| it.rank())?;
+/// Recommends the member with the `best` log. The error says why no member has all the data.
+fn verdict(
+    best: &Stopped,
+    members: &[Stopped],
+    contradicting: Option<&Stopped>,
+) -> Result<String, String> {
     if members.iter().any(|it| it.cluster_id != best.cluster_id) {
-        return Some("These members belong to different clusters.".to_owned());
+        return Err("These members belong to different clusters.".to_owned());
     }
     let is_dropped = |other: &&Stopped| members.iter().any(|it| it.has_dropped_writes_of(other));
     let (other, reason) = if let Some(other) = members.iter().find(|it| it.has_diverged) {
@@ -93,12 +119,12 @@ fn verdict(members: &[Stopped], contradicting: Option<&Stopped>) -> Option<Strin
             "has more of etcd's log than the takeover has continued",
         )
     } else {
-        return Some(format!(
+        return Ok(format!(
             "{} has the newest data. If the majority of the cluster is lost, start it with --force-new-cluster.",
             best.name
         ));
     };
-    Some(format!(
+    Err(format!(
         "{} {reason}, so a longer log need not have all of its writes. Compare the keys with `quorate inspect`, \
          and choose yourself.",
         other.name
@@ -138,7 +164,13 @@ mod tests {
 
     #[track_caller]
     fn assert_says(members: &[Stopped], expected: &str) {
-        let said = verdict(members, None).unwrap();
+        let verdict = verdict(
+            members.iter().max_by_key(|it| it.rank()).unwrap(),
+            members,
+            None,
+        );
+        assert_eq!(verdict.is_ok(), expected.ends_with("the newest data"));
+        let (Ok(said) | Err(said)) = verdict;
         assert!(said.starts_with(expected), "{said}");
     }
 

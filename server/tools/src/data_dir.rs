@@ -18,7 +18,7 @@ use quorate_storage::{
     REPLACES_FILE, SEGMENT_BYTES,
 };
 
-use super::{Result, advice::word, at, cli::NewMemberFlags, progress::Step, say};
+use super::{Result, at, cli::NewMemberFlags, new_member, progress::Step, say};
 
 /// Directory in the data directory for files while they are written.
 const PARTIAL: &str = ".restoring";
@@ -45,7 +45,7 @@ pub fn has_data(directory: &Path) -> bool {
 
 /// Returns the configuration of a new member. Its data directory must be empty.
 pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
-    let config = Config::from_flags(member.to_flags().iter().map(String::as_str))?;
+    let config = new_member::config(member)?;
     config.initial.cluster()?;
     let mut files = config.data_dir.read_dir().into_iter().flatten().flatten();
     let is_ignored = |file: DirEntry| IGNORED.iter().any(|name| file.file_name() == *name);
@@ -63,7 +63,7 @@ pub(super) fn configuration(member: &NewMemberFlags) -> Result<Config> {
 /// Whether the data directory was created by a restore for this member, which may have run since. Fails if
 /// that restore has recorded another `source`.
 pub(super) async fn is_restored(member: &NewMemberFlags, source: &str) -> Result<bool> {
-    let config = Config::from_flags(member.to_flags().iter().map(String::as_str))?;
+    let config = new_member::config(member)?;
     let files = config.data_dir.join(MEMBER_DIRECTORY);
     if !files.join(IDENTITY_FILE).is_file() {
         return Ok(false);
@@ -142,14 +142,6 @@ pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result 
     // What remains is ignored.
     let _ = clean();
     created
-}
-
-/// Prints how to start the member.
-pub(super) fn say_start(config: &Config) {
-    let (name, directory) = (word(&config.name), word(config.data_dir.display()));
-    say(format!(
-        "Start the member with its usual URLs: quorate --name {name} --data-dir {directory} …"
-    ));
 }
 
 /// Moves the files to their place. The identity is the last one, so that a member never starts with a

@@ -1,8 +1,12 @@
 //! `quorate doctor`: examines a cluster, and prints the findings.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, time::Duration};
 
-use quorate_doctor::units::{bytes, counted};
+use futures_util::future::join_all;
+use quorate_doctor::{
+    State, runs_etcd,
+    units::{bytes, counted},
+};
 use quorate_net::GRPC_REFUSED;
 use quorate_proto::insight::{Details, Finding, Member, OverviewResponse, finding::Severity};
 use serde_json::{Value, json};
@@ -13,6 +17,7 @@ use super::{
     cli::{DoctorCommand, Output},
     connection::Connection,
     examination::{DISK_FULL, SPLIT, examine, is_silence},
+    health_page,
     progress::Step,
     say,
     text::{escape, table},
@@ -22,22 +27,44 @@ mod takeover;
 
 pub use takeover::Candidate;
 
+/// A member whose leader has just gone sends its health page only when its own read has timed out, by default after 7 s.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
+
 pub(crate) async fn run(command: DoctorCommand) -> Result<ExitCode> {
     let connection = Connection::new(&command.connection).await?;
     let step = Step::begin("examining");
     let examined = examine(&connection, None, !command.skip_hashes).await;
+    let mut overview = match examined {
+        Ok(overview) => overview,
+        Err(status) => {
+            let findings = without_access(&connection, &status).await;
+            OverviewResponse {
+                members: Vec::new(),
+                verdict: quorate_doctor::verdict(&[], &findings),
+                findings,
+            }
+        }
+    };
     drop(step);
-    let mut overview = examined.unwrap_or_else(|status| OverviewResponse {
-        members: Vec::new(),
-        findings: vec![
-            quorate_doctor::expired(&connection.explain(&status))
-                .unwrap_or_else(|| not_examined(&status)),
-        ],
-    });
     for finding in &mut overview.findings {
         finding.next_step = connection.advice.complete(&finding.next_step);
     }
     Ok(report(&command, &overview))
+}
+
+/// Finds out why no endpoint has listed the members.
+async fn without_access(connection: &Connection, status: &Status) -> Vec<Finding> {
+    if let Some(expired) = quorate_doctor::expired(&connection.explain(status)) {
+        return vec![expired];
+    }
+    if let Some(refusal) = refused(status) {
+        return vec![refusal];
+    }
+    let pages = connection.endpoints.iter().map(async |url| {
+        let page = health_page::read(connection, url.as_str(), PAGE_TIMEOUT).await;
+        (url.to_string(), page)
+    });
+    quorate_doctor::of_endpoints(&join_all(pages).await, status.message())
 }
 
 /// Runs `quorate doctor --before-takeover`.
@@ -45,8 +72,20 @@ pub(crate) async fn before_takeover(
     command: DoctorCommand,
     candidate: std::result::Result<Candidate, String>,
 ) -> Result<ExitCode> {
-    let (members, findings) = (Vec::new(), takeover::examine(candidate).await);
-    Ok(report(&command, &OverviewResponse { members, findings }))
+    let findings = takeover::examine(candidate).await;
+    let verdict = match findings.iter().map(Finding::severity).max() {
+        Some(Severity::Failure) => "A takeover of this member would fail.",
+        Some(Severity::Warning) => {
+            "A takeover of this member may fail or lose something, so read the warnings first."
+        }
+        _ => "No check has found an obstacle to a takeover of this member.",
+    };
+    let overview = OverviewResponse {
+        members: Vec::new(),
+        findings,
+        verdict: verdict.to_owned(),
+    };
+    Ok(report(&command, &overview))
 }
 
 fn report(command: &DoctorCommand, overview: &OverviewResponse) -> ExitCode {
@@ -67,8 +106,8 @@ fn report(command: &DoctorCommand, overview: &OverviewResponse) -> ExitCode {
     }
 }
 
-/// Scripts get this as a finding, too.
-fn not_examined(status: &Status) -> Finding {
+/// Returns `None` if no member has given a reason.
+fn refused(status: &Status) -> Option<Finding> {
     let (cause, next_step) = match status.code() {
         _ if status.message().ends_with("not supported for learner") => (
             "Only learners answer, and they do not list the members.",
@@ -78,10 +117,7 @@ fn not_examined(status: &Status) -> Finding {
             "The disk of this member is full, and the other members go on without it.",
             "Free space on that disk or extend it. To examine the cluster meanwhile, give the URL of another member in --endpoints.",
         ),
-        _ if is_silence(status) => (
-            "No endpoint answers. With a password, a cluster without a leader looks the same, because a login needs one.",
-            "Check that the members run, and --endpoints, --cacert, --cert and --key. `curl URL/health` needs no login.",
-        ),
+        _ if is_silence(status) => return None,
         _ if status.message() == GRPC_REFUSED => (
             "The endpoint is a URL of --listen-client-http-urls.",
             "Give an https URL of --listen-client-urls, with --cacert, --cert and --key.",
@@ -107,17 +143,21 @@ fn not_examined(status: &Status) -> Finding {
             "Give --user or --cert of a user with the role root.",
         ),
     };
-    Finding {
+    Some(Finding {
         check: "no-access".to_owned(),
         severity: Severity::Failure.into(),
         summary: "The cluster cannot be examined".to_owned(),
         cause: cause.to_owned(),
         evidence: status.message().to_owned(),
         next_step: next_step.to_owned(),
-    }
+        caused_by: String::new(),
+    })
 }
 
 fn print(overview: &OverviewResponse) {
+    // Names and errors come from the members.
+    let text = |text: &str| escape(text.as_bytes());
+    say(format!("{}\n", text(&overview.verdict)));
     if !overview.members.is_empty() {
         let members = overview.members.iter();
         let priorities = members.clone().filter_map(priority);
@@ -128,9 +168,11 @@ fn print(overview: &OverviewResponse) {
         );
         say("");
     }
-    // Names and errors come from the members.
-    let text = |text: &str| escape(text.as_bytes());
-    for finding in &overview.findings {
+    let (causes, mut consequences): (Vec<&Finding>, Vec<&Finding>) = overview
+        .findings
+        .iter()
+        .partition(|it| it.caused_by.is_empty());
+    for finding in &causes {
         let severity = finding.severity().as_str_name();
         say(format!(
             "{severity}: {} [{}]",
@@ -138,14 +180,22 @@ fn print(overview: &OverviewResponse) {
             finding.check
         ));
         say(format!("  evidence:  {}", text(&finding.evidence)));
+        for other in consequences.extract_if(.., |it| it.caused_by == finding.check) {
+            say(format!(
+                "  also:      {} [{}]: {}",
+                text(&other.summary),
+                other.check,
+                text(&other.evidence)
+            ));
+        }
         say(format!("  cause:     {}", finding.cause));
-        say(format!("  next step: {}\n", finding.next_step));
+        say(format!(
+            "  next step: {}\n",
+            finding.next_step.replace(char::is_control, " ")
+        ));
     }
     let count = |severity, noun| {
-        let found = overview
-            .findings
-            .iter()
-            .filter(|it| it.severity() == severity);
+        let found = causes.iter().filter(|it| it.severity() == severity);
         counted(found.count() as u64, noun)
     };
     say(format!(
@@ -157,6 +207,8 @@ fn print(overview: &OverviewResponse) {
 
 fn role(member: &Member) -> &'static str {
     match &member.report {
+        None if State::of(member) == State::Waiting => "waiting",
+        None if State::of(member) == State::WithoutLeader => "follower",
         None => "unreachable",
         Some(_) if member.is_learner => "learner",
         Some(report) if report.leader == member.id => "leader",
@@ -183,8 +235,16 @@ fn row(member: &Member, shows_priority: bool) -> [String; 7] {
     let remark = match priority(member) {
         Some(priority) if shows_priority => format!(", priority {priority}"),
         _ if details(member).is_some_and(|it| it.is_serving_learner) => ", serving".to_owned(),
+        _ if State::of(member) == State::WithoutLeader => ", no leader".to_owned(),
         _ => String::new(),
     };
+    let etcd = runs_etcd(member).then(|| {
+        format!(
+            "etcd {}",
+            member.report.as_ref().map_or("", |it| &it.version)
+        )
+    });
+    let version = details(member).map(quorate_doctor::release).or(etcd);
     let known = |text: Option<String>| text.unwrap_or_else(|| "-".to_owned());
     let report = member.report.as_ref();
     [
@@ -194,7 +254,7 @@ fn row(member: &Member, shows_priority: bool) -> [String; 7] {
         known(revision(member).map(|it| it.to_string())),
         known(report.map(|_| member.lag.to_string())),
         known(report.map(|it| bytes(it.size_bytes))),
-        known(details(member).map(|it| escape(quorate_doctor::release(it).as_bytes()))),
+        known(version.map(|it| escape(it.as_bytes()))),
     ]
 }
 
@@ -222,7 +282,8 @@ fn to_json(overview: &OverviewResponse, is_ok: bool) -> Value {
             "cause": finding.cause,
             "evidence": finding.evidence,
             "next_step": finding.next_step,
+            "caused_by": Some(&finding.caused_by).filter(|it| !it.is_empty()),
         })
     });
-    json!({"ok": is_ok, "members": Value::from_iter(members), "findings": Value::from_iter(findings)})
+    json!({"ok": is_ok, "verdict": overview.verdict, "members": Value::from_iter(members), "findings": Value::from_iter(findings)})
 }

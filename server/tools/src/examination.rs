@@ -1,20 +1,21 @@
 //! Examines a cluster through the client ports of its members.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use futures_util::future::join_all;
 use quorate_client::{Client, Credentials};
-use quorate_doctor::{Answer, NoReport};
+use quorate_doctor::{Answer, NoReport, State};
 use quorate_proto::{
     etcdserverpb::{HashKvRequest, MemberListRequest, StatusRequest, StatusResponse},
     insight::{
-        Details, Hash, Member, OverviewRequest, OverviewResponse, ReportRequest, ReportResponse,
+        Details, Finding, Hash, HealthPage, Member, OverviewRequest, OverviewResponse,
+        ReportRequest, ReportResponse, finding::Severity,
     },
 };
 use quorate_runtime::clock;
 use tonic::{Code, Status};
 
-use super::connection::Connection;
+use super::{connection::Connection, health_page};
 
 /// A hash may take at least this long.
 const HASH_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,7 +32,6 @@ pub(super) const DISK_FULL: &str =
 
 /// A member that has not answered a call within this time is also asked for its health page.
 const PAGE_DELAY: Duration = Duration::from_secs(1);
-const PAGE_BYTES_MAX: usize = 4 << 10;
 
 /// Examines the members of the cluster. `credentials` replace those of the connection.
 ///
@@ -46,7 +46,7 @@ pub(super) async fn examine(
         connection,
         credentials,
     };
-    let given = examination.identify().await?;
+    let (given, silent) = examination.identify().await?;
     let mut refusal = Status::unavailable("no member has answered");
     for url in given.values() {
         // A learner refuses this call.
@@ -77,16 +77,42 @@ pub(super) async fn examine(
                 .map_or(member.client_urls.clone(), |it| vec![it.clone()])
         };
         let urls: BTreeMap<u64, Vec<String>> = members.iter().map(|it| (it.id, urls(it))).collect();
+        let strays = stray_endpoints(&silent, &members);
         let (examination, urls) = (&examination, &urls);
         let ask = |id, hash_revision| async move {
             match examination.ask(id, &urls[&id], hash_revision).await {
-                Err(NoReport::Failed(error)) => examination.ask_through(url, id, error).await,
+                Err(absent) => examination.ask_through(url, id, absent).await,
                 answer => answer,
             }
         };
-        return Ok(quorate_doctor::examine(members, compares_hashes, ask).await);
+        let mut overview = quorate_doctor::examine(members, compares_hashes, ask).await;
+        overview.findings.extend(strays);
+        overview.findings.sort_by_key(|it| Reverse(it.severity));
+        overview.verdict = quorate_doctor::verdict(&overview.members, &overview.findings);
+        return Ok(overview);
     }
     Err(refusal)
+}
+
+/// The given endpoints that do not answer, with their errors.
+type Silent = BTreeMap<String, String>;
+
+/// Returns a finding for the silent endpoints that no member advertises. The others are examined as members.
+fn stray_endpoints(silent: &Silent, members: &[Member]) -> Option<Finding> {
+    let strays = silent
+        .iter()
+        .filter(|(url, _)| !members.iter().any(|it| it.client_urls.contains(url)));
+    Some(Finding {
+        check: "unreachable-endpoint".to_owned(),
+        severity: Severity::Warning.into(),
+        summary: "A given endpoint does not answer".to_owned(),
+        evidence: strays.map(|(_, error)| error.clone()).reduce(|all, next| format!("{all}; {next}"))?,
+        cause: "No member advertises this URL. It is misspelled, is left from a removed member, or is another name of a member \
+                that is down."
+            .to_owned(),
+        next_step: "Correct or remove it in --endpoints, and in the clients that use the same list.".to_owned(),
+        caused_by: String::new(),
+    })
 }
 
 struct Examination<'a> {
@@ -108,15 +134,15 @@ impl Examination<'_> {
         }))
     }
 
-    /// Returns the given URLs that answer, by the ID of their member.
-    async fn identify(&self) -> Result<BTreeMap<u64, String>, Status> {
+    /// Returns the given URLs that answer, by the ID of their member, and those that do not.
+    async fn identify(&self) -> Result<(BTreeMap<u64, String>, Silent), Status> {
         let urls = self.connection.endpoints.iter().map(ToString::to_string);
         let answers = join_all(urls.map(|url| async move {
             let status = self.unless_full(&url, self.status(&url)).await;
             (url, status)
         }));
         let (mut members, mut clusters, mut failures) =
-            (BTreeMap::new(), BTreeMap::new(), Vec::new());
+            (BTreeMap::new(), BTreeMap::new(), Silent::new());
         let mut leaders = BTreeMap::new();
         for (url, answer) in answers.await {
             match answer {
@@ -128,7 +154,9 @@ impl Examination<'_> {
                 }
                 // The texts of refusals must stay as they are, so that the console recognizes them.
                 Err(status) if !is_silence(&status) => return Err(status),
-                Err(status) => failures.push(at(&url, &status).message().to_owned()),
+                Err(status) => {
+                    drop(failures.insert(url.clone(), at(&url, &status).message().to_owned()))
+                }
             }
         }
         if clusters.len() > 1 {
@@ -141,8 +169,10 @@ impl Examination<'_> {
             self.check_not_split(&leaders).await?;
         }
         match members.is_empty() {
-            true => Err(Status::unavailable(failures.join("; "))),
-            false => Ok(members),
+            true => Err(Status::unavailable(
+                Vec::from_iter(failures.into_values()).join("; "),
+            )),
+            false => Ok((members, failures)),
         }
     }
 
@@ -166,10 +196,10 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// Asks for the report of member `id` through the member at `url`, after a direct call has failed with `error`.
+    /// Asks for the report of member `id` through the member at `url`, after a direct call has failed.
     /// A member that has never reached its leader, or whose disk is full, serves no clients, but answers on its peer
-    /// port. If a member has no client URL, the error from its peer port is appended to `error`.
-    async fn ask_through(&self, url: &str, id: u64, error: String) -> Answer {
+    /// port. If a member has no client URL, the error from its peer port is appended to that of the call.
+    async fn ask_through(&self, url: &str, id: u64, absent: NoReport) -> Answer {
         let overview = async { self.client(url)?.call(OverviewRequest::default()).await };
         let members = overview.await.unwrap_or_default().members;
         let member = members
@@ -177,12 +207,16 @@ impl Examination<'_> {
             .find(|it| it.id == id)
             .unwrap_or_default();
         let serves_no_clients = |it: &Details| it.is_cut_off || it.is_disk_full;
-        match member.report {
-            Some(report) if report.details.as_ref().is_some_and(serves_no_clients) => Ok(report),
-            None if member.client_urls.is_empty() && !member.error.is_empty() => {
+        match (member.report, absent) {
+            (Some(report), _) if report.details.as_ref().is_some_and(serves_no_clients) => {
+                Ok(report)
+            }
+            (None, NoReport::Failed(error))
+                if member.client_urls.is_empty() && !member.error.is_empty() =>
+            {
                 Err(NoReport::Failed(format!("{error}; {}", member.error)))
             }
-            _ => Err(NoReport::Failed(error)),
+            (_, absent) => Err(absent),
         }
     }
 
@@ -195,14 +229,8 @@ impl Examination<'_> {
     ) -> Result<T, Status> {
         let is_full = async {
             clock::sleep(PAGE_DELAY).await;
-            let pages = self.connection.pages(url).ok()?;
-            let page = pages
-                .page_or_refusal("/health", PAGE_BYTES_MAX, None)
-                .await
-                .ok()?;
-            let text = String::from_utf8_lossy(page.body());
-            text.contains(r#""DISK ERROR:the disk is full""#)
-                .then_some(())
+            let reason = health_page::reason(self.connection, url, None).await.ok()?;
+            (reason == "DISK ERROR:the disk is full").then_some(())
         };
         tokio::select! {
             biased;
@@ -224,6 +252,12 @@ impl Examination<'_> {
         let mut failures = Vec::new();
         for url in urls {
             match self.unless_full(url, self.report(url, hash_revision)).await {
+                Err(status)
+                    if is_silence(&status)
+                        && let Some(page) = self.unhealthy(url).await =>
+                {
+                    return Err(NoReport::Unhealthy(page));
+                }
                 Ok(report) if report.header.is_some_and(|it| it.member_id == id) => {
                     return Ok(report);
                 }
@@ -235,6 +269,14 @@ impl Examination<'_> {
             true => "it has no client URL, because it has never served in this cluster".to_owned(),
             false => failures.join("; "),
         }))
+    }
+
+    /// Returns the health page of a member that waits, or that has no leader and so refuses a login.
+    async fn unhealthy(&self, url: &str) -> Option<HealthPage> {
+        let page = health_page::read(self.connection, url, PAGE_DELAY)
+            .await
+            .ok()?;
+        (State::of_page(&page) != State::Running).then_some(page)
     }
 
     async fn report(&self, url: &str, hash_revision: i64) -> Result<ReportResponse, Status> {

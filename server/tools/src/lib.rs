@@ -13,9 +13,12 @@ mod etcd_insight;
 mod examination;
 mod export;
 pub mod generations;
+mod health_page;
 mod inspect;
 mod kv;
 mod migrate;
+mod moment;
+pub mod new_member;
 pub mod output;
 pub mod placement;
 mod progress;
@@ -30,8 +33,15 @@ mod stopped;
 pub mod tcp_proxy;
 mod text;
 
-use std::{fmt::Display, path::Path, pin::Pin};
+use std::{
+    fmt::Display,
+    fs::File,
+    io::{self, Read as _},
+    path::Path,
+    pin::Pin,
+};
 
+use quorate_config::cli::FILE_BYTES_MAX;
 use quorate_runtime::task;
 
 pub use data_dir::has_data;
@@ -48,6 +58,16 @@ pub fn run<T>(command: impl Future<Output = Result<T>>) -> Result<T> {
     let ended = runtime.block_on(command);
     runtime.shutdown_background();
     ended
+}
+
+/// Reads the file of `--config-file`, or enough of it to know that it is too large.
+///
+/// # Errors
+/// Those of the operating system.
+pub fn read_config_file(path: &str) -> io::Result<Vec<u8>> {
+    let (mut content, limit) = (Vec::new(), FILE_BYTES_MAX as u64 + 1);
+    File::open(path)?.take(limit).read_to_end(&mut content)?;
+    Ok(content)
 }
 
 /// Adds the name of a file to an error.

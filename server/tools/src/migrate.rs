@@ -17,7 +17,7 @@ use super::{
     Result,
     advice::{Advice, word},
     cli::MigrateCommand,
-    data_dir,
+    data_dir, new_member,
     progress::Progress,
     say, snapshot_file,
     source::{Follower, Source},
@@ -217,7 +217,7 @@ impl Migration {
 
     fn say_next_steps(&self, has_others: bool) {
         say("\nStop etcd now: during the alarm, etcd 3.5 lets anybody change its users and roles.");
-        data_dir::say_start(&self.config);
+        new_member::say_start(&self.command.member, &self.config);
         if has_others {
             say(format!(
                 "Create the other members with their own flags: quorate restore {} --bump-revision 0 …",

@@ -9,7 +9,7 @@ use quorate_offline::import::Imported;
 use super::{
     Result, at,
     cli::{BumpFlags, RestoreCommand},
-    data_dir,
+    data_dir, new_member,
     progress::Step,
     say, snapshot_file,
     stopped::StoppedDirectory,
@@ -44,7 +44,9 @@ pub(crate) async fn run(command: RestoreCommand) -> Result {
             Input::File,
         )
     };
-    restore(&config, data, command.bump, input).await
+    restore(&config, data, command.bump, input).await?;
+    new_member::say_start(&command.member, &config);
+    Ok(())
 }
 
 fn read(path: &Path, skip_hash_check: bool) -> Result<Imported> {
@@ -55,7 +57,7 @@ fn read(path: &Path, skip_hash_check: bool) -> Result<Imported> {
     }
 }
 
-/// Creates the data directory, and prints what to do next.
+/// Creates the data directory.
 pub(super) async fn restore(
     config: &Config,
     mut imported: Imported,
@@ -87,7 +89,6 @@ pub(super) async fn restore(
     {
         say(format!("All members need the same data. {advice}"));
     }
-    data_dir::say_start(config);
     // The process ends now. Freeing each key would only delay that.
     mem::forget(member);
     Ok(())

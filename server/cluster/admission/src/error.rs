@@ -11,8 +11,8 @@ use quorate_storage::Progress;
 pub enum AdmissionError {
     /// The member was removed from the cluster.
     #[error(
-        "{MEMBER_REMOVED}; move the data directory away before this machine is added again with --join; if \
-         another member was forced, it may have writes that the cluster lacks; `quorate export --salvage` saves them"
+        "{MEMBER_REMOVED}; move the data directory away before this machine is added again with --join; see \
+         docs/recover/emergency.md#a-member-was-removed"
     )]
     Removed,
     /// Another member has refused the directory at an earlier start.
@@ -23,9 +23,8 @@ pub enum AdmissionError {
     },
     /// TLS fails at the address of another member, so it cannot be asked whether it runs.
     #[error(
-        "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag \
-         and correct the peer certificates or the name servers; only if the majority is lost, stop all members and any other \
-         server at their peer URLs, and force the one that `quorate member compare` recommends"
+        "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag and \
+         correct the peer certificates or the name servers; see docs/recover/emergency.md#force"
     )]
     OthersRefuseTls {
         /// The other member.
@@ -35,8 +34,8 @@ pub enum AdmissionError {
     },
     /// Other members run, so this one must not continue without them.
     #[error(
-        "--force-new-cluster: member {peer_id:x} is running, or another server at its peer URL; the flag is \
-         only for a cluster that has lost its majority: remove the flag, or stop all other members first"
+        "--force-new-cluster: member {peer_id:x} is running, or another server at its peer URL; remove the flag, which \
+         is only for a cluster that has lost its majority; see docs/recover/emergency.md#force"
     )]
     OthersAreRunning {
         /// A running member.
@@ -44,25 +43,22 @@ pub enum AdmissionError {
     },
     /// The member has no data with which it could continue alone.
     #[error(
-        "--force-new-cluster: the data of this member does not list it, because it was removed or has not \
-         received the data yet; remove the flag, or use it on the member that `quorate member compare` \
-         recommends"
+        "--force-new-cluster: the data of this member does not list it, because it was removed or has not received the \
+         data yet; remove the flag; see docs/recover/emergency.md#force"
     )]
     NothingToForce,
     /// The member has left its lineage, but may not have removed the other members yet.
     #[error(
-        "a start with --force-new-cluster was interrupted, and this member has already left its cluster; \
-         start it with that flag again, or, if the other members go on, move its directory away and use \
-         `quorate member replace`"
+        "a start with --force-new-cluster was interrupted, and this member has already left its cluster; start it with \
+         that flag again; see docs/recover/emergency.md#force"
     )]
     ForceInterrupted,
     /// The member has founded a second cluster after the loss of its data directory.
     #[error(
-        "this member began with an empty data directory and bootstrapped a cluster, but the leader of an \
-         earlier cluster still has it as a member; if its directory was moved, move it back; otherwise \
-         move this one away, and start the member with `quorate member replace {name:?} --join URL` \
-         instead of --initial-cluster; what clients have written to this member alone is only in this \
-         directory, and --force-new-cluster serves it as a separate cluster"
+        "this member began with an empty data directory and bootstrapped a cluster, but the leader of an earlier \
+         cluster still has it as a member; once you are sure that its newest directory is lost, move this directory \
+         away and use `quorate member replace {name:?} --join PEER_URL`; see \
+         docs/recover/emergency.md#a-member-has-the-wrong-directory"
     )]
     Displaced {
         /// The name of the member.
@@ -70,11 +66,9 @@ pub enum AdmissionError {
     },
     /// The member has diverged from its cluster.
     #[error(
-        "this member has diverged from its cluster: {cause}; its files are unchanged, and may have the \
-         only copy of some writes; save them with `quorate export --allow-minority`, or, if they are damaged, \
-         with `quorate export --salvage` of only this directory; then move it away and use `quorate member \
-         replace`, or, to keep this data instead of that of the cluster, stop all other members and start this \
-         one with --force-new-cluster, or restore what was salvaged"
+        "this member has diverged from its cluster: {cause}; its files are unchanged, and may have the only copy of \
+         some writes; save them with `quorate export DIRECTORY --allow-minority --output saved.db`; see \
+         docs/recover/emergency.md#a-member-has-diverged"
     )]
     Diverged {
         /// How it has noticed that.
@@ -82,13 +76,9 @@ pub enum AdmissionError {
     },
     /// The member had another data directory.
     #[error(
-        "member {peer_id:x} knows this member, {member_id:x}, with another data directory, in \
-         which it may have voted, so it cannot start with this one; if that very directory was \
-         moved, move it back (not an older copy of it), otherwise start all other members, empty this \
-         directory and use `quorate member replace {member_id:x}` with its usual flags, but with --join and \
-         the peer URL of another member instead of --initial-cluster (if the cluster was never formed, empty the \
-         data directories of all its members; if its majority is lost for good, start the member that \
-         `quorate member compare` recommends with --force-new-cluster)"
+        "member {peer_id:x} knows this member, {member_id:x}, with another data directory, in which it may have voted; \
+         once you are sure that its newest directory is lost, move this directory away and use `quorate member replace \
+         {member_id:x}` with the usual flags; see docs/recover/emergency.md#a-member-has-the-wrong-directory"
     )]
     Replaced {
         /// The member that does not start.
@@ -98,10 +88,8 @@ pub enum AdmissionError {
     },
     /// The data directory is empty, but the cluster exists in etcd.
     #[error(
-        "member {member_id:x} has already been bootstrapped: its data directory is empty, but {peer_urls} has \
-         the data of etcd; give the --data-dir that etcd has used; if that is lost, take over the other \
-         members first, then empty this directory and use `quorate member replace`; for a new, empty cluster, \
-         stop that member and empty this directory"
+        "member {member_id:x} has already been bootstrapped: its data directory is empty, but {peer_urls} has the data \
+         of etcd; give the --data-dir that etcd has used; see docs/recover/troubleshooting.md#takeover-of-etcd"
     )]
     Bootstrapped {
         /// The member that does not start.
@@ -111,12 +99,10 @@ pub enum AdmissionError {
     },
     /// The data directory is older than what the member has acknowledged.
     #[error(
-        "the data directory of this member, {member_id:x}, is outdated or incomplete: it is at {}, \
-         but this member has acknowledged {} to member {peer_id:x}; starting with it could lose \
-         acknowledged writes; if the newest directory was moved, move it back, otherwise run \
-         `etcdctl member remove {member_id:x}`, move this one away and add the member again; if other \
-         directories were rolled back, too, this one may have the only copy of later writes: first save them \
-         with `quorate export --salvage` of only this directory",
+        "the data directory of this member, {member_id:x}, is outdated or incomplete: it is at {}, but this member has \
+         acknowledged {} to member {peer_id:x}; once you are sure that its newest directory is lost, move this \
+         directory away and use `quorate member replace {member_id:x}` with the usual flags; see \
+         docs/recover/emergency.md#a-member-has-the-wrong-directory",
         Shown(found),
         Shown(acknowledged)
     )]

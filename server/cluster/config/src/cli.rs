@@ -18,6 +18,7 @@ mod parse;
 mod reference;
 mod show;
 mod tls;
+pub mod units;
 mod unneeded;
 mod values;
 mod variables;
@@ -101,11 +102,11 @@ pub struct Options {
     pub socket_reuse_port: bool,
     /// Interval between heartbeats of the leader, in milliseconds
     #[arg(long, value_name = "MS", help_heading = MEMBER, default_value_t = 100,
-          value_parser = go::integer::<u64>)]
+          value_parser = units::milliseconds)]
     pub heartbeat_interval: u64,
     /// Time without a leader before an election, in milliseconds; at least 5 heartbeat intervals
     #[arg(long, value_name = "MS", help_heading = MEMBER, default_value_t = 1000,
-          value_parser = go::integer::<u64>)]
+          value_parser = units::milliseconds)]
     pub election_timeout: u64,
     /// Interval for progress notifications to idle watchers; at least 100ms [default: 10m]
     #[arg(long, value_name = "TIME", help_heading = MEMBER, default_value = "0s",
@@ -145,7 +146,7 @@ pub struct Options {
     #[arg(long, value_name = "GENERATION", help_heading = CLUSTERING)]
     pub generation: Option<GenerationConfig>,
     /// Name or ID of a failed member that is removed first; see `quorate member replace`
-    #[arg(long, value_name = "MEMBER", help_heading = CLUSTERING, requires = "join", hide = true)]
+    #[arg(long, value_name = "MEMBER", help_heading = CLUSTERING, hide = true)]
     pub replace: Option<String>,
     /// Whether to form a new cluster or join an existing one
     #[arg(long, value_name = "STATE", help_heading = CLUSTERING, default_value = "new")]
@@ -185,7 +186,7 @@ pub struct Options {
     /// limit
     #[arg(long, value_name = "BYTES", help_heading = LIMITS, default_value_t = 0,
           allow_negative_numbers = true,
-          value_parser = go::integer::<i64>)]
+          value_parser = units::size_of_etcd::<i64>)]
     pub quota_backend_bytes: i64,
     /// Whether old revisions are compacted by time or by number
     #[arg(long, value_name = "MODE", help_heading = LIMITS, default_value = "periodic")]
@@ -196,7 +197,7 @@ pub struct Options {
     /// Maximum size of a client request
     #[arg(long, value_name = "BYTES", help_heading = LIMITS,
           default_value_t = DEFAULT_MAX_REQUEST_BYTES,
-          value_parser = go::integer::<usize>)]
+          value_parser = units::size_of_etcd::<usize>)]
     pub max_request_bytes: usize,
     /// Maximum number of operations in a transaction
     #[arg(long, value_name = "COUNT", help_heading = LIMITS, default_value_t = DEFAULT_MAX_TXN_OPS,
@@ -209,7 +210,8 @@ pub struct Options {
     pub max_txn_keys: u64,
     /// Memory for the state and for responses to clients; 0 means three quarters of the machine's or
     /// container's memory
-    #[arg(long, value_name = "BYTES", help_heading = LIMITS, default_value_t = 0)]
+    #[arg(long, value_name = "BYTES", help_heading = LIMITS, default_value_t = 0,
+          value_parser = units::size::<u64>)]
     pub memory_limit: u64,
     /// Number of threads that serve clients, up to 1024; 0 means one for each core, but at most 16, and one for each
     /// 64 MiB of --memory-limit
@@ -278,7 +280,7 @@ pub struct Options {
     pub auth_token: String,
     /// Lifetime of unused simple tokens, in seconds; 0 means the default
     #[arg(long, value_name = "SECONDS", help_heading = AUTH, default_value_t = 300,
-          value_parser = go::integer::<u64>)]
+          value_parser = units::seconds)]
     pub auth_token_ttl: u64,
     /// File with root's password; at each start, the member gives root this password and enables authentication
     #[arg(long, value_name = "FILE", help_heading = AUTH)]

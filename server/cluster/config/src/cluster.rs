@@ -121,6 +121,13 @@ pub enum ClusterError {
 }
 
 impl Initial {
+    /// The peer URLs in `--initial-cluster` at which this member does not answer itself, if there are any.
+    pub(super) fn other_urls(&self) -> Option<Vec<Url>> {
+        let all = parse(self.list.as_ref()?).ok()?.into_values().flatten();
+        let others: Vec<Url> = all.filter(|it| !self.advertised.contains(it)).collect();
+        Some(others).filter(|it| !it.is_empty())
+    }
+
     /// Returns the flags that describe this member and its cluster, as `quorate restore` and `etcdutl`
     /// take them.
     pub fn to_flags(&self) -> String {

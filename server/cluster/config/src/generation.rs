@@ -1,9 +1,11 @@
 //! The value of `--generation`.
 
-use std::{collections::BTreeMap, fmt::Display, path::PathBuf, str::FromStr};
+use std::{collections::BTreeMap, fmt::Display, path::PathBuf, str::FromStr, time::SystemTime};
 
 use quorate_backup::Selection;
 use quorate_founding::generation::Generation;
+
+use crate::cli::units::absolute_time;
 
 /// Revisions grow with the number. Up to this one, they have at most 14 digits, which clients in Lua print exactly.
 const NUMBER_MAX: u32 = 999;
@@ -59,6 +61,12 @@ fn take<T, E: Display>(
     parsed.map_err(|error| format!("{key}: {error}"))
 }
 
+fn time(text: &str) -> Result<SystemTime, &'static str> {
+    absolute_time(text).ok_or(
+        "give a date and a zone, as in 2026-01-31T10:15:00Z, because each member reads this value again at each start",
+    )
+}
+
 fn source(is_backup: bool, settings: &[&str]) -> Result<GenerationSource, String> {
     let pairs = settings.iter().filter_map(|it| it.split_once('='));
     let words: &mut Words<'_> = &mut pairs.filter(|it| !it.1.is_empty()).collect();
@@ -78,7 +86,7 @@ fn source(is_backup: bool, settings: &[&str]) -> Result<GenerationSource, String
             of: take(words, "of", str::parse)?,
             selection: Selection {
                 id: take(words, "id", str::parse)?,
-                time: take(words, "time", humantime::parse_rfc3339)?,
+                time: take(words, "time", time)?,
                 revision: take(words, "revision", positive)?,
             },
         }
@@ -143,6 +151,7 @@ mod tests {
             "3 survivor=a",
             "3 survivor=a of=1",
             "3 snapshot=/a=b",
+            "4 backup time=2026-01-31T11:15:00+01:00",
             "4 backup of=2 id=7.1 time=2026-01-31T10:15:00Z",
         ] {
             assert_eq!(
@@ -167,6 +176,8 @@ mod tests {
             "2 backup x",
             "2 backup x=1",
             "2 backup time=",
+            "2 backup time=14:05",
+            "2 backup time=10m",
             "2 backup id=1 id=2",
             "2 backup revision=0",
             "2 backup revision=1 time=2026-01-31T10:15:00Z",

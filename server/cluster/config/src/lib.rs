@@ -242,6 +242,12 @@ pub enum ConfigError {
         "--join is set together with --initial-cluster or --discovery flags; it needs none of them"
     )]
     JoinAndInitialCluster,
+    /// `quorate member replace` knows no member to call.
+    #[error(
+        "the new member needs a running member to call, but --initial-cluster names no other one; add --join with the \
+         peer URL of a running member"
+    )]
+    ReplaceWithoutPeers,
     /// The members to ask are not known.
     #[error(
         "--auto-join needs --initial-cluster with all members, in place of --join and --discovery flags"
@@ -282,7 +288,9 @@ pub enum ConfigError {
 
 /// A member either joins a cluster, or gets its members from other flags.
 fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
-    if options.join.is_some() && (initial.list.is_some() || initial.discovery.is_some()) {
+    // A replacement keeps the flags of the failed member.
+    let only_joins = options.join.is_some() && options.replace.is_none();
+    if only_joins && (initial.list.is_some() || initial.discovery.is_some()) {
         return Err(ConfigError::JoinAndInitialCluster);
     }
     if options.auto_join && initial.list.is_none() {
@@ -297,13 +305,20 @@ fn check_join(options: &Options, initial: &Initial) -> Result<(), ConfigError> {
     Ok(())
 }
 
-fn join(options: &Options) -> Option<JoinConfig> {
-    options.join.clone().map(|urls| JoinConfig {
-        urls: urls.0,
+fn join(options: &Options, initial: &Initial) -> Result<Option<JoinConfig>, ConfigError> {
+    let urls = match (&options.join, &options.replace) {
+        (Some(urls), _) => urls.0.clone(),
+        (None, Some(_)) => initial
+            .other_urls()
+            .ok_or(ConfigError::ReplaceWithoutPeers)?,
+        (None, None) => return Ok(None),
+    };
+    Ok(Some(JoinConfig {
+        urls,
         replaced: options.replace.clone(),
         is_learner: options.serve_as_learner,
         learners_max: options.max_learners,
-    })
+    }))
 }
 
 impl Config {
@@ -316,7 +331,7 @@ impl Config {
         let (data_dir, mode) = (options.data_dir(), options.auto_compaction_mode);
         let initial = initial(&options, &urls)?;
         check_join(&options, &initial)?;
-        let join = join(&options);
+        let join = join(&options, &initial)?;
         let (has_gateway, token_ttl) = (options.enable_grpc_gateway, options.auth_token_ttl);
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
         Ok(Self {

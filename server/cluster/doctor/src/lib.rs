@@ -6,9 +6,11 @@ mod tests;
 pub mod units;
 
 use futures_util::future::join_all;
-use quorate_proto::insight::{Details, Member, OverviewResponse, ReportResponse};
+use quorate_proto::insight::{Details, HealthPage, Member, OverviewResponse, ReportResponse};
 
-pub use self::checks::{expired, is_tight};
+pub use self::checks::{
+    State, TAKEOVER_PREFIX, expired, is_tight, of_endpoints, runs_etcd, verdict,
+};
 
 /// The report of a member, or why there is none.
 pub type Answer = Result<ReportResponse, NoReport>;
@@ -20,6 +22,8 @@ pub enum NoReport {
     Failed(String),
     /// The member runs, but does not know the call.
     EarlierRelease,
+    /// The member runs, but only its health page answers.
+    Unhealthy(HealthPage),
 }
 
 /// Asks each member for its report, and returns the members with the findings. The arguments of `ask` are
@@ -33,7 +37,14 @@ pub async fn examine<F: Future<Output = Answer>>(
     ask: impl Fn(u64, i64) -> F,
 ) -> OverviewResponse {
     let first = join_all(members.iter().map(|member| ask(member.id, 0))).await;
-    let reports = || first.iter().flatten();
+    // After a takeover, the indexes and revisions of a member that still runs etcd belong to another log.
+    let of_quorate = || first.iter().flatten().filter(|it| !it.is_etcd);
+    let is_left_behind = |report: &ReportResponse| {
+        report.is_etcd
+            && of_quorate().count() > 0
+            && of_quorate().all(|it| it.leader == 0 || it.leader != report.leader)
+    };
+    let reports = || first.iter().flatten().filter(|it| !is_left_behind(it));
     let committed = reports().map(|it| it.committed_index).max().unwrap_or(0);
     // A member without a leader may be so far behind that the others have compacted its revision.
     let has_leader = reports().any(|it| it.leader != 0);
@@ -41,24 +52,37 @@ pub async fn examine<F: Future<Output = Answer>>(
     let is_full = |it: &ReportResponse| it.details.as_ref().is_some_and(|it| it.is_disk_full);
     let current = reports().filter(|it| (it.leader != 0 || !has_leader) && !is_full(it));
     let common = current.map(revision).min().filter(|_| compares_hashes);
-    let again = members.iter().zip(first).map(|(member, answer)| {
-        let asked = answer.map(|_| ask(member.id, common.unwrap_or(0)));
+    let again = members.iter().zip(&first).map(|(member, answer)| {
+        let asked = answer
+            .as_ref()
+            .map_err(NoReport::clone)
+            .map(|_| ask(member.id, common.unwrap_or(0)));
         async { asked?.await }
     });
     let second = join_all(again).await;
     for (member, answer) in members.iter_mut().zip(second) {
         match answer {
             Ok(report) => {
-                member.lag = committed.saturating_sub(report.applied_index);
+                if !is_left_behind(&report) {
+                    member.lag = committed.saturating_sub(report.applied_index);
+                }
                 member.report = Some(report);
             }
             Err(NoReport::Failed(error)) => member.error = error,
             Err(NoReport::EarlierRelease) => member.is_earlier_release = true,
+            Err(NoReport::Unhealthy(page)) => {
+                (member.error, member.health_page) = (page.reason.clone(), Some(page))
+            }
         }
     }
     members.sort_by(|one, other| (&one.name, one.id).cmp(&(&other.name, other.id)));
     let findings = checks::findings(&members, compares_hashes);
-    OverviewResponse { members, findings }
+    let verdict = verdict(&members, &findings);
+    OverviewResponse {
+        members,
+        findings,
+        verdict,
+    }
 }
 
 /// Returns the version of Quorate that a member runs, and the commit if it knows that.

@@ -189,6 +189,33 @@ fn a_member_of_another_cluster_is_not_taken_for_failed() {
 }
 
 #[test]
+fn a_symptom_follows_only_from_a_cause_on_the_same_member() {
+    let lagging_caused_by = |lagging_id| {
+        let members = (1..=3).map(|id| Member {
+            id,
+            ..Default::default()
+        });
+        let overview = examine(members.collect(), false, |id, _| {
+            let mut report = healthy(id, 0);
+            details(&mut report).is_disk_full = id == 2;
+            report.applied_index = if id == lagging_id { 1 } else { 5000 };
+            ready(Ok(report))
+        });
+        let overview = overview.now_or_never().expect("all answers are ready");
+        assert_eq!(
+            overview.verdict,
+            "A member takes no writes; 3 of 3 members are running."
+        );
+        let mut findings = overview.findings.into_iter();
+        findings
+            .find(|it| it.check == "lagging-member")
+            .expect("it lags")
+            .caused_by
+    };
+    assert_eq!([2, 3].map(lagging_caused_by), ["full-disk", ""]);
+}
+
+#[test]
 fn an_earlier_release_is_no_failure() {
     let found = findings(|id, hash_revision| match id {
         3 => Err(NoReport::EarlierRelease),

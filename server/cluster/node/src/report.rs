@@ -65,6 +65,11 @@ impl Node {
         }
     }
 
+    /// Records for the doctor that a member has stopped because it has diverged.
+    pub fn note_diverged(&self, id: MemberId) {
+        self.peers.note_diverged(id);
+    }
+
     /// How often another member had a different running hash.
     pub fn hash_mismatches(&self) -> u64 {
         self.replica.running_hash.mismatches.get()
@@ -85,6 +90,12 @@ impl Node {
             memory_bytes: self.replica.memory_bytes(),
             memory_limit_bytes: self.options.state_memory_bytes_max,
             hash_mismatches: self.hash_mismatches(),
+            diverged_members: self
+                .peers
+                .diverged()
+                .into_iter()
+                .map(MemberId::get)
+                .collect(),
 
             damaged_values: self.values().usage().damaged as u64,
             first_damaged: (self.values().damaged().take(DAMAGED_NAMED_MAX))

@@ -5,7 +5,7 @@ mod caller;
 mod metrics;
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     net::{IpAddr, SocketAddr},
     sync::{
@@ -65,6 +65,8 @@ pub struct Peers {
     inflow: Meter,
     /// The error of the last introduction to each member, if that has failed.
     errors: Mutex<BTreeMap<MemberId, String>>,
+    /// The members that have said that they have diverged.
+    diverged: Mutex<BTreeSet<MemberId>>,
 }
 
 /// How a member connects to its peers.
@@ -170,6 +172,7 @@ impl Peers {
             has_been_called: AtomicBool::new(false),
             inflow: Meter::default(),
             errors: Mutex::default(),
+            diverged: Mutex::default(),
         }
     }
 
@@ -318,6 +321,23 @@ impl Peers {
             .collect()
     }
 
+    /// Records that a member has said that it has diverged. Unknown members are ignored.
+    pub fn note_diverged(&self, id: MemberId) {
+        let known = self.get(id).map(|_| id);
+        self.diverged
+            .lock()
+            .expect("no panic while this lock is held")
+            .extend(known);
+    }
+
+    /// The members that have said that they have diverged.
+    pub fn diverged(&self) -> BTreeSet<MemberId> {
+        self.diverged
+            .lock()
+            .expect("no panic while this lock is held")
+            .clone()
+    }
+
     /// Records that another member has called this one.
     pub fn note_call(&self) {
         self.has_been_called.store(true, Relaxed);
@@ -358,7 +378,7 @@ impl Peers {
     }
 
     /// Returns the clients for all members except this one.
-    pub(crate) fn others(&self) -> Vec<PeerClient> {
+    pub fn others(&self) -> Vec<PeerClient> {
         let clients = self.clients();
         let others = clients.iter().filter(|(id, _)| **id != self.member_id());
         others.map(|(_, client)| client.clone()).collect()

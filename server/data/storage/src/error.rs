@@ -31,8 +31,7 @@ pub enum StorageError {
     /// The log is readable, but has lost entries or a vote that were durable.
     #[error(
         "data directory {directory}: the end of the log is lost, and may have had acknowledged writes; \
-         remove the member from the cluster, move its data directory away and add it again (if it is the only \
-         member, start it once with --force-new-cluster instead, which goes on without these writes)"
+         {REPLACE_REMEDY}"
     )]
     EndLost {
         /// The directory.
@@ -40,9 +39,7 @@ pub enum StorageError {
     },
 
     /// A log segment is missing.
-    #[error(
-        "{file}: missing, and its entries are still needed; if it was moved, move it back; or, {REPLACE_REMEDY}"
-    )]
+    #[error("{file}: missing, and its entries are still needed; {REPLACE_REMEDY}")]
     SegmentMissing {
         /// The missing file.
         file: String,
@@ -84,9 +81,8 @@ pub enum StorageError {
 
     /// The member was removed from its cluster.
     #[error(
-        "data directory {directory}: the member has been permanently removed from the cluster; \
-         move the directory away before this machine is added again with --join; `quorate export --salvage` \
-         still reads it"
+        "data directory {directory}: the member has been permanently removed from the cluster; move the data directory \
+         away before this machine is added again with --join; see docs/recover/emergency.md#a-member-was-removed"
     )]
     Retired {
         /// The directory.
@@ -112,9 +108,7 @@ pub enum StorageError {
     },
 
     /// The directory contains data, but its identity file is missing.
-    #[error(
-        "{file}: missing, but {data} exists; if it was moved, move it back; or, {REPLACE_REMEDY}"
-    )]
+    #[error("{file}: missing, but {data} exists; {REPLACE_REMEDY}")]
     IdentityMissing {
         /// The identity file.
         file: String,
@@ -177,7 +171,8 @@ pub fn is_out_of_space(error: &io::Error) -> bool {
 /// The remedy for damaged or lost data. An older copy of the data directory is no remedy: the
 /// member would forget votes and entries that it has acknowledged, and the cluster could lose
 /// acknowledged writes.
-pub const REPLACE_REMEDY: &str = "if a majority of the members is intact, remove the member from the cluster, move its data directory away and add it again; otherwise keep all directories, save what is left with `quorate export --salvage`, and restore that";
+pub const REPLACE_REMEDY: &str = "keep the data directory, and check with `quorate doctor` whether the other members serve; see \
+         docs/recover/emergency.md#a-data-directory-is-damaged";
 
 fn remedy_of(error: &io::Error) -> &'static str {
     match error.kind() {

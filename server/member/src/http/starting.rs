@@ -18,9 +18,20 @@ use super::{get_only, health, redirect, text_error, text_headers};
 
 /// What a starting member is doing.
 #[derive(Default)]
-pub(crate) struct Activity(Mutex<String>);
+pub(crate) struct Activity {
+    prefix: &'static str,
+    text: Mutex<String>,
+}
 
 impl Activity {
+    /// The doctor recognizes a takeover by the beginning of the reason on the health page.
+    pub(crate) fn of_takeover() -> Self {
+        Self {
+            prefix: quorate_doctor::TAKEOVER_PREFIX,
+            ..Self::default()
+        }
+    }
+
     /// Replaces the text. Returns whether it has changed.
     pub(crate) fn set(&self, text: &str) -> bool {
         let mut current = self.text();
@@ -30,7 +41,7 @@ impl Activity {
     }
 
     fn text(&self) -> MutexGuard<'_, String> {
-        self.0.lock().expect("no holder of this lock panics")
+        self.text.lock().expect("no holder of this lock panics")
     }
 }
 
@@ -61,7 +72,7 @@ async fn live(_activity: Arc<Activity>, _query: Option<String>) -> Response {
 /// The serializable form is the liveness probe of older versions of kubeadm.
 async fn health(activity: Arc<Activity>, query: Option<String>) -> Response {
     let is_live = health::is_serializable(query.as_deref());
-    health::respond((!is_live).then(|| activity.text().clone()))
+    health::respond((!is_live).then(|| format!("{}{}", activity.prefix, activity.text())))
 }
 
 async fn not_ready(activity: Arc<Activity>, _query: Option<String>) -> Response {

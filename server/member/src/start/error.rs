@@ -25,10 +25,9 @@ pub enum StartError {
     Storage(#[from] StorageError),
     /// The data is damaged, and the other members have not helped.
     #[error(
-        "the data is damaged, and a repair needs a majority without this member ({reason}); start the \
-         other members, and then this one again; if a majority is damaged or lost for good, follow \
-         docs/recover/emergency.md and use `quorate export --salvage` with all directories; \
-         if a majority runs and the repair still fails: {damage}"
+        "the data is damaged ({}), and a repair needs a majority without this member ({reason}); start the other \
+         members, and then this one again; see docs/recover/emergency.md#a-data-directory-is-damaged",
+        damage.finding()
     )]
     NotRepaired {
         /// The damage, with its remedy.
@@ -38,13 +37,13 @@ pub enum StartError {
     },
     /// The files do not fit together, and nothing has repaired them.
     #[error(
-        "{error}. If the directory was copied while its member was running, as by rsync or a cron job, that is the \
-         likely cause; recover its data with `quorate export --salvage {directory:?} --output salvaged.db`, and see \
-         \"Copies of a data directory\" in docs/recover/backup.md"
+        "{problem}. A directory that was copied while its member was running, as by rsync or a cron job, has such \
+         damage, and `quorate export --salvage {directory:?} --output salvaged.db` recovers its data; see \
+         docs/recover/emergency.md#a-data-directory-is-damaged"
     )]
     PossibleCopy {
-        /// The damage, with its remedy.
-        error: Box<StartError>,
+        /// The damage, with its next step, but without its page.
+        problem: String,
         /// The data directory.
         directory: PathBuf,
     },
@@ -154,9 +153,11 @@ impl StartError {
             Self::Storage(error) => error.is_damage(),
             error => matches!(error, Self::NotRepaired { .. } | Self::Restore(_)),
         };
+        let text = self.to_string();
+        let problem = text.rsplit_once("; see docs/").map_or(&*text, |it| it.0);
         match is_damage {
             true => Self::PossibleCopy {
-                error: Box::new(self),
+                problem: problem.to_owned(),
                 directory: directory.to_owned(),
             },
             false => self,

@@ -197,26 +197,23 @@ function themeChoice() {
 }
 
 /**
- * / searches, and the arrows move between the rows of a table.
+ * / searches, and the arrows move between the field of the search and the rows of a table.
  * @param {KeyboardEvent} event
  */
 function shortcut(event) {
   const { target } = event;
-  if (
-    !(target instanceof Element) ||
-    target.closest("input, textarea, select, dialog") ||
-    event.ctrlKey ||
-    event.metaKey ||
-    event.altKey
-  )
-    return;
-  const row = target.closest("tr");
+  if (!(target instanceof Element) || event.ctrlKey || event.metaKey || event.altKey) return;
+  const [field, row] = [document.getElementById("search"), target.closest("tr")];
+  if (target !== field && target.closest("input, textarea, select, dialog")) return;
   /** @type {Record<string, Element | null | undefined>} */
-  const targets = {
-    "/": document.getElementById("search"),
-    ArrowDown: row?.nextElementSibling?.querySelector("a"),
-    ArrowUp: row?.previousElementSibling?.querySelector("a"),
-  };
+  const targets =
+    target === field
+      ? { ArrowDown: main.querySelector("tbody a") }
+      : {
+          "/": field,
+          ArrowDown: row?.nextElementSibling?.querySelector("a"),
+          ArrowUp: row && (row.previousElementSibling ? row.previousElementSibling.querySelector("a") : field),
+        };
   const next = targets[event.key];
   if (!(next instanceof HTMLElement)) return;
   event.preventDefault();

@@ -94,6 +94,8 @@ fn a_printed_undo_takes_back_its_own_keys_in_its_own_cluster() {
             ("del ap --prefix", "before: "),
             (r"del '\x2dit\x27s `$x'", "before: "),
             ("cp app/ copy/ --leased", "before: "),
+            ("mv app/ moved/ --leased", "before: "),
+            ("mv app/a b", "before: "),
             ("revert app/ --to 1", "before: "),
             ("import app/ many.yaml --max-txn-ops 4", "before: "),
             ("import app/ many.yaml --max-txn-ops 4", "interruption: "),
@@ -256,5 +258,39 @@ fn suggestions_have_the_user_and_take_the_password_from_its_variable() {
             let said = said.replace(before, &format!("{before}ETCDCTL_PASSWORD='{password}' "));
             assert_has(&shell.follow_in(&said, before).await, &[result]);
         }
+    });
+}
+
+#[test]
+fn suggestions_name_the_cluster_but_no_other_variable() {
+    with_two_clusters(&[], async |shell, _| {
+        shell.staging.ok("put app/a 1").await;
+        let said = shell.staging.ok("del app/a --dial-timeout=9s").await;
+        assert_has(
+            &said,
+            &[
+                &format!("--endpoints={}", shell.staging.endpoint),
+                "--dial-timeout=9s",
+            ],
+        );
+        assert!(!said.contains("--command-timeout"), "{said}");
+    });
+}
+
+#[test]
+fn a_preview_says_what_would_happen() {
+    with_two_clusters(&[], async |shell, _| {
+        let kv = &shell.staging;
+        kv.ok("put app/a 1").await;
+        let said = kv.ok("revert app/ --to 2020-01-01 --dry-run").await;
+        assert_has(
+            &said,
+            &[
+                "before the first write",
+                "would delete  app/a",
+                "1 key: would delete 1.",
+            ],
+        );
+        assert!(!said.contains("deleted"), "{said}");
     });
 }

@@ -16,7 +16,7 @@ fn a_directory_is_imported_at_once_and_a_bad_push_is_reverted() {
         kv.write("config/.git/HEAD", "ignored");
         kv.says(
             "import app/ config -n",
-            &["200 keys: 200 created.", "--dry-run"],
+            &["200 keys: would create 200.", "--dry-run"],
         )
         .await;
         kv.says("import app/ config", &["Done at revision 2."])
@@ -126,7 +126,7 @@ fn keys_with_a_lease_are_left_alone_unless_asked() {
         kv.refuses("get p/lock", "there is no key").await;
         kv.says(
             "revert p/ --to 2 --leased -n",
-            &["created  p/lock  (expires with lease ab)"],
+            &["would create  p/lock  (expires with lease ab)"],
         )
         .await;
         let revoke = quorate_proto::etcdserverpb::LeaseRevokeRequest { id: 0xab };

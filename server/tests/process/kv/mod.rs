@@ -4,6 +4,7 @@ mod advice;
 mod changes;
 mod files;
 mod history;
+mod saved;
 mod terminal;
 
 use std::{

@@ -99,7 +99,7 @@ fn a_removed_leader_stops_and_does_not_start_again() {
         assert_eq!(member.ends(LIMIT).await.code(), Some(0), "{}", member.log());
         member.start();
         assert_eq!(member.ends(LIMIT).await.code(), Some(0), "{}", member.log());
-        assert!(member.log().contains("move the directory away before"));
+        assert!(member.log().contains("move the data directory away before"));
     });
 }
 

@@ -1,4 +1,4 @@
-//! The check before a takeover.
+//! The doctor before and during a takeover.
 
 use std::{path::Path, process::Command};
 
@@ -7,8 +7,12 @@ use tokio::{
     net::TcpStream,
 };
 
-use super::{Etcd, assert_untouched};
-use crate::harness::{Member, QUORATE, execute, run};
+use super::{Etcd, assert_untouched, switch};
+use crate::{
+    doctor_without_calls::{all_endpoints, concludes},
+    harness::{Member, QUORATE, execute, run},
+    tokens,
+};
 
 /// Runs `quorate doctor --before-takeover` with the flags of a member, and some more.
 pub(super) async fn doctor(
@@ -112,4 +116,47 @@ fn the_doctor_warns_of_keys_of_the_v2_api() {
         let said = said.expect("only a warning");
         assert!(said.contains("[v2-keys]"), "{said}");
     });
+}
+
+#[test]
+fn the_doctor_leads_through_each_stage() {
+    let Some(etcd) = Etcd::find() else { return };
+    for has_password in [false, true] {
+        run(async |directory| {
+            let mut cluster = etcd.start(&directory, 3, &["--bcrypt-cost=4"]).await;
+            let root = format!("--user=root:{}", tokens::PASSWORD);
+            let mut flags = vec!["--command-timeout=2s"];
+            if has_password {
+                tokens::enable(cluster.members[0].client()).await;
+                flags.push(&root);
+            }
+            let endpoints = all_endpoints(&cluster);
+            switch(&mut cluster.members[0]);
+            let alone = "A takeover is in progress, and no given endpoint serves clients.";
+            concludes(&cluster.members[0].client_url(), &flags, alone).await;
+            for stage in [
+                "1 of 3 members is switched, and etcd still serves",
+                "2 of 3 members are switched, and Quorate serves",
+            ] {
+                let said = concludes(
+                    &endpoints,
+                    &flags,
+                    &format!("A takeover is in progress: {stage}"),
+                )
+                .await;
+                assert!(
+                    !["member remove", "snapshot", "lagging", "unreachable"]
+                        .iter()
+                        .any(|it| said.contains(it)),
+                    "{said}"
+                );
+                let is_next = |it: &&mut Member| {
+                    said.contains(&format!("Switch {} next: stop etcd", it.name()))
+                };
+                switch(cluster.members.iter_mut().find(is_next).expect(&said));
+            }
+            let said = concludes(&endpoints, &flags, "The cluster works").await;
+            assert!(said.contains("3 of 3 members are running"), "{said}");
+        });
+    }
 }

@@ -47,19 +47,20 @@ pub(crate) async fn choose(
         .map_or_else(|| all.first(selection), |it| Err(Doubt::Emptied(it).into()))
         .and_then(|it| Ok((it.clone(), selection.choose(&it.catalog)?.to_vec())));
     chosen.map_err(|error| {
+        let BackupError::Doubt(doubt) = error else {
+            return error.into();
+        };
         let mut text = error.to_string();
-        if let BackupError::Doubt(doubt) = error {
-            text += match doubt {
-                Doubt::Elsewhere(_) => {
-                    ". Look for newer backups on the other machines, or choose one of these:"
-                }
-                _ => ". Choose one of these backups, or another one of `quorate backup list`:",
-            };
-            for it in candidates(all.folders(), selection, &error) {
-                let folder = word(quorate_stores::of_generation(location, it.generation));
-                let line = command(&format!("{folder} --backup {}", it.id));
-                text += &format!("\n\n  # {}\n  {line}", it.description);
+        text += match doubt {
+            Doubt::Elsewhere(_) => {
+                ". Look for newer backups on the other machines, or choose one of these:"
             }
+            _ => ". Choose one of these backups, or another one of `quorate backup list`:",
+        };
+        for it in candidates(all.folders(), selection, &error) {
+            let folder = word(quorate_stores::of_generation(location, it.generation));
+            let line = command(&format!("{folder} --backup {}", it.id));
+            text += &format!("\n\n  # {}\n  {line}", it.description);
         }
         text.into()
     })

@@ -25,7 +25,7 @@ use super::{
     advice::word,
     at,
     cli::{BackupCommand, DEFAULT_BUMP_REVISION, RestoreBackup},
-    data_dir,
+    data_dir, new_member,
     progress::{Counted, Step},
     restore::{self, Input},
     say, snapshot_file,
@@ -293,5 +293,6 @@ async fn restore(command: &RestoreBackup) -> Result {
     data_dir::record_source(&config.data_dir, &source)?;
     restore::restore(&config, data, command.bump, Input::Varying(advice)).await?;
     say("Give the new cluster another location for its backups.");
+    new_member::say_start(&command.member, &config);
     Ok(())
 }

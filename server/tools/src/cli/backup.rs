@@ -41,8 +41,8 @@ pub struct RestoreBackup {
     /// Restore the keys as they were at this revision
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..))]
     pub revision: Option<i64>,
-    /// Use the last backup up to this time in UTC, as in 2026-01-31T10:15:00Z
-    #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = humantime::parse_rfc3339)]
+    /// Use the last backup up to this time: a local one (14:05), one with a zone (2026-01-31T13:05:00Z), or an age (10m)
+    #[arg(long, value_name = "TIME", conflicts_with = "revision", value_parser = crate::moment::time)]
     pub time: Option<SystemTime>,
     /// Succeed without a change if the directory comes from a restore with the same source, URLs and cluster token
     #[arg(long)]

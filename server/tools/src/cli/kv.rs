@@ -3,11 +3,13 @@
 use std::{ffi::OsString, path::PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
+use quorate_backup::BackupId;
+use quorate_config::cli::units;
 
 use super::{ConnectionFlags, Output};
 
 const NOTES: &str = "\
-In keys, \\xNN stands for a byte, and \\\\ for a backslash. WHEN is a revision (57), a local time (14:05,
+In keys, \\xNN stands for a byte, and \\\\ for a backslash. WHEN is a revision (57), a local time (14:05, \
 \"2026-01-31 14:05:30\"), one with a zone (2026-01-31T13:05:00Z), or an age (10m).";
 
 /// The default limits of a member.
@@ -53,6 +55,9 @@ pub enum KvAction {
         /// As it was then
         #[arg(long, value_name = "WHEN")]
         at: Option<String>,
+        /// What to read
+        #[command(flatten)]
+        saved: SavedFlags,
     },
     /// Set the value of a key
     #[command(alias = "set")]
@@ -86,6 +91,9 @@ pub enum KvAction {
         /// As they were then
         #[arg(long, value_name = "WHEN")]
         at: Option<String>,
+        /// What to read
+        #[command(flatten)]
+        saved: SavedFlags,
     },
     /// Print changes as they happen
     Watch {
@@ -136,6 +144,17 @@ pub enum KvAction {
     Find(FindCommand),
 }
 
+/// The flags with which a subcommand reads a backup or a snapshot instead of the cluster.
+#[derive(Clone, Debug, Args)]
+pub struct SavedFlags {
+    /// Read the backups in this directory or s3://BUCKET/PREFIX, or this snapshot, instead of the cluster
+    #[arg(long, value_name = "LOCATION")]
+    pub from: Option<PathBuf>,
+    /// With --from, use this series of backups, as in 7, or this backup, as in 7.12
+    #[arg(long, value_name = "ID", requires = "from")]
+    pub backup: Option<BackupId>,
+}
+
 /// The flags of all subcommands that may change several keys.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct ChangeFlags {
@@ -155,7 +174,7 @@ pub struct ChangeFlags {
     #[arg(long, value_name = "COUNT", default_value_t = TXN_OPS_USUAL, value_parser = clap::value_parser!(u32).range(2..))]
     pub max_txn_ops: u32,
     /// The value of this flag on the members
-    #[arg(long, value_name = "BYTES", default_value_t = REQUEST_BYTES_USUAL)]
+    #[arg(long, value_name = "BYTES", default_value_t = REQUEST_BYTES_USUAL, value_parser = units::size::<usize>)]
     pub max_request_bytes: usize,
 }
 
@@ -223,6 +242,9 @@ pub struct ExportKeys {
     /// The keys as they were then
     #[arg(long, value_name = "WHEN")]
     pub at: Option<String>,
+    /// What to read
+    #[command(flatten)]
+    pub saved: SavedFlags,
     /// Also export keys with a lease, without the lease
     #[arg(long)]
     pub leased: bool,

@@ -3,8 +3,10 @@
 mod backup;
 mod connection;
 mod dev;
+mod etcdctl;
 mod export;
 mod gateway;
+mod help;
 mod inspect;
 mod installed;
 mod kv;
@@ -25,7 +27,7 @@ pub use inspect::{InspectCommand, Inspection};
 pub use installed::{completions, manual};
 pub use kv::{
     ChangeFlags, CopyKeys, ExportKeys, FindCommand, ImportKeys, KeysFormat, KvAction, KvCommand,
-    LogCommand, RevertKeys,
+    LogCommand, RevertKeys, SavedFlags,
 };
 pub use migrate::MigrateCommand;
 pub use quota::{QuotaAction, QuotaCommand};

@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 
-use bytesize::ByteSize;
 use clap::{Args, Subcommand};
+use quorate_config::cli::units;
 
 use super::{ConnectionFlags, Output};
 
@@ -54,23 +54,8 @@ pub enum QuotaAction {
 }
 
 fn size(text: &str) -> Result<u64, &'static str> {
-    match text.parse().map(|size: ByteSize| size.as_u64()) {
-        Ok(0) => Err("it must not be 0; for no limit, use `quorate quota del`"),
-        Ok(bytes) if bytes < u64::MAX => Ok(bytes),
-        _ => Err("write a size such as 500MB or 1GiB"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sizes_have_decimal_or_binary_units() {
-        let sizes = ["700", "2 kB", "1.5KiB", "1Gi"].map(size);
-        assert_eq!(sizes, [700, 2_000, 1_536, 1 << 30].map(Ok));
-        for wrong in ["", "0", "0.1", "-1", "GiB", "1,5GB", "1GBs", "99999PiB"] {
-            assert!(size(wrong).is_err(), "{wrong}");
-        }
+    match units::size(text)? {
+        0 => Err("it must not be 0; for no limit, use `quorate quota del`"),
+        bytes => Ok(bytes),
     }
 }

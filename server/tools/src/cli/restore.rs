@@ -45,6 +45,9 @@ pub struct BumpFlags {
 /// Flags of a member whose data directory is created without starting it.
 #[derive(Clone, Debug, Args)]
 pub struct NewMemberFlags {
+    /// The member's configuration file, which gives the defaults of the next five flags
+    #[arg(long, value_name = "FILE")]
+    pub config_file: Option<String>,
     /// Directory to create [default: NAME.etcd]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
@@ -63,9 +66,10 @@ pub struct NewMemberFlags {
 }
 
 impl NewMemberFlags {
-    /// Returns the flags for [`Config::from_flags`](quorate_config::Config::from_flags).
+    /// Returns the flags as a member takes them.
     pub fn to_flags(&self) -> Vec<String> {
         let flags = [
+            ("config-file", &self.config_file),
             ("data-dir", &self.data_dir),
             ("name", &self.name),
             ("initial-cluster", &self.initial_cluster),

@@ -19,10 +19,7 @@ Checks:
   tcp, tcp://HOST:PORT                  a connection is accepted
   grpc, grpc[s]://HOST:PORT[/SERVICE]   gRPC's health service returns SERVING
   cmd:COMMAND                           the shell command exits with 0
-The short forms use --address, without TLS.
-
-Example:
-  quorate register web --address 10.0.0.7:8080 --check /health -- ./server";
+The short forms use --address, without TLS.";
 
 /// Arguments of `quorate register`.
 #[derive(Clone, Debug, Args)]

@@ -193,7 +193,10 @@ mod tests {
                 "unknown key \"check\"",
             ),
             ("{name: a, address: 'h:1', checks: [cmd: x]}", "quotes"),
-            ("{name: a, address: 'h:1', interval: 5}", "such as 5s"),
+            (
+                "{name: a, address: 'h:1', interval: 5}",
+                "such as 100ms, 5s",
+            ),
         ] {
             let error =
                 ServiceFlags::of_file(format!("services: [{services}]").as_bytes()).unwrap_err();

@@ -10,7 +10,8 @@ use quorate_tls::cert::CertCommand;
 use super::{
     BackupCommand, ConsoleCommand, DevCommand, DoctorCommand, ExportCommand, GatewayCommand,
     InspectCommand, KvCommand, MigrateCommand, QuotaCommand, RegisterCommand, RestoreCommand,
-    ServicesCommand,
+    ServicesCommand, etcdctl,
+    help::{with_examples, with_short_connection},
 };
 
 /// A word with more typos than this does not resemble a subcommand.
@@ -106,11 +107,18 @@ pub enum ConfigCommand {
 #[derive(Clone, Debug, clap::Subcommand)]
 pub enum MemberCommand {
     /// Run a new member in place of a failed one
-    #[command(override_usage = "quorate member replace <MEMBER> --join <URLS> [FLAGS]...")]
+    #[command(
+        override_usage = "quorate member replace <MEMBER> [--exit-when-joined] [FLAGS]...",
+        after_help = "The data directory must be empty. The new member calls the other members in its --initial-cluster, \
+                      or those in --join, and a majority of them must run."
+    )]
     Replace {
         /// Name or ID of the failed member
         #[arg(allow_hyphen_values = true, value_parser = clap::builder::NonEmptyStringValueParser::new())]
         member: String,
+        /// Exit when the new member has its data, so that a service manager can start it
+        #[arg(long)]
+        exit_when_joined: bool,
         /// The new member
         #[command(flatten)]
         flags: MemberFlags,
@@ -120,7 +128,35 @@ pub enum MemberCommand {
         /// Their data directories
         #[arg(value_name = "DIRECTORY", required = true, allow_hyphen_values = true)]
         directories: Vec<PathBuf>,
+        /// Exit with 1 if no member has all the data, for example because their logs contradict each other
+        #[arg(long)]
+        strict: bool,
     },
+}
+
+impl MemberCommand {
+    /// Both commands end with a list that may have hyphens, in which the parser does not look for their own flags.
+    fn take_own_flags(&mut self) {
+        match self {
+            Self::Replace {
+                exit_when_joined,
+                flags,
+                ..
+            } => {
+                *exit_when_joined |= flags
+                    .flags
+                    .extract_if(.., |it| it == "--exit-when-joined")
+                    .count()
+                    > 0;
+            }
+            Self::Compare {
+                directories,
+                strict,
+            } => {
+                *strict |= directories.extract_if(.., |it| it == "--strict").count() > 0;
+            }
+        }
+    }
 }
 
 /// The flags of a member. They are parsed later, together with the environment and the
@@ -146,7 +182,8 @@ impl Subcommand {
     /// # Errors
     /// The arguments of the subcommand are invalid, or ask for its help.
     pub fn select(arguments: &[OsString]) -> Result<Option<Self>, clap::Error> {
-        let arguments = with_subcommand_first(arguments);
+        let arguments = etcdctl::with_subcommand_first(arguments);
+        etcdctl::refuse_its_commands(&arguments)?;
         let first = arguments.get(1).and_then(|first| first.to_str());
         let is_known = |name| name == "help" || <Self as clap::Subcommand>::has_subcommand(name);
         if !first.is_some_and(is_known) {
@@ -156,36 +193,21 @@ impl Subcommand {
         let command = if first == Some("help") {
             program()
         } else {
-            Self::command()
+            with_examples(Self::command())
         };
-        let matches = command.try_get_matches_from(&arguments)?;
-        Self::from_arg_matches(&matches).map(Some)
+        let matches = with_short_connection(command).try_get_matches_from(&arguments)?;
+        let mut selected = Self::from_arg_matches(&matches)?;
+        if let Self::Member(command) = &mut selected {
+            command.take_own_flags();
+        }
+        Ok(Some(selected))
     }
-}
-
-/// As with `etcdctl`, the format of the output may precede the subcommand.
-fn with_subcommand_first(arguments: &[OsString]) -> Vec<OsString> {
-    const OUTPUT_FLAGS: [&str; 3] = ["-w", "--write-out", "--output"];
-    let first = arguments
-        .get(1)
-        .and_then(|it| it.to_str())
-        .unwrap_or_default();
-    let flag_words = match OUTPUT_FLAGS.iter().find_map(|it| first.strip_prefix(it)) {
-        Some("") => 2,
-        Some("json" | "text" | "=json" | "=text") => 1,
-        _ => 0,
-    };
-    let mut arguments = arguments.to_vec();
-    if let Some(beginning) = arguments.get_mut(1..=1 + flag_words) {
-        beginning.rotate_right(1);
-    }
-    arguments
 }
 
 /// The subcommands and the flags of a member.
 pub(super) fn program() -> Command {
     let flags = listed_flags().map(|flag| flag.next_line_help(true));
-    Subcommand::command().args(flags)
+    with_examples(Subcommand::command()).args(flags)
 }
 
 /// Like [`program`], for pages that describe `--help` once, among the flags of a member.
@@ -288,8 +310,11 @@ mod tests {
     #[test]
     fn passes_the_flags_of_a_member_on_unchanged() {
         let expected = ["-name", "show", "--join=a"];
-        let Ok(Some(Subcommand::Member(MemberCommand::Replace { member, flags }))) =
-            select("quorate member replace b -name show --join=a")
+        let Ok(Some(Subcommand::Member(MemberCommand::Replace {
+            member,
+            flags,
+            exit_when_joined: true,
+        }))) = select("quorate member replace b -name show --exit-when-joined --join=a")
         else {
             panic!("not a replacement");
         };

@@ -45,6 +45,7 @@ impl Check {
             cause: cause.to_owned(),
             evidence: evidence.to_string(),
             next_step: next_step.to_owned(),
+            caused_by: String::new(),
         }
     }
 }

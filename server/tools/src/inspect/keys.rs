@@ -18,7 +18,7 @@ use crate::{
 };
 
 impl Content {
-    fn outlines(
+    pub(crate) fn outlines(
         &self,
         range: &KeyRange,
         revision: i64,
@@ -34,7 +34,7 @@ impl Content {
     }
 
     /// Returns the value of a key at a revision, if the key exists there.
-    fn value(&self, key: &[u8], revision: i64) -> Result<Option<Bytes>> {
+    pub(crate) fn value(&self, key: &[u8], revision: i64) -> Result<Option<Bytes>> {
         let range = KeyRange::Key(Bytes::copy_from_slice(key));
         let request = PageRequest {
             range,
@@ -81,8 +81,28 @@ pub(super) fn sizes(prefix: &[u8], limit: usize, content: &Content) {
             true => row(size, "(in no folder)".to_owned()),
             false => row(size, escape(&size.prefix)),
         });
-    let total = found.total.iter().map(|size| row(size, "(all)".to_owned()));
-    table(["KEYS", "SIZE", "HISTORY", "PREFIX"], folders.chain(total));
+    let mut total = found.total.clone().unwrap_or_default();
+    let sum = |part: fn(&Size) -> u64| found.folders.iter().map(part).sum::<u64>();
+    let smaller = Size {
+        keys: total.keys - sum(|it| it.keys),
+        bytes: total.bytes - sum(|it| it.bytes),
+        history_bytes: total.history_bytes - sum(|it| it.history_bytes),
+        ..Size::default()
+    };
+    let other = Size {
+        bytes: found.other_bytes,
+        ..Size::default()
+    };
+    total.bytes += other.bytes;
+    let rest = [
+        (&smaller, "(smaller folders)"),
+        (&other, "(leases and compacted versions)"),
+    ];
+    let rest = rest.into_iter().filter(|it| *it.0 != Size::default());
+    let rest = rest
+        .chain([(&total, "(all)")])
+        .map(|(size, name)| row(size, name.to_owned()));
+    table(["KEYS", "SIZE", "HISTORY", "PREFIX"], folders.chain(rest));
 }
 
 pub(super) fn list(prefix: &[u8], revision: i64, content: &Content) -> Result {

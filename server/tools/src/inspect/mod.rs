@@ -3,7 +3,7 @@
 mod keys;
 mod log;
 mod member;
-mod source;
+pub(crate) mod source;
 mod summary;
 mod verify;
 
@@ -16,7 +16,7 @@ use super::{Result, text::unescape};
 use crate::cli::{InspectCommand, Inspection};
 
 pub(crate) async fn run(command: InspectCommand) -> Result {
-    let source = Source::find(&command)?;
+    let source = Source::find(&command.path, command.backup)?;
     let prefix = |given: Option<OsString>| given.map_or(Ok(Bytes::new()), |it| unescape(&it));
     match command.inspection.unwrap_or(Inspection::Summary) {
         Inspection::Summary => summary::print(&source.read().await?),

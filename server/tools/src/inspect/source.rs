@@ -7,19 +7,16 @@ use std::{
 };
 
 use humantime::format_rfc3339_seconds as format_time;
-use quorate_backup::{BackupId, Selection};
+use quorate_backup::{Backup, BackupId, Folder, Selection};
 use quorate_core::{StateMachine, members::Member};
 use quorate_offline::import::Imported;
 use quorate_snapshot::ReadValue;
 use quorate_storage::MEMBER_DIRECTORY;
 
 use super::member;
-use crate::{
-    Result, at, backup, cli::InspectCommand, progress::Step, snapshot_file,
-    stopped::StoppedDirectory,
-};
+use crate::{Result, at, backup, progress::Step, snapshot_file, stopped::StoppedDirectory};
 
-pub(super) enum Source {
+pub(crate) enum Source {
     Member(PathBuf),
     Etcd(PathBuf),
     Snapshot(PathBuf),
@@ -27,18 +24,17 @@ pub(super) enum Source {
 }
 
 /// The content of a source.
-pub(super) struct Content {
+pub(crate) struct Content {
     /// Not dropped, because freeing each key would only delay the end of the process.
-    pub(super) state: ManuallyDrop<StateMachine>,
-    pub(super) values: ReadValue,
+    pub(crate) state: ManuallyDrop<StateMachine>,
+    pub(crate) values: ReadValue,
     /// Names and values of what the summary says about the source.
-    pub(super) facts: Vec<(&'static str, String)>,
+    pub(crate) facts: Vec<(&'static str, String)>,
 }
 
 impl Source {
-    pub(super) fn find(command: &InspectCommand) -> Result<Self> {
-        let path = &command.path;
-        let backups = || Self::Backups(path.to_string_lossy().into_owned(), command.backup);
+    pub(crate) fn find(path: &Path, id: Option<BackupId>) -> Result<Self> {
+        let backups = || Self::Backups(path.to_string_lossy().into_owned(), id);
         if path.to_string_lossy().starts_with("s3://") {
             return Ok(backups());
         }
@@ -46,7 +42,7 @@ impl Source {
         let directory = data_directory(path);
         let stopped = StoppedDirectory(&directory);
         let source = if !is_directory {
-            Self::Snapshot(path.clone())
+            Self::Snapshot(path.to_owned())
         } else if stopped.has_identity() {
             // The log of Quorate may still be empty, and would be shown as a store without keys.
             if stopped.etcd_files().is_some() {
@@ -60,13 +56,13 @@ impl Source {
         } else {
             return Ok(backups());
         };
-        match command.backup {
+        match id {
             Some(_) => Err(at(path)("--backup needs the location of --backup-to").into()),
             None => Ok(source),
         }
     }
 
-    pub(super) async fn read(&self) -> Result<Content> {
+    pub(crate) async fn read(&self) -> Result<Content> {
         match self {
             Self::Member(path) => member::content(StoppedDirectory(path).open().await?).await,
             Self::Etcd(path) => {
@@ -92,11 +88,7 @@ impl Source {
                 finish(data, Vec::new(), vec![("source", "snapshot".to_owned())])
             }
             Self::Backups(location, id) => {
-                if backup::read_all(location).await?.folders().is_empty() {
-                    let advice =
-                        "give a data directory, a snapshot, or the location of --backup-to";
-                    return Err(format!("{location}: no backups; {advice}").into());
-                }
+                check_has_backups(location).await?;
                 let selection = Selection {
                     id: *id,
                     ..Selection::default()
@@ -104,22 +96,37 @@ impl Source {
                 let (folder, backups) =
                     &backup::choose(location, &selection, |it| format!("quorate inspect {it}"))
                         .await?;
-                let last = quorate_backup::last(backups);
-                let facts = vec![
-                    (
-                        "source",
-                        format!("backup {} of {}", last.id(), format_time(last.time)),
-                    ),
-                    ("cluster", format!("{:x}", last.series.cluster_id)),
-                ];
-                finish(
-                    backup::load(&*folder.store, backups, None, backup::spool()?).await?,
-                    Vec::new(),
-                    facts,
-                )
+                read_backups(folder, backups, None).await
             }
         }
     }
+}
+
+/// Any directory without data counts as a location of backups, so the error lists all kinds of sources.
+pub(crate) async fn check_has_backups(location: &str) -> Result {
+    let advice = "give a data directory, a snapshot, or the location of --backup-to";
+    match backup::read_all(location).await?.folders().is_empty() {
+        true => Err(format!("{location}: no backups; {advice}").into()),
+        false => Ok(()),
+    }
+}
+
+/// Reads the backups of one series, up to a revision.
+pub(crate) async fn read_backups(
+    folder: &Folder,
+    backups: &[Backup],
+    revision: Option<i64>,
+) -> Result<Content> {
+    let last = quorate_backup::last(backups);
+    let facts = vec![
+        (
+            "source",
+            format!("backup {} of {}", last.id(), format_time(last.time)),
+        ),
+        ("cluster", format!("{:x}", last.series.cluster_id)),
+    ];
+    let data = backup::load(&*folder.store, backups, revision, backup::spool()?).await?;
+    finish(data, Vec::new(), facts)
 }
 
 /// Accepts `member/` in place of the data directory. Otherwise the lock of a running member would be missed.

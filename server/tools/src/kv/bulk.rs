@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use quorate_proto::etcdserverpb::LeaseTimeToLiveRequest;
+use tonic::{Code, Status};
 
 use super::{
     Kv,
@@ -14,6 +15,7 @@ use super::{
 };
 use crate::{
     Result,
+    advice::{Advice, word},
     cli::{ChangeFlags, CopyKeys, RevertKeys},
     text::unescape,
 };
@@ -71,8 +73,20 @@ impl Kv {
     pub(super) async fn revert(&self, command: RevertKeys) -> Result {
         let RevertKeys { to, flags, .. } = command;
         let selection = explicit(unescape(&command.name)?, flags)?;
-        let revision = self.store.resolve(&selection, Some(&to)).await?;
-        let then = self.store.read(&selection, revision).await?;
+        let then = async {
+            let revision = self.store.resolve(&selection, Some(&to)).await?;
+            Ok(self.store.read(&selection, revision).await?)
+        };
+        let then: Result<State> = then.await;
+        let then = then.map_err(|error| match error.downcast_ref::<Status>() {
+            Some(status)
+                if status.code() == Code::OutOfRange && status.message().contains("compacted") =>
+            {
+                way_through_backups(&selection, &to, &self.advice).into()
+            }
+            _ => error,
+        })?;
+        let revision = then.revision;
         let now = self.store.read(&selection, 0).await?;
         if then.keys.is_empty() && now.keys.is_empty() {
             return Err(self.store.missing(&selection).await.into());
@@ -81,6 +95,13 @@ impl Kv {
             remark(format!(
                 "Going back to revision {revision}. To repeat this exactly, give --to {revision}."
             ));
+        }
+        if then.keys.is_empty() {
+            let when = match revision {
+                1 => "That is before the first write to these keys",
+                _ => "None of these keys existed then",
+            };
+            remark(format!("{when}, so going back deletes them."));
         }
         let (mut changes, mut overtaken) = (difference(&now, &then), Vec::new());
         if let Some(until) = command.until {
@@ -116,6 +137,35 @@ impl Kv {
             false => Ok(now),
         }
     }
+}
+
+/// Returns the error of a revert to a compacted revision.
+fn way_through_backups(selection: &Selection, to: &str, advice: &Advice) -> String {
+    let (keys, from) = (
+        selection.arguments(),
+        format!("--from LOCATION --at {}", word(to)),
+    );
+    let (save, put_back) = match selection {
+        Selection::Key(_) => (
+            format!("get {keys} {from} >saved"),
+            format!("put {keys} <saved"),
+        ),
+        Selection::Prefix(_) => (
+            format!("export {keys} saved.json {from}"),
+            format!("import {keys} saved.json"),
+        ),
+    };
+    let [save, put_back] = [save, put_back].map(|it| advice.command(&format!("quorate kv {it}")));
+    let remark = match selection {
+        Selection::Key(_) => "This names one key. For a prefix, end the name with /.",
+        Selection::Prefix(_) => {
+            "The import also replaces the values of keys that were written again since; --dry-run shows those."
+        }
+    };
+    format!(
+        "the history of that point has been compacted, or has no times, so nothing was changed. Get the keys from a backup \
+         instead. LOCATION is the --backup-to of the members, or a snapshot:\n\n  {save} &&\n  {put_back}\n\n{remark}"
+    )
 }
 
 /// Refuses an empty name without `--prefix`, which may be a variable that a script has not set.

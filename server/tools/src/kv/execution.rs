@@ -16,6 +16,7 @@ use super::{
     plan::Plan,
     question::{confirm, has_terminal},
     remark,
+    show::{Tense, summary},
 };
 use crate::{Result, advice::quoted, cli::ChangeFlags, say, text::escape};
 
@@ -43,12 +44,16 @@ impl Kv {
         let transactions = if is_nested { 1 } else { batches.len() };
         let goes_on = !flags.dry_run && transactions > 0;
         let asks = goes_on && !flags.yes && has_terminal();
-        let mut preview = self.screen.changes(plan.changes(), flags.brief);
-        preview.push_str(&plan.notes(transactions).join("\n"));
+        let is_previewed = asks || !goes_on;
+        let mut preview = plan.notes(transactions);
+        if is_previewed {
+            let changes = self.screen.planned(plan.changes(), flags.brief);
+            preview.insert(0, changes + &summary(Tense::Planned, plan.changes()));
+        }
         match self.screen.is_json() {
-            true if asks => remark(preview),
+            true if asks => remark(preview.join("\n")),
             true => {}
-            false => say(preview),
+            false => preview.iter().for_each(say),
         }
         if asks {
             confirm()?;
@@ -70,6 +75,10 @@ impl Kv {
         }
         if goes_on && revisions.is_empty() {
             revisions = self.in_batches(plan, &batches, flags).await?;
+        }
+        if !is_previewed && !self.screen.is_json() {
+            say(self.screen.changes(plan.changes(), flags.brief)
+                + &summary(Tense::Made, plan.changes()));
         }
         self.report(plan, transactions.max(revisions.len()), &revisions, flags)
             .await;
@@ -97,14 +106,9 @@ impl Kv {
                 // It would also undo what others have written between the transactions.
                 let is_exact = first == last || left.as_ref().is_some_and(Vec::is_empty);
                 let undo = plan
-                    .undo(first - 1, Some(*last), flags)
+                    .undo(first - 1, Some(*last), flags, &self.advice)
                     .filter(|_| is_exact);
-                let undo = undo.map(|it| {
-                    format!(
-                        " To go back to the state before: {}",
-                        self.advice.command(&it)
-                    )
-                });
+                let undo = undo.map(|it| format!(" To go back to the state before: {it}"));
                 say(format!(
                     "Done at revision {last}.{}",
                     undo.unwrap_or_default()
@@ -175,10 +179,9 @@ impl Kv {
     ) -> Result<Vec<i64>> {
         if batches.len() > 1 {
             let before = self.store.revision(&plan.target).await?;
-            remark(match plan.undo(before, None, flags) {
+            remark(match plan.undo(before, None, flags, &self.advice) {
                 Some(undo) => format!(
-                    "Beginning. To undo all changes there from now on, also those of others, or after an interruption: {}",
-                    self.advice.command(&undo)
+                    "Beginning. To undo all changes there from now on, also those of others, or after an interruption: {undo}"
                 ),
                 None => format!("Beginning after revision {before}."),
             });

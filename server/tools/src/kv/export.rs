@@ -3,6 +3,7 @@
 use std::{io, path::Path};
 
 use bytes::Bytes;
+use clap::ValueEnum as _;
 use quorate_doctor::units::counted;
 use serde_json::json;
 
@@ -12,12 +13,12 @@ use super::{
     files::{self, Entries, directory::Directory},
     question::{confirm, has_terminal},
     remark,
-    show::summary,
-    store::Selection,
+    show::{Screen, Tense, summary},
+    store::{Selection, State},
 };
 use crate::{
     Result,
-    advice::quoted,
+    advice::{quoted, word},
     at,
     cli::{ExportKeys, KeysFormat},
     say,
@@ -25,15 +26,66 @@ use crate::{
 };
 
 impl Kv {
-    pub(super) async fn export(&self, command: ExportKeys) -> Result {
-        let prefix = Selection::prefix(unescape(&command.name)?, command.prefix)?;
-        let path = command.path.as_deref().filter(|it| *it != Path::new("-"));
-        let format = command.format.map_or_else(|| self.format_of(path), Ok)?;
-        let revision = self.store.resolve(&prefix, command.at.as_deref()).await?;
-        let state = self.store.read(&prefix, revision).await?;
-        if state.keys.is_empty() {
-            return Err(self.store.missing(&prefix).await.into());
+    pub(super) async fn export(&self, command: &ExportKeys) -> Result {
+        let export = Export::new(command, &self.screen)?;
+        let revision = self
+            .store
+            .resolve(&export.prefix, command.at.as_deref())
+            .await?;
+        let state = self.store.read(&export.prefix, revision).await?;
+        match state.keys.is_empty() {
+            true => Err(self.store.missing(&export.prefix).await.into()),
+            false => export.write(state),
         }
+    }
+}
+
+/// Writes keys to a file or a directory, wherever they were read.
+pub(super) struct Export<'a> {
+    pub(super) prefix: Selection,
+    /// `None` means standard output.
+    pub(super) path: Option<&'a Path>,
+    pub(super) format: KeysFormat,
+    command: &'a ExportKeys,
+    screen: &'a Screen,
+}
+
+impl<'a> Export<'a> {
+    pub(super) fn new(command: &'a ExportKeys, screen: &'a Screen) -> Result<Self> {
+        let path = command.path.as_deref().filter(|it| *it != Path::new("-"));
+        Ok(Self {
+            prefix: Selection::prefix(unescape(&command.name)?, command.prefix)?,
+            path,
+            format: command.format.map_or_else(|| format_of(path, screen), Ok)?,
+            command,
+            screen,
+        })
+    }
+
+    /// The words after `quorate kv` that repeat this export, without those that say what to read.
+    pub(super) fn arguments(&self) -> String {
+        let command = self.command;
+        let format = command.format.and_then(|it| it.to_possible_value());
+        let flags = [
+            ("--leased", command.leased),
+            ("--prune", command.prune),
+            ("--dry-run", command.dry_run),
+        ];
+        let flags = flags
+            .into_iter()
+            .filter(|it| it.1)
+            .map(|it| it.0.to_owned());
+        (self.path.iter().map(|it| word(it.display())))
+            .chain(format.map(|it| format!("--format {}", it.get_name())))
+            .chain(flags)
+            .fold(
+                format!("export {}", self.prefix.arguments()),
+                |all, next| format!("{all} {next}"),
+            )
+    }
+
+    pub(super) fn write(&self, state: State) -> Result {
+        let (command, prefix, path, format) = (self.command, &self.prefix, self.path, self.format);
         let (mut entries, mut skipped) = (Entries::new(), Entries::new());
         for (key, kv) in state.keys {
             let kind = if command.leased || kv.lease == 0 {
@@ -49,7 +101,7 @@ impl Kv {
         let skips_own = format == KeysFormat::Consul && fit_for_consul(&mut entries);
         match (format, path) {
             (KeysFormat::Directory, Some(path)) => {
-                self.update_directory(path, entries.clone(), &skipped, &command)?
+                self.update_directory(path, entries.clone(), &skipped)?
             }
             (KeysFormat::Directory, None) => return Err("give the path of the directory".into()),
             _ if command.dry_run => {}
@@ -85,29 +137,9 @@ impl Kv {
         Ok(())
     }
 
-    fn format_of(&self, path: Option<&Path>) -> Result<KeysFormat> {
-        let Some(path) = path else {
-            return Ok(if self.screen.is_json() {
-                KeysFormat::Json
-            } else {
-                KeysFormat::Yaml
-            });
-        };
-        if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
-            return Ok(KeysFormat::Directory);
-        }
-        let advice = "end it with .json, .yaml or /, or give --format";
-        Ok(files::format_of(path).ok_or(advice).map_err(at(path))?)
-    }
-
     /// Asks before it changes files that exist. Those of `skipped` keys stay as they are.
-    fn update_directory(
-        &self,
-        path: &Path,
-        mut entries: Entries,
-        skipped: &Entries,
-        command: &ExportKeys,
-    ) -> Result {
+    fn update_directory(&self, path: &Path, mut entries: Entries, skipped: &Entries) -> Result {
+        let command = self.command;
         let directory = Directory::read_or_empty(path)?;
         let (old, content) = (&directory.entries, |value: &Bytes| Content {
             value: value.clone(),
@@ -132,7 +164,10 @@ impl Kv {
         let changes: Vec<Change> = changes.filter(Change::has_effect).collect();
         let overwrites = changes.iter().any(|it| it.before.is_some());
         if overwrites || command.dry_run {
-            remark(self.screen.changes(changes.iter(), false) + &summary(changes.iter()));
+            remark(
+                self.screen.planned(changes.iter(), false)
+                    + &summary(Tense::Planned, changes.iter()),
+            );
         }
         if command.dry_run {
             return Ok(());
@@ -142,6 +177,21 @@ impl Kv {
         }
         directory.update(&entries)
     }
+}
+
+fn format_of(path: Option<&Path>, screen: &Screen) -> Result<KeysFormat> {
+    let Some(path) = path else {
+        return Ok(if screen.is_json() {
+            KeysFormat::Json
+        } else {
+            KeysFormat::Yaml
+        });
+    };
+    if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+        return Ok(KeysFormat::Directory);
+    }
+    let advice = "end it with .json, .yaml or /, or give --format";
+    Ok(files::format_of(path).ok_or(advice).map_err(at(path))?)
 }
 
 /// `consul kv import` aborts at an empty name, and takes names as paths. Returns whether a key is skipped.

@@ -67,7 +67,7 @@ impl Kv {
             if page.next == 0 {
                 let compacted = page.compact_revision;
                 let text = format!(
-                    "The history before revision {compacted} is compacted; `quorate kv ls {prefix}` shows the last change of each key."
+                    "The history before revision {compacted} is compacted; `quorate kv ls {prefix}` shows the last change of each key. For older states, give it --from with a backup."
                 );
                 break (compacted > request.after + 1).then(|| self.advice.complete(text));
             }
@@ -216,7 +216,7 @@ impl Kv {
         }
         let (text, sum) = (
             self.screen.changes(changes.clone(), is_brief),
-            show::summary(changes),
+            show::summary(show::Tense::Made, changes),
         );
         print(format!(
             "{text}From revision {since} to {}. {sum}\n",

@@ -3,9 +3,8 @@
 use std::{os::unix::ffi::OsStringExt as _, process::ExitCode};
 
 use bytes::Bytes;
-use quorate_doctor::units::{bytes, counted};
 use quorate_proto::insight::{Entry, FindRequest, ListRequest, Version};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     Kv, remark,
@@ -16,7 +15,7 @@ use crate::{
     Result,
     cli::FindCommand,
     etcd_insight::{self, or_else},
-    text::{escape, table, unescape},
+    text::{escape, unescape},
 };
 
 /// Number of keys that one call returns.
@@ -38,28 +37,13 @@ impl Kv {
             true => self.keys(&selection, revision).await?,
             false => self.entries(&selection, revision).await?,
         };
-        if self.screen.is_json() {
-            let entry = |it: &Entry| match &it.key {
-                Some(key) => show::version_json(key),
-                None => json!({"folder": escape(&it.folder), "keys": it.count}),
-            };
-            let entries: Value = entries.iter().map(entry).collect();
-            return print(format!(
-                "{:#}\n",
-                json!({"revision": revision, "entries": entries})
-            ));
-        }
-        match entries.is_empty() {
-            true => remark(format!(
+        if entries.is_empty() && !self.screen.is_json() {
+            remark(format!(
                 "There are no such keys. Add one with: {}",
                 self.advice.command("quorate kv put KEY VALUE")
-            )),
-            false => table(
-                ["KEY", "SIZE", "REVISION", "TIME", "AUTHOR"],
-                entries.iter().map(row),
-            ),
+            ));
         }
-        Ok(())
+        self.screen.print_list(&entries, revision)
     }
 
     async fn entries(&self, selection: &Selection, revision: i64) -> Result<Vec<Entry>> {
@@ -158,28 +142,4 @@ impl Kv {
             ExitCode::FAILURE
         })
     }
-}
-
-fn row(entry: &Entry) -> [String; 5] {
-    let Some(key) = &entry.key else {
-        let none = String::new;
-        return [
-            escape(&entry.folder),
-            counted(entry.count, "key"),
-            none(),
-            none(),
-            none(),
-        ];
-    };
-    let lease = match key.lease {
-        0 => String::new(),
-        id => format!(", with lease {id:x}"),
-    };
-    [
-        escape(&key.key),
-        key.value_bytes.map_or("-".to_owned(), bytes),
-        key.revision.to_string(),
-        show::time(key.stamp.as_ref()),
-        show::author(key.stamp.as_ref()) + &lease,
-    ]
 }

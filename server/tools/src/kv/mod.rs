@@ -9,9 +9,9 @@ mod files;
 mod history;
 mod import;
 mod listing;
-mod moment;
 mod plan;
 mod question;
+mod saved;
 mod show;
 mod single;
 mod store;
@@ -38,10 +38,16 @@ struct Kv {
 }
 
 pub(crate) async fn run(command: KvCommand) -> Result<ExitCode> {
+    let screen = Screen::new(command.output, command.show_secrets);
+    match saved::act(&command.action, &screen, &Advice::of(&command.connection)).await {
+        Some(Err(error)) if !error.is::<show::Unread>() => return Err(error),
+        Some(_) => return Ok(ExitCode::SUCCESS),
+        None => {}
+    }
     let connection = Connection::new(&command.connection).await?;
     let kv = Kv {
         store: Store::new(connection.client.clone(), command.serializable),
-        screen: Screen::new(command.output, command.show_secrets),
+        screen,
         advice: connection.advice.clone(),
     };
     match kv.act(command.action).await {
@@ -60,13 +66,14 @@ pub(crate) async fn run(command: KvCommand) -> Result<ExitCode> {
 impl Kv {
     async fn act(&self, action: KvAction) -> Result<ExitCode> {
         match action {
-            KvAction::Get { name, at } => self.get(unescape(&name)?, at).await,
+            KvAction::Get { name, at, .. } => self.get(unescape(&name)?, at).await,
             KvAction::Put { name, value } => self.put(unescape(&name)?, value).await,
             KvAction::Del { name, flags } => self.delete(unescape(&name)?, flags).await,
             KvAction::Ls {
                 name,
                 recursive,
                 at,
+                ..
             } => self.list(unescape(&name)?, recursive, at).await,
             KvAction::Watch { name } => self.watch(unescape(&name)?).await,
             KvAction::Edit { name } => self.edit(unescape(&name)?).await,
@@ -77,7 +84,7 @@ impl Kv {
                 until,
                 brief,
             } => self.diff(unescape(&name)?, since, until, brief).await,
-            KvAction::Export(command) => self.export(command).await,
+            KvAction::Export(command) => self.export(&command).await,
             KvAction::Import(command) => self.import(command).await,
             KvAction::Cp(command) => self.copy(command, false).await,
             KvAction::Mv(command) => self.copy(command, true).await,
@@ -103,7 +110,7 @@ fn explain(status: &Status) -> String {
         _ if reason.starts_with("user name is empty") => "log in with --user",
         _ if reason.starts_with("authentication failed") => "check --user",
         _ if reason.ends_with("has been compacted") => {
-            "choose a later one; `quorate kv log PREFIX` shows what is kept"
+            "choose a later one; `quorate kv log PREFIX` shows what is kept; get, ls and export read backups with --from"
         }
         _ if reason.ends_with("is a future revision") => "a time needs a colon, as in 14:05",
         _ if reason.starts_with("too many operations") => "give the --max-txn-ops of the members",

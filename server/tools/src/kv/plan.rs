@@ -5,10 +5,12 @@ use quorate_doctor::units::counted;
 
 use super::{
     change::{Change, Step},
-    show::summary,
     store::{Selection, State},
 };
-use crate::{advice::quoted, cli::ChangeFlags};
+use crate::{
+    advice::{Advice, quoted},
+    cli::ChangeFlags,
+};
 
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
@@ -85,20 +87,32 @@ impl Plan {
         self.leased + self.ended + self.overtaken.len()
     }
 
-    /// Returns the command that takes the target back to a revision. With `until`, it touches no keys but those of
-    /// this plan. There is none for a move, and none that would take the whole store back.
-    pub(super) fn undo(&self, to: i64, until: Option<i64>, flags: ChangeFlags) -> Option<String> {
-        if self.steps.iter().any(|it| it.len() > 1)
-            || until.is_none() && self.target.name().is_empty()
-        {
+    /// Returns the command line that takes the keys back to a revision. With `until`, it touches no keys but those of
+    /// this plan. There is none that would take the whole store back.
+    pub(super) fn undo(
+        &self,
+        to: i64,
+        until: Option<i64>,
+        flags: ChangeFlags,
+        advice: &Advice,
+    ) -> Option<String> {
+        if until.is_none() && self.target.name().is_empty() {
             return None;
         }
         let until = until.map_or(String::new(), |it| format!(" --until {it}"));
-        let leased = self.leased_argument();
-        let (keys, limits) = (self.target.arguments(), flags.limit_arguments());
-        Some(format!(
-            "quorate kv revert {keys} --to {to}{until}{leased}{limits}"
-        ))
+        let (leased, limits) = (self.leased_argument(), flags.limit_arguments());
+        let revert = |keys: &Selection| {
+            advice.command(&format!(
+                "quorate kv revert {} --to {to}{until}{leased}{limits}",
+                keys.arguments()
+            ))
+        };
+        let is_move = self.steps.iter().any(|it| it.len() > 1);
+        Some(match self.source.as_ref().filter(|_| is_move) {
+            // The source comes first, so that the values always exist in one of the places.
+            Some((source, _)) => format!("{} && {}", revert(source), revert(&self.target)),
+            None => revert(&self.target),
+        })
     }
 
     /// What another command needs in order to include the same keys.
@@ -113,7 +127,7 @@ impl Plan {
     /// What the user must know before the changes are made.
     pub(super) fn notes(&self, transactions: usize) -> Vec<String> {
         let keys = |count: usize| counted(count as u64, "key");
-        let mut notes = vec![summary(self.changes())];
+        let mut notes = Vec::new();
         if self.leased > 0 {
             let leased = keys(self.leased);
             notes.push(format!("Skipped: {leased} with a lease, as locks and registrations have; --leased includes them."));

@@ -9,16 +9,23 @@ use std::{
 use chrono::{DateTime, SecondsFormat};
 use quorate_api::browse::is_secret;
 use quorate_doctor::units::{bytes, counted};
-use quorate_proto::insight::{Stamp, Version};
+use quorate_proto::{
+    insight::{Entry, Stamp, Version},
+    mvccpb::KeyValue,
+};
 use serde_json::{Value, json};
 use similar::{ChangeTag, TextDiff};
 
 use super::{
     change::{Change, Content},
     files::value_json,
-    moment::local,
 };
-use crate::{Result, cli::Output, text::escape};
+use crate::{
+    Result,
+    cli::Output,
+    moment::local,
+    text::{escape, table},
+};
 
 pub(super) const SECRET: &str = "(a Secret of Kubernetes)";
 const UNKNOWN: &str = "unknown";
@@ -48,6 +55,25 @@ pub(super) fn print(output: impl AsRef<[u8]>) -> Result {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(Unread.into()),
         written => {
             Ok(written.map_err(|error| format!("cannot write to standard output: {error}"))?)
+        }
+    }
+}
+
+/// Whether changes were made, or are only shown in a preview.
+#[derive(Clone, Copy)]
+pub(super) enum Tense {
+    Made,
+    Planned,
+}
+
+impl Tense {
+    /// Returns the words for an action such as "deleted".
+    fn of(self, action: &'static str) -> &'static str {
+        match (self, action) {
+            (Self::Made, _) => action,
+            (Self::Planned, "created") => "would create",
+            (Self::Planned, "deleted") => "would delete",
+            (Self::Planned, _) => "would change",
         }
     }
 }
@@ -84,6 +110,52 @@ impl Screen {
         self.paint(BOLD, text)
     }
 
+    /// Prints the result of `get`. Only JSON shows the stamp.
+    pub(super) fn print_value(&self, kv: KeyValue, stamp: Option<&Stamp>) -> Result {
+        if self.is_json() {
+            let fields = json!({
+                "key": escape(&kv.key),
+                "value": value_json(&kv.value),
+                "revision": kv.mod_revision,
+                "create_revision": kv.create_revision,
+                "version": kv.version,
+                "lease": lease_json(kv.lease),
+            });
+            return print(format!("{:#}\n", with_stamp(fields, stamp)));
+        }
+        if !io::stdout().is_terminal() {
+            return print(kv.value);
+        }
+        let lines = kv
+            .value
+            .strip_suffix(b"\n")
+            .unwrap_or(&kv.value)
+            .split(|it| *it == b'\n');
+        print(lines.map(|it| line(it) + "\n").collect::<String>())
+    }
+
+    /// Prints the result of `ls`.
+    pub(super) fn print_list(&self, entries: &[Entry], revision: i64) -> Result {
+        if self.is_json() {
+            let entry = |it: &Entry| match &it.key {
+                Some(key) => version_json(key),
+                None => json!({"folder": escape(&it.folder), "keys": it.count}),
+            };
+            let entries: Value = entries.iter().map(entry).collect();
+            return print(format!(
+                "{:#}\n",
+                json!({"revision": revision, "entries": entries})
+            ));
+        }
+        if !entries.is_empty() {
+            table(
+                ["KEY", "SIZE", "REVISION", "TIME", "AUTHOR"],
+                entries.iter().map(row),
+            );
+        }
+        Ok(())
+    }
+
     /// The line that begins a revision.
     pub(super) fn heading(&self, revision: i64, stamp: Option<&Stamp>) -> String {
         let number = self.paint(YELLOW, &format!("revision {revision}"));
@@ -98,6 +170,7 @@ impl Screen {
         let lease = match leases {
             [0, 0] => String::new(),
             [id, 0] if action == "deleted" => format!("  (had lease {id:x})"),
+            [id, 0] if action == "would delete" => format!("  (has lease {id:x})"),
             [id, 0] => format!("  (loses lease {id:x}, and will not expire)"),
             [old, id] if old == 0 || old == id => format!("  (expires with lease {id:x})"),
             [old, id] => format!("  (expires with lease {id:x} instead of {old:x})"),
@@ -105,15 +178,33 @@ impl Screen {
         format!("{action}  {}{lease}\n", self.bold(&escape(key)))
     }
 
-    /// Returns the lines that show changes.
+    /// Returns the lines that show changes which were made.
     pub(super) fn changes<'a>(
         &self,
         changes: impl IntoIterator<Item = &'a Change>,
         is_brief: bool,
     ) -> String {
+        self.in_tense(Tense::Made, changes, is_brief)
+    }
+
+    /// Returns the lines of a preview.
+    pub(super) fn planned<'a>(
+        &self,
+        changes: impl IntoIterator<Item = &'a Change>,
+        is_brief: bool,
+    ) -> String {
+        self.in_tense(Tense::Planned, changes, is_brief)
+    }
+
+    fn in_tense<'a>(
+        &self,
+        tense: Tense,
+        changes: impl IntoIterator<Item = &'a Change>,
+        is_brief: bool,
+    ) -> String {
         let mut text = String::new();
         for change in changes {
-            text.push_str(&self.name(change.action(), &change.key, change.leases()));
+            text.push_str(&self.name(tense.of(change.action()), &change.key, change.leases()));
             if !is_brief {
                 let lines = self.values(change).into_iter();
                 text.extend(lines.map(|it| format!("  {it}\n")));
@@ -205,10 +296,16 @@ impl Screen {
 }
 
 /// Counts changes, in a sentence.
-pub(super) fn summary<'a>(changes: impl Iterator<Item = &'a Change> + Clone) -> String {
+pub(super) fn summary<'a>(
+    tense: Tense,
+    changes: impl Iterator<Item = &'a Change> + Clone,
+) -> String {
     let part = |action| {
         let count = changes.clone().filter(|it| it.action() == action).count();
-        (count > 0).then(|| format!("{count} {action}"))
+        (count > 0).then(|| match tense {
+            Tense::Made => format!("{count} {action}"),
+            Tense::Planned => format!("{} {count}", tense.of(action)),
+        })
     };
     let parts: Vec<String> = ["created", "changed", "deleted"]
         .into_iter()
@@ -276,4 +373,28 @@ pub(super) fn version_json(version: &Version) -> Value {
         "lease": lease_json(version.lease),
     });
     with_stamp(fields, version.stamp.as_ref())
+}
+
+fn row(entry: &Entry) -> [String; 5] {
+    let Some(key) = &entry.key else {
+        let none = String::new;
+        return [
+            escape(&entry.folder),
+            counted(entry.count, "key"),
+            none(),
+            none(),
+            none(),
+        ];
+    };
+    let lease = match key.lease {
+        0 => String::new(),
+        id => format!(", with lease {id:x}"),
+    };
+    [
+        escape(&key.key),
+        key.value_bytes.map_or("-".to_owned(), bytes),
+        key.revision.to_string(),
+        time(key.stamp.as_ref()),
+        author(key.stamp.as_ref()) + &lease,
+    ]
 }

@@ -19,7 +19,6 @@ use super::{
     change::{Change, Content},
     question::{confirm, has_terminal},
     remark,
-    show::{self, print},
     store::Selection,
 };
 use crate::{Result, advice::quoted, at, say, text::escape};
@@ -38,6 +37,7 @@ impl Kv {
             }
             .into());
         };
+        let mut stamp = None;
         if self.screen.is_json() {
             let request = HistoryRequest {
                 key,
@@ -45,27 +45,10 @@ impl Kv {
                 limit: 1,
             };
             // etcd does not know this call.
-            let history = self.store.client.call(request).await.unwrap_or_default();
-            let stamp = history.versions.first().and_then(|it| it.stamp.as_ref());
-            let fields = json!({
-                "key": escape(&kv.key),
-                "value": super::files::value_json(&kv.value),
-                "revision": kv.mod_revision,
-                "create_revision": kv.create_revision,
-                "version": kv.version,
-                "lease": show::lease_json(kv.lease),
-            });
-            return print(format!("{:#}\n", show::with_stamp(fields, stamp)));
+            let mut history = self.store.client.call(request).await.unwrap_or_default();
+            stamp = history.versions.pop().and_then(|it| it.stamp);
         }
-        if !io::stdout().is_terminal() {
-            return print(kv.value);
-        }
-        let lines = kv
-            .value
-            .strip_suffix(b"\n")
-            .unwrap_or(&kv.value)
-            .split(|it| *it == b'\n');
-        print(lines.map(|it| show::line(it) + "\n").collect::<String>())
+        self.screen.print_value(kv, stamp.as_ref())
     }
 
     pub(super) async fn put(&self, key: Bytes, value: Option<OsString>) -> Result {
@@ -133,7 +116,7 @@ impl Kv {
         let value = value.into();
         let change = Change::new(&key, before.as_ref(), Some(Content { value, lease }));
         let saved = async {
-            remark(self.screen.changes([&change], false).trim_end());
+            remark(self.screen.planned([&change], false).trim_end());
             if let Some(error) = broken {
                 remark(format!("The value is no longer valid JSON: {error}"));
                 has_terminal().then(confirm).transpose()?;

@@ -11,8 +11,8 @@ use quorate_proto::{
 };
 use tonic::{Code, Status};
 
-use super::{moment::Moment, remark};
-use crate::{Result, advice::quoted};
+use super::remark;
+use crate::{Result, advice::quoted, moment::Moment};
 
 /// Number of keys that one call reads.
 const PAGE_KEYS: i64 = 500;

@@ -2,8 +2,12 @@
 
 use std::{
     fs, io,
+    net::IpAddr,
     path::{Path, PathBuf},
 };
+
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
 use super::{
     CertError,
@@ -67,6 +71,17 @@ impl Directory {
         }
     }
 
+    /// The hosts in the certificate with this name, if there is one.
+    pub(super) fn hosts(&self, name: &str) -> Vec<String> {
+        let read = || {
+            let der = CertificateDer::from_pem_file(self.0.join(format!("{name}.crt"))).ok()?;
+            let (_, cert) = parse_x509_certificate(&der).ok()?;
+            let names = &cert.subject_alternative_name().ok()??.value.general_names;
+            Some(names.iter().filter_map(host).collect())
+        };
+        read().unwrap_or_default()
+    }
+
     /// Writes a certificate and its key, replacing existing files. [`check_name`] must accept
     /// `name`.
     pub(super) fn write(
@@ -85,6 +100,18 @@ impl Directory {
             key.display(),
             issued.valid_until
         ))
+    }
+}
+
+fn host(name: &GeneralName<'_>) -> Option<String> {
+    match *name {
+        GeneralName::DNSName(name) => Some(name.to_owned()),
+        GeneralName::IPAddress(bytes) => {
+            let (four, six) = (<[u8; 4]>::try_from(bytes), <[u8; 16]>::try_from(bytes));
+            let address = four.map(IpAddr::from).or(six.map(IpAddr::from));
+            Some(address.ok()?.to_string())
+        }
+        _ => None,
     }
 }
 

@@ -34,7 +34,8 @@ enum Action {
     ///
     /// They are used for connections from clients and between members. Each member is NAME=HOST;
     /// further hosts are separated by commas. A list as in --initial-cluster is accepted, too; only
-    /// the hosts of its URLs are used. localhost and its addresses are always added.
+    /// the hosts of its URLs are used. localhost and its addresses are always added, and a
+    /// renewed certificate keeps the hosts of the earlier one.
     Member {
         /// Names of members and the hosts to which clients and other members connect
         #[arg(required = true, value_name = "NAME=HOST,…")]
@@ -89,11 +90,20 @@ impl CertCommand {
                 let directory = Directory::of(&place.dir);
                 let authority = directory.authority()?;
                 let mut lines = String::new();
-                for member in members {
+                for mut member in members {
+                    let name = format!("member-{}", member.name);
+                    let mut kept = directory.hosts(&name);
+                    kept.retain(|it| !member.hosts.contains(it));
+                    member.hosts.extend(kept.iter().cloned());
                     let issued = authority.issue_member(&member.hosts, *days)?;
                     let purpose = format!("member {}: {}", member.name, member.hosts.join(", "));
-                    lines +=
-                        &directory.write(&format!("member-{}", member.name), &issued, &purpose)?;
+                    lines += &directory.write(&name, &issued, &purpose)?;
+                    if !kept.is_empty() {
+                        lines += &format!(
+                            "It keeps {} from the earlier certificate. To drop a host, remove {name}.crt first.\n",
+                            kept.join(", ")
+                        );
+                    }
                 }
                 Ok(lines)
             }

@@ -126,6 +126,29 @@ fn renews_certificates_but_does_not_replace_a_ca() {
 }
 
 #[test]
+fn a_renewed_certificate_keeps_its_hosts_and_names_its_expiry() {
+    let place = TempDirectory::new("renewal");
+    place.run(&["init"]).expect("a new CA");
+    place
+        .run(&["member", "a=10.0.0.1,a.example,fd00::1"])
+        .expect("a certificate");
+    let said = place.run(&["member", "a=10.0.0.2"]).expect("a certificate");
+    assert!(
+        said.contains("It keeps 10.0.0.1, a.example, fd00::1 from"),
+        "{said}"
+    );
+    let renewed = place.read("member-a.crt");
+    let renewed = parse_x509_certificate(&renewed).expect("a certificate").1;
+    assert_eq!(hosts(&renewed).len(), 7);
+    let expiry = renewed.validity().not_after.to_datetime().date();
+    assert!(said.contains(&format!("valid until {expiry}")), "{said}");
+
+    fs::remove_file(place.0.join("member-a.crt")).expect("it was written");
+    let said = place.run(&["member", "a=10.0.0.2"]).expect("a certificate");
+    assert!(!said.contains("a.example"), "{said}");
+}
+
+#[test]
 fn errors_contain_a_remedy() {
     let place = TempDirectory::new("errors");
     let refused = |arguments: &[&str]| place.run(arguments).expect_err("refused");

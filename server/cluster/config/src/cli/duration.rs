@@ -1,14 +1,14 @@
-//! Durations in the format of Go, as used by the flags of etcd.
+//! Durations, for all flags and subcommands. The forms of Go come first, because the flags of etcd use them.
 
 use std::{str::FromStr, time::Duration};
 
-/// A duration such as `5s`, `1h30m` or `1.5h`. Negative values are converted to zero.
+/// A duration such as `5s`, `1h30m`, `1.5h`, `7d` or `2 weeks`. Negative values are converted to zero.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GoDuration(pub Duration);
 
 /// The text is not a valid duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not a duration such as 5s, 100ms or 1h30m")]
+#[error("not a duration such as 100ms, 5s, 1h30m or 7d")]
 pub struct NotADuration;
 
 /// Units and their length in nanoseconds. Longer units come before their prefixes.
@@ -27,6 +27,16 @@ impl FromStr for GoDuration {
     type Err = NotADuration;
 
     fn from_str(text: &str) -> Result<Self, NotADuration> {
+        Self::of_go(text).or_else(|error| {
+            let parsed = humantime::parse_duration(text).ok();
+            let fitting = parsed.filter(|it| it.as_nanos() < i64::MAX as u128);
+            fitting.map(Self).ok_or(error)
+        })
+    }
+}
+
+impl GoDuration {
+    fn of_go(text: &str) -> Result<Self, NotADuration> {
         let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
         if unsigned == "0" {
             return Ok(Self(Duration::ZERO));
@@ -67,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn accepts_the_same_durations_as_go() {
+    fn accepts_the_durations_of_go_and_longer_units() {
         for (text, ms) in [
             ("5s", 5000),
             ("100ms", 100),
@@ -82,6 +92,8 @@ mod tests {
             ("0s", 0),
             ("+7s", 7000),
             ("-5s", 0),
+            ("7d", 604_800_000),
+            ("1h 10min", 4_200_000),
         ] {
             let read = text.parse::<GoDuration>().map(|read| read.0.as_millis());
             assert_eq!(read, Ok(ms), "{text}");
@@ -89,13 +101,13 @@ mod tests {
     }
 
     #[test]
-    fn rejects_the_same_durations_as_go() {
+    fn rejects_other_texts() {
         for text in [
             "",
             "5",
             "s",
-            "5 s",
-            "5d",
+            "daily",
+            "300years",
             "-",
             "1.2.3s",
             "5s5",

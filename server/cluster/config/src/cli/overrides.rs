@@ -32,7 +32,9 @@ pub(super) fn check(
     let (file, flags) = (values_of(&given.file)?, values_of(&given.command_line)?);
     let warning = |argument: &Arg| {
         let id = argument.get_id().as_str();
-        let name = argument.get_long().filter(|name| *name != "config-file")?;
+        let name = argument
+            .get_long()
+            .filter(|name| !matches!(*name, "config-file" | "replace"))?;
         let in_file = file
             .get(id)
             .cloned()

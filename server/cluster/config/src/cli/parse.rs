@@ -216,6 +216,14 @@ impl Given {
         let mut notes = notes.map_err(|(flag, advice)| UsageError::Refused { flag, advice })?;
         let mut options = Options::from_arg_matches(&matches).map_err(|error| refusal(&error))?;
         notes.extend(options.feature_gates().notes());
+        // The command line takes precedence, so its --join replaces the list of members in the file.
+        let given = overrides::values_of(&self.command_line)?;
+        if self.path.is_some()
+            && given.contains_key("join")
+            && !given.contains_key("initial_cluster")
+        {
+            options.initial_cluster = None;
+        }
         if options.wal_dir.as_ref().is_some_and(|it| !it.is_empty()) {
             notes.push(WAL_DIR_NOTE.to_owned());
         }

@@ -25,6 +25,20 @@ unreadable `ETCD_MEMORY_LIMIT` or `ETCD_BACKUP_INTERVAL` gives a warning, and th
 
 `quorate --help` has the same descriptions. This page is generated from the source code.
 
+## Sizes, durations and times
+
+All flags and subcommands take the same forms:
+
+| Kind | Examples | A number without a unit |
+|---|---|---|
+| Size | `500MB`, `2GiB` | is in bytes |
+| Duration | `100ms`, `1.5h`, `1h30m`, `7d` | is refused, unless the flag's description names a unit |
+| Time | `14:05` for today, `2026-01-31T14:05` in the local zone, `2026-01-31T13:05:00Z`, or an age such as `10m` | is a revision in `quorate kv` |
+
+etcd knows neither sizes with units nor days, so avoid them in a configuration that you may want to use with etcd again. `--generation` takes only
+a time with a date and a zone, because each member reads it again at each start. In `ETCD_MEMORY_LIMIT`, a unit of one letter, as in `192m`,
+counts as unreadable, because scripts write the limits of containers in that way.
+
 ## The configuration file
 
 The file is YAML or JSON, in UTF-8 or, with a byte order mark, UTF-16. As in etcd, keys may have any letter case, merge

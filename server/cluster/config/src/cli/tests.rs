@@ -136,7 +136,7 @@ fn error_contains_the_name_of_an_invalid_variable() {
     let refused = |name, value| parse_flags(&[], &[(name, value)]).unwrap_err().to_string();
     assert_eq!(
         refused("ETCD_HEARTBEAT_INTERVAL", "abc"),
-        r#"invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: not an integer such as 1000, 1_000 or 0x3e8"#
+        r#"invalid value "abc" for ETCD_HEARTBEAT_INTERVAL: not an integer such as 1000, 1_000 or 0x3e8; a duration such as 5s works, too"#
     );
     assert_eq!(
         refused("ETCD_LOG_FORMAT", "xml"),
@@ -277,7 +277,7 @@ fn rejects_invalid_arguments_with_a_single_line() {
         ),
         (
             &["--election-timeout", "x"],
-            "2: invalid value 'x' for '--election-timeout <MS>': not an integer such as 1000, 1_000 or 0x3e8; \
+            "2: invalid value 'x' for '--election-timeout <MS>': not an integer such as 1000, 1_000 or 0x3e8; a duration such as 5s works, too; \
              see quorate --help",
         ),
         (

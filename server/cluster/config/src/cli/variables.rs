@@ -53,7 +53,8 @@ pub(super) fn to_flags(
         let flag = flag_with(value);
         let error = matches_of(slice::from_ref(&flag)).err();
         let shared = SHARED_WITH_SCRIPTS.iter().find(|it| it.0 == name);
-        match (error.as_ref().map(reason), shared) {
+        let problem = error.as_ref().map(reason);
+        match (problem.or_else(|| size_for_docker(name, value)), shared) {
             (Some(reason), Some((_, instead, effect))) => {
                 flags.extend(instead.map(flag_with));
                 let effect = match is_shadowed {
@@ -76,6 +77,13 @@ pub(super) fn to_flags(
         }
     }
     Ok((flags, warnings))
+}
+
+/// Scripts write the limit of a container as `192m`, which Docker reads as MiB, and which is not meant for the member.
+fn size_for_docker(flag: &str, value: &str) -> Option<String> {
+    let number = value.strip_suffix(['k', 'm', 'g', 'K', 'M', 'G']);
+    (flag == "memory-limit" && number.is_some())
+        .then(|| "in this variable, write the whole unit, as in 500MB or 2GiB".to_owned())
 }
 
 /// Returns a warning for each variable that looks like a flag, but is none.

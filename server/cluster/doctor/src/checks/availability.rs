@@ -3,7 +3,7 @@
 use quorate_core::members::majority;
 use quorate_proto::insight::{Finding, Member, finding::Severity};
 
-use super::{Check, Cluster, list, name};
+use super::{Check, Cluster, State, list, name, state::works};
 use crate::units::{counted, time};
 
 /// A member lags if it has not applied this many committed entries.
@@ -15,7 +15,9 @@ const ELECTIONS_PERIOD_S: u64 = 15 * 60;
 
 pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
     let members = || cluster.members.iter();
-    let mut found: Vec<Finding> = members().filter_map(unreachable).collect();
+    let mut found: Vec<Finding> = members()
+        .filter_map(|it| diverged(cluster, it).or_else(|| absent(it)))
+        .collect();
     found.extend(failing_calls(cluster));
     found.extend(leader(cluster));
     found.extend(leader_port(cluster));
@@ -27,11 +29,44 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
     found
 }
 
-fn unreachable(member: &Member) -> Option<Finding> {
+pub(super) const WAITING: Check = Check {
+    name: "waiting-member",
+    cause: "The member has started, but does not take part in its cluster yet.",
+    next_step: "Do what the member says in the evidence. Its log has the details.",
+};
+
+pub(super) const NO_LEADER: Check = Check {
+    name: "no-leader",
+    cause: "Without a majority of the members, there is no leader, and all writes and logins fail. The others are stopped or \
+            cut off, their disks hang, or an election is in progress.",
+    next_step: "Start the missing members with their data directories. If they run, check their peer ports and their disks. Only \
+                if a majority is lost for good, stop the rest, and run `quorate member compare` on their directories \
+                (docs/recover/emergency.md#force).",
+};
+
+fn diverged(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
+    const CHECK: Check = Check {
+        name: "diverged-member",
+        cause: "The other members were rolled back and have lost writes, or this member has applied a write differently. It may \
+                have the only copy of some writes.",
+        next_step: "Keep its data directory, and save its data with `quorate export DIRECTORY --allow-minority --output FILE`. Then \
+                    decide which data counts (docs/recover/emergency.md#a-member-has-diverged). With Helm, see \
+                    docs/start/helm.md#save-compare-or-salvage-the-data.",
+    };
+    let told = cluster
+        .details()
+        .filter(|(_, it)| it.diverged_members.contains(&member.id));
+    let evidence = list(told.map(|(name, _)| format!("it has told {name} before it stopped")))?;
+    let summary = format!("Member {} has diverged from the cluster", name(member));
+    (State::of(member) == State::Unreachable)
+        .then(|| CHECK.found(Severity::Failure, summary, evidence))
+}
+
+fn absent(member: &Member) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "unreachable-member",
         cause: "It is stopped, was never started, or the network or TLS does not let the call through.",
-        next_step: "Start it, and do what its log says. If its data is lost and a majority works, run `quorate member replace` with an empty directory; with Helm, delete its claim and its pod instead.",
+        next_step: "Start it, and do what its log says. If its data is lost and a majority works, run `quorate member replace NAME` with its usual flags and an empty directory; with Helm, delete its claim and its pod instead.",
     };
     const LEARNER: Check = Check {
         next_step: "Start this learner, and do what its log says. If its data is lost, run `quorate member replace` with --serve-as-learner, or remove it.",
@@ -40,26 +75,29 @@ fn unreachable(member: &Member) -> Option<Finding> {
     if let Some(found) = super::expired(&member.error) {
         return Some(found);
     }
-    let summary = format!("Member {} does not answer", name(member));
-    let check = if member.is_learner { LEARNER } else { CHECK };
-    let finding = || check.found(Severity::Failure, summary, member.error.clone());
-    (member.report.is_none() && !member.is_earlier_release).then(finding)
+    let (check, fact) = match State::of(member) {
+        State::Unreachable if member.is_learner => (LEARNER, "does not answer"),
+        State::Unreachable => (CHECK, "does not answer"),
+        State::Waiting => (WAITING, "waits before it serves clients"),
+        State::WithoutLeader | State::Running => return None,
+    };
+    let summary = format!("Member {} {fact}", name(member));
+    let mut finding = check.found(Severity::Failure, summary, member.error.clone());
+    finding.next_step = finding
+        .next_step
+        .replace("NAME", &format!("{:x}", member.id));
+    Some(finding)
 }
 
 fn leader(cluster: &Cluster<'_>) -> Option<Finding> {
-    const CHECK: Check = Check {
-        name: "no-leader",
-        cause: "An election is in progress, these members do not reach a majority, or their disks hang. They serve no writes.",
-        next_step: "If it lasts, repair the disks that other findings name, start the missing members, and check their peer ports. If a majority is gone \
-                    for good, see `quorate member compare`.",
+    let members = || cluster.members.iter();
+    let without = members().filter(|it| State::of(it) == State::WithoutLeader);
+    let evidence = list(without.map(|it| format!("{} has no leader", name(it))))?;
+    let summary = match members().any(|it| State::of(it) == State::Running) {
+        true => "Some members are cut off from the leader",
+        false => "The cluster has no leader",
     };
-    let without = cluster.reports().filter(|(_, report)| report.leader == 0);
-    let evidence = list(without.map(|(name, _)| format!("{name} has no leader")))?;
-    let summary = match cluster.reports().all(|(_, report)| report.leader == 0) {
-        true => "The cluster has no leader",
-        false => "Some members are cut off from the leader",
-    };
-    Some(CHECK.found(Severity::Failure, summary, evidence))
+    Some(NO_LEADER.found(Severity::Failure, summary, evidence))
 }
 
 fn leader_port(cluster: &Cluster<'_>) -> Option<Finding> {
@@ -97,6 +135,10 @@ fn stalls(cluster: &Cluster<'_>) -> Option<Finding> {
     Some(CHECK.found(Severity::Failure, "Writes make no progress", list(each)?))
 }
 
+pub(super) fn lags(member: &Member) -> bool {
+    member.lag >= LAG_ENTRIES_MIN
+}
+
 fn lag(member: &Member) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "lagging-member",
@@ -105,7 +147,7 @@ fn lag(member: &Member) -> Option<Finding> {
     };
     let summary = format!("Member {} lags", name(member));
     let evidence = format!("{} committed entries are not applied", member.lag);
-    (member.lag >= LAG_ENTRIES_MIN).then(|| CHECK.found(Severity::Warning, summary, evidence))
+    lags(member).then(|| CHECK.found(Severity::Warning, summary, evidence))
 }
 
 fn tolerance(cluster: &Cluster<'_>) -> Option<Finding> {
@@ -120,15 +162,7 @@ fn tolerance(cluster: &Cluster<'_>) -> Option<Finding> {
         ..SMALL
     };
     let voters = || cluster.members.iter().filter(|member| !member.is_learner);
-    let works = |member: &&Member| {
-        member
-            .report
-            .as_ref()
-            .map_or(member.is_earlier_release, |it| {
-                it.leader != 0 && it.details.as_ref().is_none_or(|it| it.stall.is_empty())
-            })
-    };
-    let (all, working) = (voters().count(), voters().filter(works).count());
+    let (all, working) = (voters().count(), voters().filter(|it| works(it)).count());
     let check = if all < 3 { SMALL } else { DEGRADED };
     let evidence = format!("{working} of {} working", counted(all as u64, "voter"));
     let summary = "The failure of one member would stop the cluster";

@@ -108,7 +108,7 @@ fn mismatches(cluster: &Cluster<'_>) -> Option<Finding> {
         noticed.map(|(name, _)| format!("{name} has seen another running hash since its start"));
     Some(CHECK.found(
         Severity::Warning,
-        "Some members had different data",
+        "A member has diverged: the members had different data",
         list(each)?,
     ))
 }

@@ -2,17 +2,29 @@
 
 mod advice;
 mod availability;
+mod causes;
 mod data;
+mod endpoints;
 mod origins;
 mod resources;
 mod security;
 mod sharing;
+mod state;
+mod takeover;
+mod verdict;
 
 use std::cmp::Reverse;
 
 use quorate_proto::insight::{Details, Finding, Member, ReportResponse, finding::Severity};
 
-pub use self::{security::expired, sharing::is_tight};
+pub use self::{
+    endpoints::of_endpoints,
+    security::expired,
+    sharing::is_tight,
+    state::{State, runs_etcd},
+    takeover::TAKEOVER_PREFIX,
+    verdict::verdict,
+};
 
 /// What is known about a cluster.
 struct Cluster<'a> {
@@ -37,6 +49,10 @@ pub(crate) fn findings(members: &[Member], compares_hashes: bool) -> Vec<Finding
     if let Some(separate) = origins::check(&cluster) {
         return vec![separate];
     }
+    // Their advice is also wrong for a member that only waits for its takeover.
+    if let Some(found) = takeover::check(&cluster) {
+        return found;
+    }
     let mut found = availability::check(&cluster);
     found.extend(data::check(&cluster));
     found.extend(resources::check(&cluster));
@@ -48,6 +64,7 @@ pub(crate) fn findings(members: &[Member], compares_hashes: bool) -> Vec<Finding
         .filter_map(|it| advice::adapt(&cluster, it));
     let mut found: Vec<Finding> = adapted.collect();
     found.sort_by_key(|finding| Reverse(finding.severity));
+    causes::link(members, &mut found);
     found
 }
 
@@ -93,6 +110,7 @@ impl Check {
             cause: self.cause.to_owned(),
             evidence,
             next_step: self.next_step.to_owned(),
+            caused_by: String::new(),
         }
     }
 }

@@ -79,10 +79,10 @@ impl Node {
             let known = self.directory_id_of(MemberId(member_id));
             if known.is_some_and(|known| known != DirectoryId(attributes.instance)) {
                 on_fatal(format!(
-                    "this member, {member_id:x}, is registered with another data directory, in \
-                     which it may have voted; if that very directory was moved, move it back (not \
-                     an older copy of it), otherwise run `etcdctl member remove {member_id:x}`, \
-                     move this one away and add the member again"
+                    "this member, {member_id:x}, is registered with another data directory, in which it may have \
+                     voted; once you are sure that its newest directory is lost, move this directory away and use \
+                     `quorate member replace {member_id:x}` with the usual flags; see \
+                     docs/recover/emergency.md#a-member-has-the-wrong-directory"
                 ));
                 return;
             }

@@ -23,8 +23,8 @@ pub enum TakeoverError {
     /// Its sidecar deletes a directory without a database of etcd.
     #[error(
         "the data of etcd is not taken over: {GARDENER_DIRECTORY} is the directory of Gardener, whose \
-         etcd-backup-restore would delete it afterwards; go back to etcd, or, if that program no longer \
-         runs, rename the directory, and change --data-dir"
+         etcd-backup-restore would delete it afterwards; go back to etcd; see \
+         docs/recover/troubleshooting.md#takeover-of-etcd"
     )]
     Gardener,
     /// The files cannot be read.
@@ -32,9 +32,8 @@ pub enum TakeoverError {
     Read(#[from] ReadError),
     /// The data may be damaged or outdated.
     #[error(
-        "cannot take over the data of etcd: it has the alarm CORRUPT; after `quorate migrate`, give the \
-         --data-dir that it has created; otherwise start etcd, resolve the cause, and run `etcdctl alarm \
-         disarm`"
+        "cannot take over the data of etcd: it has the alarm CORRUPT, which `quorate migrate` raises, too; check that \
+         --data-dir is the directory that you mean; see docs/recover/troubleshooting.md#takeover-of-etcd"
     )]
     Corrupt,
     /// The files of both do not fit on the disk.
@@ -50,18 +49,18 @@ pub enum TakeoverError {
     },
     /// The directory has data of Quorate, and data of etcd that may be newer.
     #[error(
-        "{0} has the files of Quorate, and {0}/member has data of etcd that is not known to be what they \
-         were imported from; to go on with Quorate's data, move member out of the directory; to take over \
-         etcd's, move everything else out"
+        "{0} has the files of Quorate, and {0}/member has data of etcd that is not known to be what they were imported \
+         from; move the data that is not wanted out of the directory; see \
+         docs/recover/troubleshooting.md#takeover-of-etcd"
     )]
     Both(PathBuf),
     /// The cluster has continued an older log.
     #[error(
         "this member has writes that etcd has committed (up to revision {}, index {}), but the cluster of member \
-         {peer_id:x} has continued an older log (index {}), so its members were started on older copies; the \
-         files of etcd are kept, and may have the only copy; save them with `quorate export --allow-minority`; \
-         then stop the others for good and start this member with --force-new-cluster, which drops the writes \
-         since the takeover, or move this directory away and use `quorate member replace`",
+         {peer_id:x} has continued an older log (index {}), so its members were started on older copies; \
+         the files of etcd are kept, and may have the only copy; \
+         save them with `quorate export DIRECTORY --allow-minority --output saved.db`; see \
+         docs/recover/troubleshooting.md#takeover-of-etcd",
         committed.revision,
         committed.index,
         chosen.index
@@ -77,7 +76,8 @@ pub enum TakeoverError {
     /// The member is to go on alone, but another one has more data.
     #[error(
         "--force-new-cluster: member {peer_id:x} has a later log of etcd (index {index}) than this one (index \
-         {own_index}); remove the flag here, and start that member with it; to give up its writes, stop it"
+         {own_index}); remove the flag here, and start that member with it; see \
+         docs/move/moving.md#when-a-majority-does-not-come"
     )]
     Behind {
         /// That member.
@@ -89,9 +89,9 @@ pub enum TakeoverError {
     },
     /// `--force-new-cluster` is set, but an unreachable member is running and may have newer data.
     #[error(
-        "--force-new-cluster: member {peer_id:x} calls this one, but does not report its log of etcd, which may \
-         be later ({errors}); remove the flag, and open the way to that member or correct its --listen-peer-urls; \
-         or stop it, and force only the member that `quorate member compare` recommends"
+        "--force-new-cluster: member {peer_id:x} calls this one, but does not report its log of etcd, which may be \
+         later ({errors}); remove the flag, and open the way to that member or correct its --listen-peer-urls; see \
+         docs/move/moving.md#when-a-majority-does-not-come"
     )]
     Unreachable {
         /// That member.
@@ -107,9 +107,9 @@ pub enum TakeoverError {
     Proxy(MemberId),
     /// The cluster does not list the member.
     #[error(
-        "{MEMBER_REMOVED}, or another member was started with --force-new-cluster; the files of etcd are kept \
-         (up to revision {0}), and may have writes that the cluster lacks; save them with `quorate export \
-         --allow-minority`; then move this directory away, and add the member again with --join"
+        "{MEMBER_REMOVED}, or another member was started with --force-new-cluster; the files of etcd are kept (up to \
+         revision {0}), and may have writes that the cluster lacks; save them with `quorate export DIRECTORY \
+         --allow-minority --output saved.db`; see docs/recover/emergency.md#a-member-was-removed"
     )]
     Removed(i64),
     /// The files of Quorate cannot be written.

@@ -88,7 +88,7 @@ pub(super) async fn prepare(
     if found == EtcdFiles::InPlace {
         TakeoverError::check(config)?;
     }
-    let (activity, callers) = (Arc::new(Activity::default()), Callers::default());
+    let (activity, callers) = (Arc::new(Activity::of_takeover()), Callers::default());
     gates.serve_starting(TakeoverStatus::Reading(callers.clone()), &activity);
     announce(&activity, "reading the data of etcd");
     let Some(source) = source::read(config, tuning, layout.root().clone(), found, paths).await?

@@ -69,12 +69,10 @@ pub fn sizes(view: &View, prefix: &[u8], limit: usize) -> SizesResponse {
         let Some(newest) = versions.next() else {
             continue;
         };
-        let bytes = |value_bytes: usize| (newest.key.len() + value_bytes) as u64;
         let keys = u64::from(!newest.is_deletion());
         let usage = Usage {
-            all_bytes: bytes(newest.value_bytes)
-                + versions.map(|it| bytes(it.value_bytes)).sum::<u64>(),
-            current_bytes: keys * bytes(newest.value_bytes),
+            all_bytes: newest.size_bytes() + versions.map(|it| it.size_bytes()).sum::<u64>(),
+            current_bytes: keys * newest.size_bytes(),
             keys,
         };
         total.add(usage);
@@ -99,6 +97,10 @@ pub fn sizes(view: &View, prefix: &[u8], limit: usize) -> SizesResponse {
             .map(|(Reverse(usage), folder)| usage.of(folder))
             .collect(),
         total: Some(total.of(prefix)),
+        other_bytes: match prefix.is_empty() {
+            true => view.size_bytes().saturating_sub(total.all_bytes),
+            false => 0,
+        },
     }
 }
 

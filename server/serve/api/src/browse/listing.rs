@@ -107,12 +107,11 @@ async fn count<K: Keys>(keys: &K, scope: &Scope, range: &KeyRange) -> Result<u64
     Ok(count)
 }
 
-/// [`list`] for the state of this member. Blocks the thread.
-pub(crate) fn list_view(
-    view: &View,
-    scope: &Scope,
-    request: &ListRequest,
-) -> Result<ListResponse, Error> {
+/// [`list`] for a state in this process. Blocks the thread.
+///
+/// # Errors
+/// The revision is compacted, or in the future.
+pub fn list_view(view: &View, scope: &Scope, request: &ListRequest) -> Result<ListResponse, Error> {
     let keys = Local {
         view,
         revision: request.revision,

@@ -21,13 +21,12 @@ use quorate_proto::insight::{ChangesResponse, HistoryRequest, HistoryResponse, S
 
 pub use self::{
     folders::{busiest, sizes},
-    listing::{Keys, list},
+    listing::{Keys, list, list_view},
     scope::{Scope, TooManyRanges},
     search::Search,
     secret::is_secret,
 };
 pub(crate) use self::{
-    listing::list_view,
     queues::queues,
     revisions::{log, revision_at},
     search::{add_previews, find},
@@ -68,7 +67,8 @@ impl Room {
     }
 }
 
-fn stamp(view: &View, revision: i64) -> Option<Stamp> {
+/// Returns the time and the author of a revision, if they are known.
+pub fn stamp(view: &View, revision: i64) -> Option<Stamp> {
     view.stamp(revision).map(|it| Stamp {
         time_ms: it.wall_ms,
         user: match it.actor {
@@ -79,7 +79,8 @@ fn stamp(view: &View, revision: i64) -> Option<Stamp> {
     })
 }
 
-fn version(view: &View, outline: Outline<'_>) -> Version {
+/// Describes a version of a key, without its value.
+pub fn version(view: &View, outline: Outline<'_>) -> Version {
     Version {
         key: Bytes::copy_from_slice(outline.key),
         revision: outline.revision,

@@ -206,7 +206,7 @@ fn each_version_counts_for_one_folder() {
                 .iter_mut()
                 .filter(|(folder, _)| key.starts_with(folder));
             *folders.next_back().expect("it has a folder").1 +=
-                key.len() as u64 + bytes.unwrap_or(0);
+                key.len() as u64 + bytes.unwrap_or(0) + 128;
         }
         let found = all.folders.iter().map(|it| it.bytes + it.history_bytes);
         assert!(
@@ -223,5 +223,8 @@ fn each_version_counts_for_one_folder() {
             .filter(|it| it.starts_with(&prefix))
             .count();
         assert_eq!(all.total.expect("a total").keys, keys as u64, "seed {seed}");
+        let store = sizes(&sample.state, b"", usize::MAX).folders;
+        let sum: u64 = store.iter().map(|it| it.bytes + it.history_bytes).sum();
+        assert_eq!(sum, sample.state.size_bytes(), "seed {seed}");
     }
 }

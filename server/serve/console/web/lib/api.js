@@ -202,7 +202,7 @@ export const sizes = (prefix, limit) =>
   call(
     "quorate/sizes",
     { prefix: btoa(prefix), limit },
-    message({ header, folders: list(size), total: size, quotas: list(quota) }),
+    message({ header, folders: list(size), total: size, other_bytes: number, quotas: list(quota) }),
   );
 
 /**
@@ -266,8 +266,16 @@ const member = message({
   error: text,
   lag: number,
 });
-const finding = message({ check: text, severity: text, summary: text, cause: text, evidence: text, next_step: text });
-const overviewOf = message({ members: list(member), findings: list(finding) });
+const finding = message({
+  check: text,
+  severity: text,
+  summary: text,
+  cause: text,
+  evidence: text,
+  next_step: text,
+  caused_by: text,
+});
+const overviewOf = message({ members: list(member), findings: list(finding), verdict: text });
 /** @typedef {ReturnType<typeof member>} Member */
 /** @typedef {ReturnType<typeof finding>} Finding */
 

@@ -2,7 +2,7 @@
 
 import { decode, encode, hex } from "../lib/bytes.js";
 import { h } from "../lib/dom.js";
-import { button, field } from "../lib/ui.js";
+import { button } from "../lib/ui.js";
 import { parse, toJson } from "./tree.js";
 import { Value } from "./value.js";
 import { yamlMistake } from "./yaml.js";
@@ -10,7 +10,9 @@ import { yamlMistake } from "./yaml.js";
 /** @typedef {import("../lib/bytes.js").Bytes} Bytes */
 
 export class Editor {
-  text = h("textarea", { rows: 16, spellcheck: "false" });
+  text = h("textarea", { spellcheck: "false", wrap: "off", "aria-label": "Value" });
+  #numbers = h("pre", { class: "numbers", "aria-hidden": "true" });
+  #lines = 0;
   #isHex = h("input", { type: "checkbox" });
   #isCrlf = h("input", { type: "checkbox" });
 
@@ -24,8 +26,9 @@ export class Editor {
     this.#isHex.checked = !this.original.isText;
     this.#put(original);
     this.#isHex.addEventListener("change", () => this.#convert());
+    for (const event of ["input", "scroll"]) this.text.addEventListener(event, () => this.#number());
     this.parts = [
-      field("Value", this.text),
+      h("div", { class: "editor" }, this.#numbers, this.text),
       h(
         "div",
         { class: "row" },
@@ -66,6 +69,15 @@ export class Editor {
     this.text.value = this.#isHex.checked ? rows().trim() : (decode(value) ?? "");
     this.#isCrlf.checked = new Value(value).isCrlf;
     this.#isCrlf.disabled = this.#isHex.checked;
+    this.#number();
+  }
+
+  /** Keeps a number beside each line. */
+  #number() {
+    const count = this.text.value.split("\n").length;
+    if (count !== this.#lines) this.#numbers.textContent = Array.from({ length: count }, (_, at) => at + 1).join("\n");
+    this.#lines = count;
+    this.#numbers.scrollTop = this.text.scrollTop;
   }
 
   #convert() {
@@ -82,6 +94,7 @@ export class Editor {
     const tree = parse(this.text.value);
     if (!tree) return this.say("The value is no JSON object or array", jsonMistake(this.text.value) ?? "");
     this.text.value = toJson(tree) + (this.text.value.endsWith("\n") ? "\n" : "");
+    this.#number();
   }
 }
 

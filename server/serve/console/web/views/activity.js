@@ -84,7 +84,7 @@ async function feed(page, prefix) {
       versionBadge(it.version),
       h("a", { href: address("key", { key: it.key, revision: it.revision, show: "changes" }) }, keyText(it.key)),
       it.value_bytes === null ? "" : size(it.value_bytes),
-      number(it.revision),
+      String(it.revision),
       timeText(it.stamp),
       authorText(it.stamp),
     ]);
@@ -120,24 +120,24 @@ async function statistics(page, prefix) {
     h("div", { class: "measure" }, bar(part, "Share"), text);
   // This reads all keys, so it is not repeated, and the view does not wait for it.
   const measure = async () => {
-    const { folders, total, quotas } = await api.sizes(prefix, ROWS);
+    const { folders, total, other_bytes, quotas } = await api.sizes(prefix, ROWS);
     const whole = (/** @type {typeof total} */ it) => it.bytes + it.history_bytes;
-    const rows = folders.map((it) => [
-      folder(it.prefix),
-      number(it.keys),
-      share(whole(it) / whole(total), size(whole(it))),
-    ]);
+    const counts = whole(total) + other_bytes;
+    const part = (/** @type {number} */ bytes) => share(bytes / counts, size(bytes));
+    const rows = folders.map((it) => [folder(it.prefix), number(it.keys), part(whole(it))]);
+    const smallerBytes = folders.reduce((rest, it) => rest - whole(it), whole(total));
+    const smallerKeys = folders.reduce((rest, it) => rest - it.keys, total.keys);
+    if (smallerBytes > 0) rows.push([quiet("smaller folders"), number(smallerKeys), part(smallerBytes)]);
+    if (other_bytes > 0) rows.push([quiet("leases and compacted versions"), "", part(other_bytes)]);
     const limits = quotas.map((it) => [keyText(it.prefix), size(it.used_bytes), quotaText(it)]);
     const all = footer(
-      `In all: ${counted(total.keys, "key")} with ${size(total.bytes)}, and ${size(total.history_bytes)} of history`,
+      `In all: ${counted(total.keys, "key")} with ${size(total.bytes)}, and ${size(total.history_bytes)} of history. `,
+      `The quota counts ${size(counts)}, with 128 B for each version.`,
     );
     fill(
       largest,
       rows.length ? [table(["Prefix", ">Keys", ">Size with history"], rows), all] : empty("No keys"),
-      limits.length > 0 && [
-        table(["Quota", ">Counted", ">Limit"], limits),
-        footer("A quota includes all subfolders, and counts 128 B more for each version."),
-      ],
+      limits.length > 0 && [table(["Quota", ">Counted", ">Limit"], limits), footer("A quota includes all subfolders.")],
     );
   };
   try {

@@ -5,7 +5,7 @@ import { typed } from "../lib/bytes.js";
 import { isAt, operation } from "../lib/changes.js";
 import { Dialog, reporting, toast } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { hexId, number } from "../lib/format.js";
+import { hexId } from "../lib/format.js";
 import { address } from "../lib/route.js";
 import { field, keyInput, keyText, nameText } from "../lib/ui.js";
 import { difference } from "../values/diff.js";
@@ -39,11 +39,11 @@ async function change(dialog, key, seen, wanted, keepsLease) {
   if (result.succeeded) {
     dialog.finish(address("key", { key }));
     toast(
-      `${wanted ? "Saved" : "Deleted"} at revision ${number(result.header.revision)}.`,
+      `${wanted ? "Saved" : "Deleted"} at revision ${result.header.revision}.`,
       reporting(() => revert("Undo", key, now, seen)),
     );
   } else {
-    const what = now ? `${seen ? "changed" : "created"} at revision ${number(now.mod_revision)}` : "deleted";
+    const what = now ? `${seen ? "changed" : "created"} at revision ${now.mod_revision}` : "deleted";
     dialog.say(
       `Conflict: the key was ${what}`,
       "Nothing was written. This is the other change:",

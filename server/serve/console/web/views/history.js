@@ -31,7 +31,8 @@ const CALLS_MAX = 20;
 export async function history(page) {
   const { route, session } = page;
   const [prefix, before] = [route.bytes("prefix"), route.number("before")];
-  const [scope, content] = [session.scope(prefix), h("section", { class: "card", "aria-label": "Revisions" })];
+  const scope = session.scope(prefix);
+  const content = h("section", { class: "card history", "aria-label": "Revisions" });
   const search = prefixSearch(prefix, (it) => go(address("history", { prefix: it })));
   const which = prefix
     ? ["Keys that begin with ", keyText(prefix)]
@@ -54,7 +55,7 @@ export async function history(page) {
       found.next > 0 && linkButton("Older", route.with({ before: found.next })),
       !found.next &&
         found.compact_revision > 0 &&
-        `The history before revision ${number(found.compact_revision)} is compacted.`,
+        `The history before revision ${found.compact_revision} is compacted.`,
     ];
     fill(
       content,
@@ -87,7 +88,7 @@ function row({ route, session }, { revision, stamp, changes, count }, compacted)
     prefix ? revertPrefix(session, prefix, revision - 1) : undoRevision(session, revision),
   );
   return [
-    h("a", { href: address("keys", { prefix, revision }) }, number(revision)),
+    h("a", { href: address("keys", { prefix, revision }) }, String(revision)),
     timeText(stamp),
     authorText(stamp),
     h("div", { class: "changes" }, names, count > names.length && quiet(`and ${number(count - names.length)} more`)),

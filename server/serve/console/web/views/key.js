@@ -105,8 +105,8 @@ const previous = async (name, { pair, revision }) => (pair?.version === 1 ? null
 
 /** @param {Shown} shown */
 function facts({ pair, revision }) {
-  if (!pair) return revision ? `Deleted at revision ${number(revision)}` : "This key does not exist";
-  const text = `Version ${number(pair.version)} · changed at revision ${number(revision)} · created at ${number(pair.create_revision)} · ${size(pair.value.length)}`;
+  if (!pair) return revision ? `Deleted at revision ${revision}` : "This key does not exist";
+  const text = `Version ${number(pair.version)} · changed at revision ${revision} · created at ${pair.create_revision} · ${size(pair.value.length)}`;
   return [text, pair.lease && " · lease ", leaseLink(pair.lease)];
 }
 
@@ -192,9 +192,7 @@ async function valueCard({ route }, shown) {
   const before = base ? await readable(name, base) : await previous(name, shown);
   if (before === undefined) return card("Value", tabs, empty("The earlier version has been compacted"));
   const from = before?.mod_revision ?? base;
-  const caption = from
-    ? `From revision ${number(from)} to ${number(revision)}`
-    : `Created at revision ${number(revision)}`;
+  const caption = from ? `From revision ${from} to ${revision}` : `Created at revision ${revision}`;
   return card(
     "Value",
     tabs,
@@ -216,7 +214,7 @@ function historyTable({ route }, { versions, more, compact_revision }, selected)
     const link = h(
       "a",
       { href: route.with({ revision, base: 0 }), "aria-current": it.revision === selected && "true" },
-      number(it.revision),
+      String(it.revision),
     );
     const compare = it.revision !== selected && h("a", { href: route.with({ base: revision }) }, "Compare");
     const kind = it.version > 1 ? quiet(`Version ${number(it.version)}`) : versionBadge(it.version);
@@ -230,7 +228,7 @@ function historyTable({ route }, { versions, more, compact_revision }, selected)
     route.number("before") > 0 && linkButton("Newest", route.with({ before: 0 })),
     more && linkButton("Older", route.with({ before: versions.at(-1)?.revision })),
   ];
-  const end = !more && compact_revision > 0 && `The history before revision ${number(compact_revision)} is compacted.`;
+  const end = !more && compact_revision > 0 && `The history before revision ${compact_revision} is compacted.`;
   return [
     rows.length ? table(["Revision", "Change", "Time and author"], rows) : empty("No versions"),
     (pages.some(Boolean) || end) && footer(pages, end),

@@ -5,8 +5,8 @@ import { parent } from "../lib/bytes.js";
 import { command } from "../lib/command.js";
 import { reporting } from "../lib/dialog.js";
 import { fill, h, update } from "../lib/dom.js";
-import { counted, number, size } from "../lib/format.js";
-import { address, go } from "../lib/route.js";
+import { counted, size } from "../lib/format.js";
+import { address } from "../lib/route.js";
 import { authorText, timeText } from "../lib/stamp.js";
 import {
   button,
@@ -17,13 +17,12 @@ import {
   keyText,
   leaseLink,
   linkButton,
-  prefixSearch,
   previewText,
   quiet,
   table,
 } from "../lib/ui.js";
 import { edit } from "./edit.js";
-import { breadcrumbs, pastNotice, revisionChoice, textSearch } from "./path.js";
+import { breadcrumbs, keySearch, otherSearch, pastNotice, revisionChoice } from "./path.js";
 import { deletePrefix } from "./prefix.js";
 import { revertPrefix } from "./review.js";
 import { exportPrefix, importPrefix } from "./transfer.js";
@@ -81,13 +80,8 @@ export async function keys(page) {
       session.mayWriteAny && actions,
     ),
     pastNotice(route),
-    h(
-      "div",
-      { class: "toolbar" },
-      prefixSearch(prefix, (it) => go(address("keys", { prefix: it, revision }))),
-      textSearch(route),
-      revisionChoice(page),
-    ),
+    h("div", { class: "toolbar" }, keySearch(page), revisionChoice(page)),
+    otherSearch(route),
     tree.element,
   );
   await tree.load();
@@ -178,7 +172,7 @@ class Tree {
             name(h("span", { class: "toggle" }), link),
             previewText(key.preview),
             bytes,
-            number(key.revision),
+            String(key.revision),
             timeText(key.stamp),
             authorText(key.stamp),
             leaseLink(key.lease),

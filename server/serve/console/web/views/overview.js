@@ -39,10 +39,10 @@ export async function overview(page) {
     card("Findings", isRoot && button("Compare hashes", compare), findings),
   );
   await page.live(REFRESH_MS, async () => {
-    const now = isRoot ? await api.overview(false) : { members: await api.members(), findings: null };
+    const now = isRoot ? await api.overview(false) : { members: await api.members(), findings: null, verdict: "" };
     const found = now.findings && [...ofHashes, ...now.findings];
     traffic.add(now.members);
-    update(title, heading("Overview", extent(now.members), verdict(found)));
+    update(title, heading("Overview", [extent(now.members), [h("div", {}, nameText(now.verdict))]], badges(found)));
     update(tiles, summary(now.members));
     update(charts, traffic.draw());
     update(members, memberTable(now.members));
@@ -57,9 +57,9 @@ function extent(members) {
 }
 
 /** @param {api.Finding[] | null} findings */
-function verdict(findings) {
+function badges(findings) {
   const [failures = 0, warnings = 0] = ["FAILURE", "WARNING"].map(
-    (severity) => findings?.filter((it) => it.severity === severity).length,
+    (severity) => findings?.filter((it) => it.severity === severity && !it.caused_by).length,
   );
   if (!findings) return null;
   return [
@@ -82,6 +82,12 @@ const tile = (label, value, ...notes) =>
     h("div", { class: "quiet" }, ...notes),
   );
 
+/**
+ * A restore raises the revision to as many as 14 digits.
+ * @param {number} revision
+ */
+const revisionText = (revision) => h("span", { class: revision >= 1e9 && "long" }, String(revision));
+
 /** @param {api.Member[]} members */
 function summary(members) {
   const reports = members
@@ -94,14 +100,14 @@ function summary(members) {
   const { details, size_bytes: used, quota_bytes: quota } = newest;
   const alarms = [...new Set(reports.flatMap((it) => it.alarms))];
   const oldest =
-    details && (details.compact_revision > 0 ? `history from ${number(details.compact_revision)}` : "never compacted");
+    details && (details.compact_revision > 0 ? `history from ${details.compact_revision}` : "never compacted");
   return [
     tile(
       "Leader",
       leader ? nameText(leader.name) : h("span", { class: "bad" }, "None"),
       `term ${number((led ?? newest).header.raft_term)}`,
     ),
-    tile("Revision", number(newest.header.revision), oldest),
+    tile("Revision", revisionText(newest.header.revision), oldest),
     tile("Size", size(used), quota > 0 && bar(used / quota, "Used quota"), quota > 0 && `of ${size(quota)} quota`),
     tile(
       "Alarms",
@@ -151,7 +157,7 @@ function memberTable(members) {
       details
         ? [`Quorate ${details.version}`, h("div", { class: "quiet key" }, details.commit)]
         : (report?.version ?? "–"),
-      report ? number(report.header.revision) : "–",
+      report ? String(report.header.revision) : "–",
       report ? number(member.lag) : "–",
       report ? size(report.size_bytes) : "–",
       details ? latency(details.sync_s) : "–",
@@ -169,7 +175,13 @@ function findingList(findings) {
     return h("div", { class: "state good" }, icon("check"), h("strong", {}, "Nothing is wrong"));
   /** @param {string} text */
   const withCode = (text) => text.split("`").map((part, at) => (at % 2 ? command(part) : part));
-  return findings.map((it) =>
+  const causes = findings.filter((it) => !it.caused_by);
+  /** @param {api.Finding} cause */
+  const consequences = (cause) =>
+    findings
+      .filter((it) => causes.find(({ check }) => check === it.caused_by) === cause)
+      .map((it) => [h("dt", {}, "Also"), h("dd", {}, nameText(`${it.summary}: ${it.evidence}`))]);
+  return causes.map((it) =>
     h(
       "article",
       { class: "finding" },
@@ -187,6 +199,7 @@ function findingList(findings) {
           {},
           h("dt", {}, "Evidence"),
           h("dd", {}, nameText(it.evidence)),
+          consequences(it),
           h("dt", {}, "Cause"),
           h("dd", {}, it.cause),
           h("dt", {}, "Next step"),

@@ -1,12 +1,12 @@
 // What the views of keys have in common: the way to a key, the search, and the choice of a revision.
 
 import * as api from "../lib/api.js";
-import { decode, encode } from "../lib/bytes.js";
+import { typed } from "../lib/bytes.js";
 import { reporting, toast } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { localTime, number } from "../lib/format.js";
+import { localTime } from "../lib/format.js";
 import { address, go } from "../lib/route.js";
-import { form, keyText } from "../lib/ui.js";
+import { form, keyInput, keyText } from "../lib/ui.js";
 
 /** Number of revisions with the same time that are named. */
 const SHARING_MAX = 20;
@@ -30,23 +30,40 @@ export function breadcrumbs(path, revision) {
   ];
 }
 
-/** @param {import("../lib/route.js").Route} route */
-export function textSearch(route) {
-  const label = "Text in names and values";
-  const input = h("input", {
-    type: "search",
-    id: "text",
-    required: true,
-    placeholder: "Text",
-    "aria-label": label,
-    value: decode(route.bytes("text")) ?? "",
-  });
-  const [prefix, revision] = [route.bytes("prefix"), route.number("revision")];
-  return form(
-    () => go(address("search", { prefix, revision, text: encode(input.value) })),
-    input,
-    h("button", { class: "button" }, "Find"),
-  );
+/**
+ * One field for both kinds of search. An input that is the beginning of some keys lists those keys. Any other input
+ * is searched for in the names and values below the present prefix.
+ * @param {import("../lib/page.js").Page} page
+ */
+export function keySearch({ route, session }) {
+  const [revision, text] = [route.number("revision"), route.bytes("text")];
+  const label = "Prefix, or text in names and values";
+  const input = keyInput(text, { type: "search", id: "search", placeholder: label, "aria-label": label });
+  const search = async () => {
+    const wanted = typed(input.value);
+    const found = await api.listKeys(session.scope(wanted), { from: "", revision, limit: 1 }).catch(() => null);
+    const isPrefix = wanted === "" || Boolean(found?.entries.length);
+    const own = { prefix: wanted, revision, text: wanted, below: below(route) };
+    go(isPrefix ? address("keys", own) : address("search", { prefix: below(route), revision, text: wanted }));
+  };
+  return form(reporting(search), input, h("button", { class: "button" }, "Search"));
+}
+
+/**
+ * The prefix that the user had opened before a search.
+ * @param {import("../lib/route.js").Route} route
+ */
+const below = (route) => route.bytes(route.view === "keys" && route.bytes("text") ? "below" : "prefix");
+
+/**
+ * After a search that has listed a prefix, offers the other kind of search.
+ * @param {import("../lib/route.js").Route} route
+ */
+export function otherSearch(route) {
+  const text = route.bytes("text");
+  const href = address("search", { prefix: below(route), revision: route.number("revision"), text });
+  const link = h("a", { href }, "Search for this text in all names and values");
+  return text !== "" && h("p", { class: "quiet" }, "These keys begin with ", keyText(text), ". ", link);
 }
 
 /**
@@ -103,5 +120,5 @@ export function revisionChoice({ route, session }) {
 export function pastNotice(route) {
   const revision = route.number("revision");
   const back = h("a", { href: route.with({ revision: 0, base: 0, before: 0, from: "" }) }, "Back to the present");
-  return revision > 0 && h("div", { class: "notice" }, `This is the state at revision ${number(revision)}. `, back);
+  return revision > 0 && h("div", { class: "notice" }, `This is the state at revision ${revision}. `, back);
 }

@@ -4,7 +4,7 @@ import * as api from "../lib/api.js";
 import { withPrefix } from "../lib/bytes.js";
 import { Dialog, reporting, toast } from "../lib/dialog.js";
 import { h } from "../lib/dom.js";
-import { counted, number } from "../lib/format.js";
+import { counted } from "../lib/format.js";
 import { address } from "../lib/route.js";
 import { keyText } from "../lib/ui.js";
 import { revertPrefix } from "./review.js";
@@ -61,9 +61,6 @@ export async function deletePrefix(session, prefix) {
     const deleted = result.responses[0]?.response_delete_range.deleted ?? 0;
     const undo = reporting(() => revertPrefix(session, prefix, result.header.revision - 1, true));
     dialog.finish(address("keys", { prefix }));
-    toast(
-      `Deleted ${counted(deleted, "key")} at revision ${number(result.header.revision)}.`,
-      deleted > 0 ? undo : undefined,
-    );
+    toast(`Deleted ${counted(deleted, "key")} at revision ${result.header.revision}.`, deleted > 0 ? undo : undefined);
   });
 }

@@ -38,7 +38,7 @@ export async function revertPrefix(session, prefix, revision, onlyMissing) {
   const [then, now] = await Promise.all([readAll(scope, revision), readAll(scope, 0)]);
   const changes = between(now, then);
   const which = prefix ? ["that begin with ", keyText(prefix)] : [];
-  const at = `revision ${number(revision)}`;
+  const at = `revision ${revision}`;
   const consent =
     !prefix && h("label", {}, h("input", { type: "checkbox", required: true }), " I mean the keys of all applications");
   const texts = onlyMissing
@@ -69,7 +69,7 @@ export async function undoRevision(session, revision) {
   const ranges = keys.length > SINGLE_READS_MAX ? [] : keys.map((key) => ({ key, end: "" }));
   const scope = ranges.length ? { prefix: folder, ranges } : session.scope(folder);
   const [then, after] = await Promise.all([readAll(scope, revision - 1), readAll(scope, revision)]);
-  await undoChanges(session, scope, between(then, after), `revision ${number(revision)}`);
+  await undoChanges(session, scope, between(then, after), `revision ${revision}`);
 }
 
 /**
@@ -154,10 +154,7 @@ export async function review(session, seen, all, texts) {
     const left = await changedByOthers(seen, made, revisions, takesLeased.checked).catch(() => null);
     dialog.finish(address("keys", { prefix: seen.scope.prefix }));
     const undo = reporting(() => undoChanges(session, seen.scope, made, "your change"));
-    toast(
-      [`Changed ${counted(made.length, "key")} at revision ${number(revisions.at(-1) ?? 0)}.`, ...leftText(left)],
-      undo,
-    );
+    toast([`Changed ${counted(made.length, "key")} at revision ${revisions.at(-1) ?? 0}.`, ...leftText(left)], undo);
   });
 }
 
@@ -209,7 +206,7 @@ function preview(changes, skipped, batches) {
     name,
     count: changes.filter((it) => kind(it) === name).length,
   }));
-  const sum = kinds.filter((it) => it.count).map((it) => `${number(it.count)} ${it.name}`);
+  const sum = kinds.filter((it) => it.count).map((it) => `${planned(it.name)} ${number(it.count)}`);
   const notes = skipped
     .filter(([count]) => count)
     .map(([count, reason]) => `Skipped: ${counted(count, "key")} ${reason}.`);
@@ -232,6 +229,9 @@ function preview(changes, skipped, batches) {
   ];
 }
 
+/** @param {string} kind "created", "changed" or "deleted" */
+const planned = (kind) => `would ${kind.slice(0, -1)}`;
+
 /** @param {Change} change */
 const kind = ({ before, after }) => (before ? (after ? "changed" : "deleted") : "created");
 
@@ -243,6 +243,8 @@ function entry(change, position) {
   const { key, before, after } = change;
   const [body, lease] = [h("div"), leaseChange(before, after)];
   const toggle = () => body.firstChild ?? fill(body, difference(key, before?.value ?? null, after?.value ?? null, ""));
-  const summary = h("summary", {}, changeBadge(kind(change)), " ", keyText(key), " ", quiet(lease));
+  const mark = changeBadge(kind(change));
+  mark.textContent = planned(kind(change));
+  const summary = h("summary", {}, mark, " ", keyText(key), " ", quiet(lease));
   return h("details", { open: position < OPEN_MAX, toggle }, summary, body);
 }

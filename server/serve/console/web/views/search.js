@@ -5,14 +5,15 @@ import { fill, h } from "../lib/dom.js";
 import { counted, number } from "../lib/format.js";
 import { authorText, timeText } from "../lib/stamp.js";
 import { empty, footer, heading, keyLink, keyText, linkButton, previewText, table } from "../lib/ui.js";
-import { pastNotice, textSearch } from "./path.js";
+import { keySearch, pastNotice } from "./path.js";
 
 /** A page ends with this many matches, or after this many calls. */
 const MATCHES = 100;
 const CALLS_MAX = 100;
 
 /** @param {import("../lib/page.js").Page} page */
-export async function search({ route, session, root, signal }) {
+export async function search(page) {
+  const { route, session, root, signal } = page;
   const [prefix, text, revision] = [route.bytes("prefix"), route.bytes("text"), route.number("revision")];
   /** @type {api.Version[]} */
   const matches = [];
@@ -31,8 +32,9 @@ export async function search({ route, session, root, signal }) {
   const summary = [`${number(matches.length)} of ${counted(examined, "key")}`, prefix && " below ", keyText(prefix)];
   fill(
     root,
-    heading("Search", summary, textSearch(route)),
+    heading("Search", summary),
     pastNotice(route),
+    h("div", { class: "toolbar" }, keySearch(page)),
     h(
       "section",
       { class: "card", "aria-label": "Matches" },

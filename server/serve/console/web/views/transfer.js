@@ -5,7 +5,7 @@ import { readAll } from "../lib/changes.js";
 import { Dialog } from "../lib/dialog.js";
 import { download, h } from "../lib/dom.js";
 import { ofFile } from "../lib/files.js";
-import { counted, number } from "../lib/format.js";
+import { counted } from "../lib/format.js";
 import { field, keyText } from "../lib/ui.js";
 import { toJson } from "../values/tree.js";
 import { review } from "./review.js";
@@ -29,7 +29,7 @@ export async function exportPrefix(session, prefix, revision) {
     "Export the prefix",
     "Download",
     "primary",
-    h("p", {}, `${counted(all.length - leased, "key")} of revision ${number(found.revision)}, as one JSON file.`),
+    h("p", {}, `${counted(all.length - leased, "key")} of revision ${found.revision}, as one JSON file.`),
     leased > 0 && h("label", {}, takesLeased, ` Also ${counted(leased, "key")} with a lease, without the lease`),
   );
   dialog.open(async () => {

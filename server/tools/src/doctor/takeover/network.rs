@@ -132,7 +132,7 @@ fn check_listener(called: &Called<'_>, silence: Severity) -> Option<Finding> {
             error,
             "The member is stopped, or cannot be reached. etcd works as long as a member can call the others; Quorate needs both directions.",
             &format!(
-                "If that member runs, make its name known in DNS or /etc/hosts, allow its peer port in the firewall, or give it a URL that all members reach with `etcdctl member update {:x} --peer-urls=URL`.",
+                "If that member is stopped, start it before you switch any member, or the cluster may lose its majority. If it runs, make its name known in DNS or /etc/hosts, allow its peer port in the firewall, or give it a URL that all members reach with `etcdctl member update {:x} --peer-urls=URL`.",
                 member.id
             ),
         ),

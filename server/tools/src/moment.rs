@@ -1,14 +1,15 @@
 //! Points in the history, as users type them.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use chrono::{DateTime, Local, MappedLocalTime, NaiveDate, NaiveTime, TimeZone};
+use chrono::{DateTime, Local, MappedLocalTime, NaiveDate, NaiveTime, TimeZone, Utc};
+use quorate_config::cli::{GoDuration, units::absolute_time};
 use quorate_runtime::clock;
 
 const TIMES: [&str; 2] = ["%H:%M", "%H:%M:%S%.f"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Moment {
+pub(crate) enum Moment {
     Revision(i64),
     Time {
         /// Since 1970.
@@ -17,7 +18,7 @@ pub(super) enum Moment {
 }
 
 impl Moment {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let now = local(clock::wall_ms()).ok_or("the clock of this machine is wrong")?;
         Self::parse_at(text.trim(), now).map_err(|reason| format!("{text:?} {reason}"))
     }
@@ -30,10 +31,8 @@ impl Moment {
             };
         }
         let now_ms = now.timestamp_millis();
-        let zoned = DateTime::parse_from_rfc3339(text)
-            .or_else(|_| DateTime::parse_from_str(text, "%Y-%m-%d %H:%M:%S%.f %z"));
-        let time_ms = match (zoned, age(text)) {
-            (Ok(time), _) => time.timestamp_millis(),
+        let time_ms = match (absolute_time(text), age(text)) {
+            (Some(time), _) => DateTime::<Utc>::from(time).timestamp_millis(),
             (_, Some(age)) => {
                 now_ms.saturating_sub_unsigned(age.as_millis().try_into().unwrap_or(u64::MAX))
             }
@@ -49,15 +48,35 @@ impl Moment {
     }
 }
 
+/// Parses the value of a flag that takes a time, but no revision. An absolute time may be in the future.
+pub(crate) fn time(text: &str) -> Result<SystemTime, String> {
+    if let Some(time) = absolute_time(text) {
+        return Ok(time);
+    }
+    match Moment::parse(text)? {
+        Moment::Time { time_ms } => Ok(system_time(time_ms)),
+        Moment::Revision(_) => {
+            Err("a time needs a colon, as in 14:05; for a revision, use --revision".to_owned())
+        }
+    }
+}
+
+pub(crate) fn system_time(time_ms: u64) -> SystemTime {
+    UNIX_EPOCH + Duration::from_millis(time_ms)
+}
+
 /// Returns a time in the zone of this machine.
-pub(super) fn local(time_ms: u64) -> Option<DateTime<Local>> {
+pub(crate) fn local(time_ms: u64) -> Option<DateTime<Local>> {
     Local
         .timestamp_millis_opt(time_ms.try_into().ok()?)
         .single()
 }
 
 fn age(text: &str) -> Option<Duration> {
-    humantime::parse_duration(text.strip_suffix(" ago").unwrap_or(text)).ok()
+    let text = text.strip_suffix(" ago").unwrap_or(text);
+    // A negative duration would count as zero.
+    let parsed = text.parse().ok().filter(|_| !text.starts_with('-'));
+    parsed.map(|GoDuration(age)| age)
 }
 
 /// Parses a date, a time of today, or both.
@@ -100,6 +119,7 @@ mod tests {
             ("2026-01-30 23:59", "2026-01-30T22:59:00Z"),
             ("2026-01-30 23:59:01 -0100", "2026-01-31T00:59:01Z"),
             ("2026-01-31T13:05:00Z", "2026-01-31T13:05:00Z"),
+            ("1.5h", "2026-01-31T12:30:00Z"),
             ("1h 10m ago", "2026-01-31T12:50:00Z"),
         ] {
             let time_ms = time(expected).timestamp_millis().unsigned_abs();
@@ -110,6 +130,7 @@ mod tests {
             "",
             "0",
             "-1",
+            "-5m",
             "15:01",
             "25:00",
             "14.05",
