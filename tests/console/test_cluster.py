@@ -43,6 +43,8 @@ class Overview(Case):
         expect(self.region("Leader")).not_to_contain_text(re.compile(f"None|m{leader + 1}"))
         self.kill(leader - 2)
         self.shows("The cluster has no leader", within="Findings")
+        self.shows("Quorum is lost: 1 of 3 members is running.", "1 failure")
+        expect(self.page.locator(".finding").filter(has_text="does not answer")).to_have_count(1)
         self.cluster.start(leader)
         self.cluster.start((leader - 2) % 3)
         self.shows("Healthy")

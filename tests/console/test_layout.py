@@ -35,6 +35,7 @@ class Editor(Case):
         box, window = text.bounding_box(), self.page.viewport_size
         self.assertGreater(box["width"], 0.8 * window["width"])
         self.assertGreater(box["height"], 0.5 * window["height"])
+        expect(text).to_have_js_property("scrollTop", 0)
         text.press("Control+End")
         text.press("Enter")
         expect(numbers).to_have_text(re.compile(r"^1\s+2\s.*\s201$", re.DOTALL))

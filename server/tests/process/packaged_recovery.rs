@@ -163,3 +163,16 @@ fn restores_take_the_file_and_flags_win() {
         assert!(said.contains("add --initial-cluster"), "{said}");
     });
 }
+
+#[test]
+fn the_check_of_a_file_refuses_a_log_that_the_start_would_refuse() {
+    run(async |directory| {
+        let file = directory.join("member.yml");
+        for key in ["log-outputs", "audit-log"] {
+            // A file cannot be a directory, even for root.
+            fs::write(&file, format!("{key}: {}/log", text(&file))).expect("writable");
+            let said = quorate(&["config", "check"], &file).await.expect_err(key);
+            assert!(said.contains("member.yml/log"), "{said}");
+        }
+    });
+}

@@ -90,6 +90,7 @@ export function edit(key, pair) {
   });
   name.setSelectionRange(name.value.length, name.value.length);
   editor.text.setSelectionRange(0, 0);
+  editor.text.scrollTop = 0;
 }
 
 /**
