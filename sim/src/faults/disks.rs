@@ -11,7 +11,7 @@ use super::Setup;
 use crate::{
     cluster::{Cluster, Member},
     disk::{Failure, Rot},
-    history::{DiskFault, Incident, ProcessEvent},
+    history::{DiskFault, Incident, ProcessEvent, reason::TOO_OLD},
     plan::{FileKind, Span, Target},
     recorder::Recorder,
 };
@@ -138,8 +138,8 @@ impl Disks {
             .is_some_and(|index| self.recorder.has_got_to(number, index));
         if let (Some(rot), Some(reason)) = (rot, member.halt_reason()) {
             // The error must name the damaged file, so that the operator knows what to restore,
-            // unless another fault of the disk has stopped the member.
-            let alone = !busy && member.halting_faults() == excuses;
+            // unless another fault of the disk or an old release has stopped the member.
+            let alone = !busy && member.halting_faults() == excuses && !reason.contains(TOO_OLD);
             assert!(
                 !alone || reason.contains("log-") || reason.contains("checkpoint"),
                 "n{number} has a damaged file, but its error does not name it: {reason}"

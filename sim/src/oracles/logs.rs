@@ -85,8 +85,8 @@ fn warning(code: &str) -> Option<Reason> {
         "out-of-memory" => Reason::Limit(&[]),
         "prefix-full" => Reason::Quota,
         "disk-full" => Reason::Recent(&[FullDisk]),
-        // Shutdown does not wait for a blocked disk indefinitely.
-        "raft-not-stopped" => Reason::Recent(&[FailedWrite, FailedSync, FullDisk, Stall]),
+        // Shutdown does not wait indefinitely for a blocked disk, or for several syncs that take seconds.
+        "raft-not-stopped" => Reason::Recent(&[FailedWrite, FailedSync, FullDisk, Stall, SlowDisk]),
         "log-not-closed" => Reason::Recent(&[FullDisk, Stall]),
         "file-not-removed" => Reason::Recent(&[FailedWrite, FailedSync]),
         // The simulated members have no certificates.
