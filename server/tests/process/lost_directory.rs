@@ -78,7 +78,7 @@ fn new_member_waits_for_a_cluster_without_a_leader() {
             .await;
         let said = cluster.members[2].log();
         assert!(
-            said.contains("unlike in etcd") && said.contains("emergency.md#force"),
+            said.contains("unlike in etcd") && said.contains("lost-quorum.md"),
             "{said}"
         );
         cluster.members[1].start();

@@ -68,16 +68,16 @@ class Shell:
 
 
 @contextmanager
-def machine(podman: Podman, root: Path, packages: Path, directory: Path) -> Iterator[Shell]:
-    """Boots a copy of a Debian system."""
+def machine(podman: Podman, root: Path, packages: Path, directory: Path, *options: str, network: str = "none") -> Iterator[Shell]:
+    """Boots a copy of a Debian system. The options are those of `podman run`."""
     run("cp", "--archive", root, directory)
     run("cp", *packages.glob("*.deb"), *packages.glob("*.tar.gz"), directory / "srv")
     (directory / "etc/apt/apt.conf.d/90tests").write_text("APT::Get::Assume-Yes true;\nAPT::Install-Recommends false;\n")
     # Without this capability, systemd would silently run the unit without its sandbox.
     # Where AppArmor is active, as on Ubuntu, podman's own profile would deny the mounts of that sandbox.
     rights = ["--cap-add=SYS_ADMIN", "--security-opt=apparmor=unconfined"]
-    boot = ["--systemd=always", *rights, "--rootfs", directory, "/usr/lib/systemd/systemd"]
-    with podman.container(*boot) as name:
+    boot = ["--systemd=always", *rights, *options, "--rootfs", directory, "/usr/lib/systemd/systemd"]
+    with podman.container(*boot, network=network) as name:
         shell = Shell(podman, name)
         shell.wait_for_boot()
         yield shell

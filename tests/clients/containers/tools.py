@@ -61,10 +61,10 @@ class Podman:
         return run(*self.command, *arguments)
 
     @contextmanager
-    def container(self, *arguments: object) -> Iterator[str]:
-        """Runs a container without a network. Its limits are low enough for a machine that is a container itself."""
+    def container(self, *arguments: object, network: str = "none") -> Iterator[str]:
+        """Runs a container, by default without a network. Its limits are low enough for a machine that is a container itself."""
         limits = ["--ulimit=nofile=4096:4096", "--ulimit=nproc=4096:4096"]
-        name = self("run", "--detach", "--network=none", "--pull=never", *limits, *arguments).strip()
+        name = self("run", "--detach", f"--network={network}", "--pull=never", *limits, *arguments).strip()
         try:
             yield name
         finally:

@@ -24,7 +24,7 @@ pub enum AdmissionError {
     /// TLS fails at the address of another member, so it cannot be asked whether it runs.
     #[error(
         "--force-new-cluster: member {peer_id:x} seems to be running, but TLS fails ({reason}); remove the flag and \
-         correct the peer certificates or the name servers; see docs/recover/emergency.md#force"
+         correct the peer certificates or the name servers; see docs/recover/lost-quorum.md"
     )]
     OthersRefuseTls {
         /// The other member.
@@ -35,7 +35,7 @@ pub enum AdmissionError {
     /// Other members run, so this one must not continue without them.
     #[error(
         "--force-new-cluster: member {peer_id:x} is running, or another server at its peer URL; remove the flag, which \
-         is only for a cluster that has lost its majority; see docs/recover/emergency.md#force"
+         is only for a cluster that has lost its majority; see docs/recover/lost-quorum.md"
     )]
     OthersAreRunning {
         /// A running member.
@@ -44,13 +44,13 @@ pub enum AdmissionError {
     /// The member has no data with which it could continue alone.
     #[error(
         "--force-new-cluster: the data of this member does not list it, because it was removed or has not received the \
-         data yet; remove the flag; see docs/recover/emergency.md#force"
+         data yet; remove the flag; see docs/recover/lost-quorum.md"
     )]
     NothingToForce,
     /// The member has left its lineage, but may not have removed the other members yet.
     #[error(
         "a start with --force-new-cluster was interrupted, and this member has already left its cluster; start it with \
-         that flag again; see docs/recover/emergency.md#force"
+         that flag again; see docs/recover/lost-quorum.md"
     )]
     ForceInterrupted,
     /// The member has founded a second cluster after the loss of its data directory.
@@ -68,7 +68,7 @@ pub enum AdmissionError {
     #[error(
         "this member has diverged from its cluster: {cause}; its files are unchanged, and may have the only copy of \
          some writes; save them with `quorate export DIRECTORY --allow-minority --output saved.db`; see \
-         docs/recover/emergency.md#a-member-has-diverged"
+         docs/recover/diverged.md"
     )]
     Diverged {
         /// How it has noticed that.

@@ -360,8 +360,8 @@ impl Peers {
             .load(Relaxed)
             .then(|| self.get(self.member_id))??;
         Some(format!(
-            "other members answer, but none has reached this member at {}; check --listen-peer-urls, open the way, \
-             or give it a URL that they can reach with `etcdctl member update {:x} --peer-urls=URL`",
+            "other members answer, but none has reached this member at {}; check --listen-peer-urls and the \
+             firewall, or give it a URL that they can reach with `etcdctl member update {:x} --peer-urls=URL`",
             own.peer_urls.join(","),
             self.member_id
         ))

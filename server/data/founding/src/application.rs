@@ -94,7 +94,7 @@ pub enum Waiting {
         "the cluster has no leader that can admit it; unlike in etcd, a member that starts for the first time cannot \
          help to elect one, because its empty directory may replace a lost one in which it has voted; start the \
          members that have failed; if they are lost for good, continue from a member with data, as \
-         docs/recover/emergency.md#force describes"
+         docs/recover/lost-quorum.md describes"
     )]
     NoLeader,
     /// Peers of several lineages answer.

@@ -312,7 +312,7 @@ async fn ask(urls: &[Url], outgoing: Outgoing) -> Result<(Asked, Changed), JoinE
         let mut rpc = dialer.dial("", &[url.to_string()]).dialed().await.rpc();
         let answer = clock::timeout(ANSWER_TIMEOUT, rpc.members(MembersRequest {})).await;
         if matches!(&answer, Ok(Err(status)) if is_without_leader(status)) {
-            remedy = "a member runs, but has no leader; start the other members; see docs/recover/emergency.md#force";
+            remedy = "a member runs, but has no leader; start the other members; see docs/recover/lost-quorum.md";
         }
         let reason = match answer {
             Ok(Ok(answer)) => {

@@ -41,7 +41,7 @@ pub(super) const NO_LEADER: Check = Check {
             cut off, their disks hang, or an election is in progress.",
     next_step: "Start the missing members with their data directories. If they run, check their peer ports and their disks. Only \
                 if a majority is lost for good, stop the rest, and run `quorate member compare` on their directories \
-                (docs/recover/emergency.md#force).",
+                (docs/recover/lost-quorum.md).",
 };
 
 fn diverged(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
@@ -50,7 +50,7 @@ fn diverged(cluster: &Cluster<'_>, member: &Member) -> Option<Finding> {
         cause: "The other members were rolled back and have lost writes, or this member has applied a write differently. It may \
                 have the only copy of some writes.",
         next_step: "Keep its data directory, and save its data with `quorate export DIRECTORY --allow-minority --output FILE`. Then \
-                    decide which data counts (docs/recover/emergency.md#a-member-has-diverged). With Helm, see \
+                    decide which data counts (docs/recover/diverged.md). With Helm, see \
                     docs/start/helm.md#save-compare-or-salvage-the-data.",
     };
     let told = cluster

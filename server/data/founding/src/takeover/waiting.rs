@@ -30,7 +30,7 @@ pub enum Waiting {
     /// A peer answers, but has not called.
     #[error(
         "member {peer_id:x} answers, but has not reached this member at {peer_urls}; check \
-         --listen-peer-urls, open the way, or give this member a URL that the others can reach with `etcdctl \
+         --listen-peer-urls and the firewall, or give this member a URL that the others can reach with `etcdctl \
          member update {member_id:x} --peer-urls=URL`; if no cluster serves, start etcd again for that"
     )]
     NotCalled {
@@ -73,8 +73,8 @@ pub enum Waiting {
     ChosenMember,
     /// The cluster has a leader, but that or too many other voters do not answer.
     #[error(
-        "the cluster has a leader, but too few of its members answer; still missing: {0}; start them, or open \
-         the way from this machine to their peer URLs"
+        "the cluster has a leader, but too few of its members answer; still missing: {0}; start them, or let \
+         this machine reach their peer URLs"
     )]
     Silence(Absent),
     /// The cluster has no leader, and too few members for one.

@@ -128,7 +128,7 @@ fn advises_force(said: &Said) -> bool {
     // While members are missing, a message names only the section of the manual that has the flag.
     let ways = [
         "--force-new-cluster",
-        "emergency.md#force",
+        "lost-quorum.md",
         "When a majority does not come",
     ];
     ways.iter().any(|it| text.contains(it))

@@ -90,8 +90,8 @@ pub enum TakeoverError {
     /// `--force-new-cluster` is set, but an unreachable member is running and may have newer data.
     #[error(
         "--force-new-cluster: member {peer_id:x} calls this one, but does not report its log of etcd, which may be \
-         later ({errors}); remove the flag, and open the way to that member or correct its --listen-peer-urls; see \
-         docs/move/moving.md#when-a-majority-does-not-come"
+         later ({errors}); remove the flag, and allow the peer port of that member in the firewall, or correct its \
+         --listen-peer-urls; see docs/move/moving.md#when-a-majority-does-not-come"
     )]
     Unreachable {
         /// That member.
