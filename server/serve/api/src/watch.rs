@@ -17,7 +17,7 @@ use quorate_proto::etcdserverpb::{
 };
 use quorate_replication::replica::WatchStream;
 use quorate_runtime::{backoff::jitter, clock};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{
     ResponseStream,
@@ -143,7 +143,11 @@ impl Session {
                 tokio::task::yield_now().await;
             }
             match session.step().await {
-                Step::Request(Some(Ok(request))) => Box::pin(session.take(request)).await,
+                Step::Request(Some(Ok(request))) => {
+                    if let Err(error) = Box::pin(session.take(request)).await {
+                        return Some((Err(error.into()), None));
+                    }
+                }
                 Step::Request(Some(Err(status))) => {
                     return Some((Err(to_grpc_go_status(status)), None));
                 }
@@ -231,19 +235,25 @@ impl Session {
         }
     }
 
-    /// Handles a request. The outcome is sent as a response.
-    async fn take(&mut self, request: WatchRequest) {
+    /// Handles a request. The outcome is sent as a response, and an error ends the stream.
+    async fn take(&mut self, request: WatchRequest) -> Result<(), ApiError> {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(create)) => self.create(convert::create(create)).await,
+            Some(RequestUnion::CreateRequest(create)) => {
+                self.create(convert::create(create)).await?;
+            }
             Some(RequestUnion::CancelRequest(cancel)) => self.watch.cancel(cancel.watch_id),
             Some(RequestUnion::ProgressRequest(_)) => self.watch.request_progress(),
             None => {}
         }
+        Ok(())
     }
 
     /// Checks the permission of the caller once, when the watcher is created (corner case 137). A
     /// denial is sent as a response, and the stream continues.
-    async fn create(&mut self, request: CreateRequest) {
+    ///
+    /// Clients never repeat a refused watch. So if this member cannot decide because it reaches no leader, it ends the
+    /// stream instead, and the client resumes the stream. The error is a timeout, because Go's client gives up after `no leader`.
+    async fn create(&mut self, request: CreateRequest) -> Result<(), ApiError> {
         let may = |state: &View, author: &Author| {
             // The hub rejects a negative revision, no matter who the caller is.
             if request.start_revision >= 0 {
@@ -257,10 +267,15 @@ impl Session {
             .context
             .in_stream("Watch/Watch", &self.caller, describe, permit)
             .await
+            .map_err(Status::from)
         {
             Ok(_) => self.watch.create(request),
-            Err(error) => self.watch.refuse(format_like_go(&error.into())),
+            Err(status) if status.code() == Code::Unavailable => {
+                return Err(NodeError::Timeout.into());
+            }
+            Err(status) => self.watch.refuse(format_like_go(&status)),
         }
+        Ok(())
     }
 }
 

@@ -184,10 +184,12 @@ impl Judge<'_> {
             {
                 return true;
             }
-            Kind::Simple { .. } => self
-                .troubles
-                .slowing(member, token.asked_ns..=at_ns)
-                .map(Cause::name),
+            // A member that has applied nothing since a fault may still need a snapshot for that fault.
+            Kind::Simple { .. } => {
+                let since_ns = self.progress.last_step_ns(member, token.asked_ns);
+                let cause = self.troubles.slowing(member, since_ns..=at_ns);
+                cause.map(Cause::name)
+            }
             Kind::Signed { .. } => Some("signed-token"),
         };
         excuse.inspect(|reason| tally.excuse(reason, 1)).is_some()

@@ -33,6 +33,13 @@ impl Progress {
         first.filter(|step| step.1 == 0).map_or(0, |step| step.0)
     }
 
+    /// When `member` last applied an entry or started before `at_ns`; 0 if this is not recorded.
+    pub(super) fn last_step_ns(&self, member: u64, at_ns: u64) -> u64 {
+        let steps = self.members.get(&member).map_or(&[][..], Vec::as_slice);
+        let earlier = &steps[..steps.partition_point(|step| step.0 < at_ns)];
+        earlier.last().map_or(0, |step| step.0)
+    }
+
     /// Lower bound of the log index that `member` had applied at any time from `since_ns` to
     /// `until_ns`.
     pub(super) fn of(&self, member: u64, since_ns: u64, until_ns: u64) -> u64 {
