@@ -87,7 +87,8 @@ def roll_back_the_majority(site: Site) -> None:
     site.on(MEMBERS, STOP)
     site.on(["db1", "db2"], f"rm -r {DATA}; mv /var/lib/quorate/old {DATA}; systemctl start quorate")
     site.on(ADMIN, "etcdctl put app/orders/2 open")
-    site.on(["db3"], START)
+    # A membership change needs voters that have been connected for five seconds.
+    site.on(["db3"], f"sleep 5; {START}")
 
 
 # Each page begins with the cluster that the page before it has left.
