@@ -156,6 +156,15 @@ fn a_salvage_says_so_if_it_cannot_show_that_one_log_continues_the_other() {
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         assert!(said.contains("m3 has: its log does not overlap"), "{said}");
         assert_eq!(output.status.code(), Some(3));
+
+        let mut compare = Command::new(QUORATE);
+        compare.args(["member", "compare"]);
+        let output = compare
+            .args(cluster.members.iter().map(Member::data_dir))
+            .output()
+            .expect("it runs");
+        let said = String::from_utf8_lossy(&output.stdout);
+        assert!(said.contains("m3 may have the only copy"), "{said}");
     });
 }
 

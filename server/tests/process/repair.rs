@@ -76,6 +76,7 @@ fn the_repair_of_a_running_copy_does_not_change_the_members() {
         copy.start();
         copy.wait_for_log("this member may be a copy").await;
         assert!(copy.log().contains(REPAIRED));
+        assert!(!copy.log().contains("member update"), "{}", copy.log());
         let members = original.client().member_list().await.expect("a list");
         let own = members.iter().find(|it| it.name == original.name());
         assert_eq!(own.expect("listed").client_ur_ls, [original.client_url()]);

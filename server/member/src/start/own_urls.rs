@@ -65,11 +65,17 @@ pub(super) async fn check(
     // These flags are for members whose URLs never change.
     let may_have_moved = config.peer_address.is_none() && !config.auto_joins;
     let warn = || {
+        // An update to the URL of a copy would take the original out of the majority.
+        let remedy = match may_have_moved {
+            true => "the original still answers at that URL; to move the member, stop the original, and copy its directory again".to_owned(),
+            false => format!(
+                "if it has moved, run `etcdctl member update {id:x} --peer-urls=URL` while a majority runs without it"
+            ),
+        };
         let reason = format!(
             "this member may be a copy: its cluster knows it at {}, which is not in --initial-advertise-peer-urls, and no \
-             call has reached it; if it has moved, run `etcdctl member update {id:x} --peer-urls=URL` while a majority runs; to \
-             use a copy as a separate cluster, give it another --backup-to, and restore it with `quorate export` and \
-             `quorate restore`, or as the survivor of a new generation",
+             call has reached it; {remedy}; to use a copy as a separate cluster, give it another --backup-to, and restore \
+             it with `quorate export` and `quorate restore`, or as the survivor of a new generation",
             stored.join(",")
         );
         tracing::warn!(code = "possible-copy", "{reason}");

@@ -71,6 +71,13 @@ fn a_prefix_that_was_deleted_before_a_compaction_comes_back_from_a_backup() {
         kv.ok("put other latest").await;
         wait_for_backup(&kv, 6).await;
 
+        let said = execute(kv.command("revert app/ --to 3 --until 4")).await;
+        let said = said.expect_err("it is compacted");
+        assert!(
+            said.contains("kv export") && !said.contains("kv import"),
+            "{said}"
+        );
+
         let said = execute(kv.command("revert app/ --to 3"))
             .await
             .expect_err("it is compacted");

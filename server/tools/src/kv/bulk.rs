@@ -82,7 +82,7 @@ impl Kv {
             Some(status)
                 if status.code() == Code::OutOfRange && status.message().contains("compacted") =>
             {
-                way_through_backups(&selection, &to, &self.advice).into()
+                way_through_backups(&selection, &to, command.until.is_some(), &self.advice).into()
             }
             _ => error,
         })?;
@@ -140,7 +140,12 @@ impl Kv {
 }
 
 /// Returns the error of a revert to a compacted revision.
-fn way_through_backups(selection: &Selection, to: &str, advice: &Advice) -> String {
+fn way_through_backups(
+    selection: &Selection,
+    to: &str,
+    has_until: bool,
+    advice: &Advice,
+) -> String {
     let (keys, from) = (
         selection.arguments(),
         format!("--from LOCATION --at {}", word(to)),
@@ -157,14 +162,21 @@ fn way_through_backups(selection: &Selection, to: &str, advice: &Advice) -> Stri
     };
     let [save, put_back] = [save, put_back].map(|it| advice.command(&format!("quorate kv {it}")));
     let remark = match selection {
+        _ if has_until => {
+            "Putting these keys back would also undo the changes after --until, so compare them with the present keys first."
+        }
         Selection::Key(_) => "This names one key. For a prefix, end the name with /.",
         Selection::Prefix(_) => {
             "The import also replaces the values of keys that were written again since; --dry-run shows those."
         }
     };
+    let commands = match has_until {
+        true => save,
+        false => format!("{save} &&\n  {put_back}"),
+    };
     format!(
         "the history of that point has been compacted, or has no times, so nothing was changed. Get the keys from a backup \
-         instead. LOCATION is the --backup-to of the members, or a snapshot:\n\n  {save} &&\n  {put_back}\n\n{remark}"
+         instead. LOCATION is the --backup-to of the members, or a snapshot:\n\n  {commands}\n\n{remark}"
     )
 }
 

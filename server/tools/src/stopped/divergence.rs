@@ -4,9 +4,10 @@
 use quorate_storage::{Remains, newest_checkpoint};
 
 use super::{Stopped, log::unlocked_files};
-use crate::Result;
+use crate::{Result, say};
 
 /// Returns a member whose log contradicts that of `newest`. Members of other clusters or lineages are skipped.
+/// Warns of each log that is too far from the newest one to be compared.
 pub(crate) async fn contradicting<'a>(
     newest: &Stopped,
     members: impl IntoIterator<Item = &'a Stopped>,
@@ -23,8 +24,17 @@ pub(crate) async fn contradicting<'a>(
     }
     let own = read_log(newest).await?;
     for other in others {
-        if own.contradicts(&read_log(other).await?) {
+        let log = read_log(other).await?;
+        if own.contradicts(&log) {
             return Ok(Some(other));
+        }
+        if !own.continues(&log) && !log.continues(&own) {
+            say(format!(
+                "warning: the log of {} does not overlap with that of {}, so they cannot be compared. That is harmless \
+                 if {0} has only lagged. If other members were rolled back, {0} may have the only copy of some writes; \
+                 see docs/recover/diverged.md",
+                other.name, newest.name
+            ));
         }
     }
     Ok(None)
