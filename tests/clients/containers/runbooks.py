@@ -82,9 +82,12 @@ def damage_the_majority(site: Site) -> None:
 
 def roll_back_the_majority(site: Site) -> None:
     site.on(MEMBERS, f"{STOP}; cp -a {DATA} /var/lib/quorate/old")
-    site.on(MEMBERS, "systemctl start quorate")
+    # As the leader, db3 would remember what the others have acknowledged, and would stop them instead.
+    site.on(["db1", "db2"], "systemctl start quorate")
+    site.on(["db3"], "systemctl start quorate")
     site.on(ADMIN, "etcdctl put app/orders/1 paid; ETCDCTL_ENDPOINTS=https://db3:2379 etcdctl get app/orders/1")
-    site.on(MEMBERS, STOP)
+    site.on(["db3"], STOP)
+    site.on(["db1", "db2"], STOP)
     site.on(["db1", "db2"], f"rm -r {DATA}; mv /var/lib/quorate/old {DATA}; systemctl start quorate")
     site.on(ADMIN, "etcdctl put app/orders/2 open")
     # A membership change needs voters that have been connected for five seconds.

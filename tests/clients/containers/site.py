@@ -45,8 +45,8 @@ class Site:
 
     def execute(self, script: str, name: str) -> subprocess.CompletedProcess[str]:
         shell = self.shells[name]
-        login = ["timeout", str(LIMIT_SECONDS), "bash", "--login", "-c", f"exec 2>&1; set -e\n{script}"]
-        command = [*shell.podman.command, "exec", "--workdir=/root", "--env=SYSTEMD_PAGER=", shell.container, *login]
+        login = ["timeout", str(LIMIT_SECONDS), "bash", "--login", "-c", f"exec 2>&1; cd; set -e\n{script}"]
+        command = [*shell.podman.command, "exec", "--env=SYSTEMD_PAGER=", shell.container, *login]
         return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
 
 
@@ -83,7 +83,7 @@ def site(podman: Podman, root: Path, packages: Path, directory: Path) -> Iterato
             booted = machine(podman, root, packages, directory / name, f"--hostname={name}", *shared, network=f"ns:/run/netns/{host}")
             shells[name] = stack.enter_context(booted)
             run("cp", *packages.glob("*.deb"), DOCS / "monitoring/alerts.yml", directory / name / "root")
-        key = shells["admin"]("ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519; cat /root/.ssh/id_ed25519.pub")
+        key = shells["admin"]("ssh-keygen -q -t ed25519 -N '' -f ~/.ssh/id_ed25519; cat ~/.ssh/id_ed25519.pub")
         (directory / "admin/root/.ssh/config").write_text("StrictHostKeyChecking accept-new\nLogLevel ERROR\n")
         for name in MEMBERS:
             (directory / name / "root/.ssh/authorized_keys").write_text(key)
