@@ -93,6 +93,9 @@ impl<S: Subscriber> Layer<S> for Lines {
             Level::ERROR => Severity::Error,
             _ => Severity::Warning,
         };
+        if text.code.as_deref() == Some("old-log-damaged") {
+            recorder.of_member(member).drops_old_log(member);
+        }
         recorder.of_member(member).push(What::Told {
             member,
             told: Told::Logs {

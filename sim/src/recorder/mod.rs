@@ -261,6 +261,13 @@ impl Recorder {
         }
     }
 
+    /// Notes that a member has given up a damaged part of its log. As after a snapshot, it has only a checkpoint for the
+    /// entries that it has applied so far.
+    pub fn drops_old_log(&self, member: u64) {
+        let applied = self.known(|known| known.applied.get(&member).copied());
+        self.installed(member, applied.unwrap_or(0));
+    }
+
     /// Whether a member has applied the entry at `index` since it last installed a snapshot. If so,
     /// its log contains the entries before it.
     pub fn has_got_to(&self, member: u64, index: u64) -> bool {

@@ -5,9 +5,9 @@
 //! HEADERS or DATA since the last ping, the ping is allowed and all strikes are cleared. The
 //! connection is closed when it exceeds [`STRIKES_MAX`].
 //!
-//! Unlike in grpc-go, a stream that was opened since the last ping counts as open. When a call ends a long silence,
-//! Go's client pings after the HEADERS of the call, but hyper pings before them. Without this rule, a client in Rust
-//! would lose its connection after three calls that had timed out.
+//! When a call ends a long silence, Go's client pings after the HEADERS of the call, but hyper pings before them. So unlike
+//! in grpc-go, a new stream takes back the strike of the last ping, if only the lack of a stream has caused that strike.
+//! Without this rule, a client in Rust would lose its connection after three calls that had timed out.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -31,8 +31,8 @@ pub(super) struct Pings {
     last_stream: u32,
     /// Whether HEADERS or DATA were sent since the last ping.
     has_answered: bool,
-    /// Whether the client has opened a stream since the last ping.
-    has_called: bool,
+    /// Whether the last ping was a strike only because no stream was open.
+    was_idle: bool,
     last: Option<Instant>,
     strikes: u32,
 }
@@ -44,7 +44,7 @@ impl Pings {
             open: VecDeque::new(),
             last_stream: 0,
             has_answered: false,
-            has_called: false,
+            was_idle: false,
             last: None,
             strikes: 0,
         }
@@ -62,7 +62,7 @@ impl Pings {
             HEADERS if head.stream > self.last_stream => {
                 self.last_stream = head.stream;
                 self.open.push_back(head.stream);
-                self.has_called = true;
+                self.strikes -= u32::from(std::mem::take(&mut self.was_idle));
             }
             RST_STREAM => self.ended(head.stream),
             PING if !head.has(ACK) => return self.pinged(clock::now()),
@@ -93,18 +93,15 @@ impl Pings {
 
     fn pinged(&mut self, now: Instant) -> bool {
         let last = self.last.replace(now);
-        let has_called = std::mem::take(&mut self.has_called);
+        self.was_idle = false;
         if std::mem::take(&mut self.has_answered) {
             self.strikes = 0;
             return false;
         }
-        let min_time = match self.open.is_empty() && !has_called {
-            true => IDLE_MIN_TIME,
-            false => self.min_time,
-        };
-        if last.is_some_and(|last| now - last < min_time) {
-            self.strikes += 1;
-        }
+        let is_within = |time| last.is_some_and(|last| now - last < time);
+        let is_early = is_within(self.min_time);
+        self.was_idle = !is_early && self.open.is_empty() && is_within(IDLE_MIN_TIME);
+        self.strikes += u32::from(is_early || self.was_idle);
         self.strikes > STRIKES_MAX
     }
 }
@@ -175,6 +172,18 @@ mod tests {
         for call in 0..10 {
             assert!(!pings.pinged(Instant::START + call * FIVE_SECONDS));
             pings.received(head(HEADERS, 0, 2 * call + 1));
+            pings.received(head(RST_STREAM, 0, 2 * call + 1));
+        }
+        assert_eq!(pings.strikes, 0);
+    }
+
+    #[test]
+    fn pings_before_and_during_unanswered_calls_are_allowed_at_the_minimum_interval() {
+        let mut pings = Pings::new(FIVE_SECONDS);
+        for call in 0..10 {
+            assert!(!pings.pinged(Instant::START + 2 * call * FIVE_SECONDS));
+            pings.received(head(HEADERS, 0, 2 * call + 1));
+            assert!(!pings.pinged(Instant::START + (2 * call + 1) * FIVE_SECONDS));
             pings.received(head(RST_STREAM, 0, 2 * call + 1));
         }
         assert_eq!(pings.strikes, 0);

@@ -44,6 +44,7 @@ pub(super) fn check(
                 .any(|it| it.0 == op.member && it.1 <= end_ns && op.invoke_ns <= it.1 + start_ns)
             || first_leader
                 .is_some_and(|it| op.invoke_ns <= it.at_ns + start_ns && end_ns >= PING_TIMEOUT_NS)
+            || meets_a_closing_port(history, operations, op, start_ns)
             || why == NO_LEADER && troubles.deposing(period).is_some();
         if !has_cause {
             let (member, id, time) = (op.member, op.id, seconds(waited_ns));
@@ -53,6 +54,31 @@ pub(super) fn check(
         }
     }
     Ok(())
+}
+
+/// Whether the client was still connecting when the member was told to stop. TCP then completes the connection for the
+/// client, but the member has closed its port, and never sees the connection.
+fn meets_a_closing_port(
+    history: &History,
+    operations: &[Operation<'_>],
+    op: &Operation<'_>,
+    start_ns: u64,
+) -> bool {
+    let times_ns = |event| {
+        let member = op.member;
+        let what = What::Fault(Incident::Process { member, event });
+        let records = history.records().iter().filter(move |it| it.what == what);
+        records.map(|it| it.at_ns)
+    };
+    let started_ns = times_ns(ProcessEvent::StartsAgain)
+        .filter(|it| *it < op.invoke_ns)
+        .max();
+    let was_connected = operations.iter().any(|it| {
+        let answered = it.acknowledged().filter(|end| end.0 <= op.invoke_ns);
+        (it.client, it.member) == (op.client, op.member) && answered.map(|end| end.0) > started_ns
+    });
+    let connecting = op.invoke_ns..=op.invoke_ns + start_ns;
+    !was_connected && times_ns(ProcessEvent::IsToldToStop).any(|it| connecting.contains(&it))
 }
 
 /// Members that lost power, with the times. `None` if there were other faults, or if more than one
