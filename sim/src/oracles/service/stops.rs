@@ -77,7 +77,7 @@ fn meets_a_closing_port(
         let answered = it.acknowledged().filter(|end| end.0 <= op.invoke_ns);
         (it.client, it.member) == (op.client, op.member) && answered.map(|end| end.0) > started_ns
     });
-    // A connection takes at most two round trips, and a start takes eight.
+    // A client needs at most two round trips to connect. `start_ns` is the time of eight round trips.
     let connecting = op.invoke_ns..=op.invoke_ns + start_ns / 4;
     !was_connected && times_ns(ProcessEvent::IsToldToStop).any(|it| connecting.contains(&it))
 }
