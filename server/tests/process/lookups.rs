@@ -113,6 +113,39 @@ fn a_slow_name_server_neither_fails_a_join_nor_hides_a_running_member() {
 }
 
 #[test]
+fn a_member_that_cannot_look_up_the_others_is_not_forced_while_they_call_it() {
+    if !is_in_namespace() {
+        return;
+    }
+    run(async |directory| {
+        let server = NameServer::start(&directory, 1).await;
+        let mut cluster = Cluster::stopped(&directory, 3, FAST);
+        let all = list(&cluster.members, |it| match it.name() {
+            "m3" => it.peer_url(),
+            _ => named_url(it),
+        });
+        use_names(&mut cluster, &server);
+        let own = format!(
+            "--initial-advertise-peer-urls={}",
+            cluster.members[2].peer_url()
+        );
+        cluster.members[2].add_flags(&[&own]);
+        for member in &mut cluster.members {
+            member.add_flags(&[&all]);
+            member.start();
+        }
+        cluster.wait_until_caught_up().await;
+
+        server.set_delay(LIMIT);
+        let member = &mut cluster.members[2];
+        member.kill();
+        member.add_flags(&["--force-new-cluster"]);
+        let said = member.fails_to_start().await;
+        assert!(said.contains("is running"), "{said}");
+    });
+}
+
+#[test]
 fn members_with_a_generation_bootstrap_with_a_slow_name_server() {
     if !is_in_namespace() {
         return;

@@ -1,8 +1,8 @@
 //! Carries out the [steps of a start](quorate_founding::start) with or without `--force-new-cluster`.
 
-use std::io;
+use std::{io, time::Duration};
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use quorate_founding::{
     lineage,
     start::{self, Bar, Force, Step},
@@ -11,11 +11,15 @@ use quorate_ids::MemberId;
 use quorate_node::Node;
 use quorate_proto::refusal::Refusal;
 use quorate_replication::peers::PeerClient;
+use quorate_runtime::clock;
 use quorate_storage::StorageError;
 
 use super::{
     ANSWER_TIMEOUT, Admission, AdmissionError, listener::SILENT_AFTER_HANDSHAKE, random_nonce,
 };
+
+/// How long a forced member listens for calls of the others. A leader dials a missing member at least once a second.
+const LISTEN_TIME: Duration = Duration::from_secs(2);
 
 impl Admission {
     /// Decides whether the member may start with its directory. A start without the flag gives the flag its effect
@@ -39,16 +43,24 @@ impl Admission {
         step.map_err(|it| AdmissionError::of_start(it, &self.introduction.name))
     }
 
-    /// Checks that no other member runs, before this one continues without them.
+    /// Checks that no other member runs, before this one continues without them. A member that cannot be reached, for
+    /// example because its name does not resolve here, may still run and call this one.
     ///
     /// # Errors
-    /// Another member answers, or this one was removed.
+    /// Another member answers or calls, or this one was removed.
     pub async fn check_others_stopped(&self) -> Result<(), AdmissionError> {
         let others = self.others();
-        let running = join_all(others.iter().map(|id| self.runs(*id))).await;
+        let asked = join_all(others.iter().map(|id| self.runs(*id)));
+        let listen_time = if others.is_empty() {
+            Duration::ZERO
+        } else {
+            LISTEN_TIME
+        };
+        let (running, ()) = join(asked, clock::sleep(listen_time)).await;
         self.check_not_removed()?;
         let mut answers = others.iter().zip(&running);
-        if let Some((&peer_id, _)) = answers.clone().find(|(_, runs)| **runs == Some(true)) {
+        let answering = answers.clone().find(|(_, runs)| **runs == Some(true));
+        if let Some(&peer_id) = answering.map(|(id, _)| id).or(self.first_caller.get()) {
             return Err(AdmissionError::OthersAreRunning { peer_id });
         }
         let refusal = answers.find_map(|(id, runs)| {

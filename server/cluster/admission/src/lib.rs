@@ -90,6 +90,8 @@ pub struct Admission {
     was_called: AtomicBool,
     /// Raised by the first call that is meant for this member.
     is_reached: Signal,
+    /// The first other member of this lineage that has called this one.
+    first_caller: OnceLock<MemberId>,
     /// Raised when the member has a node, and takes part.
     takes_part: Signal,
     /// Raised when this member has to give way to another cluster.
@@ -139,6 +141,7 @@ impl Admission {
             contacts: ContactLog::new(MemberId(attributes.member_id)),
             was_called: AtomicBool::new(false),
             is_reached: Signal::new(),
+            first_caller: OnceLock::new(),
             takes_part: Signal::new(),
             displaced: Signal::new(),
         })
@@ -192,8 +195,11 @@ impl Admission {
         if is_callee && relation == Relation::Same {
             self.is_reached.raise();
         }
-        if is_callee && claim.member_id.is_some_and(|id| id != self.member_id) {
+        if is_callee && let Some(id) = claim.member_id.filter(|id| *id != self.member_id) {
             self.peers.note_call();
+            if relation == Relation::Same {
+                self.first_caller.get_or_init(|| id);
+            }
         }
         relation
     }
