@@ -2,7 +2,9 @@
 
 use std::{fs, path::Path, process::Command, time::Duration};
 
-use crate::harness::{Cluster, FAST, Member, QUORATE, copy_directory, eventually, execute, run};
+use crate::harness::{
+    Cluster, FAST, Member, QUORATE, copy_directory, eventually, execute, run, until_purged,
+};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -52,6 +54,35 @@ pub(crate) async fn roll_back_followers(
     }
     put(&cluster.members[b], "k/new").await;
     [a, b, c]
+}
+
+#[test]
+fn no_snapshot_replaces_the_only_copy_of_writes_that_a_majority_has_lost() {
+    run(async |directory| {
+        let purges = ["--snapshot-count=50", "--snapshot-catchup-entries=1"];
+        let mut cluster = Cluster::start(&directory, 3, &[FAST, &purges].concat()).await;
+        let lose = async |member: &mut Member| {
+            put(member, "k/lost").await;
+            assert!(member.stop().await.success());
+        };
+        let [a, b, c] = roll_back_followers(&mut cluster, &directory, lose).await;
+        for _ in 0..200 {
+            put(&cluster.members[b], "filler").await;
+        }
+        for member in [b, c] {
+            until_purged(&cluster.members[member], 50).await;
+        }
+
+        cluster.members[a].start();
+        assert_eq!(cluster.members[a].ends(LIMIT).await.code(), Some(1));
+        assert!(cluster.members[a].log().contains(DIVERGED));
+        for member in [b, c] {
+            cluster.members[member].kill();
+        }
+        cluster.members[a].add_flags(&["--force-new-cluster"]);
+        cluster.members[a].start();
+        assert_eq!(keys(&cluster.members[a]).await, [b"k/lost"]);
+    });
 }
 
 #[test]

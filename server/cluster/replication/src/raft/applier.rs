@@ -221,6 +221,7 @@ impl Applier {
                 probe!(EntryApplied);
             }
         }
+        self.log.term_edges.note(self.last_applied, log_id);
         self.last_applied = Some(log_id);
         if let Some(membership) = entry.membership {
             self.membership = StoredMembership::new(Some(log_id), *membership);

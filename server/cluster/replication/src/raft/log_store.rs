@@ -22,6 +22,7 @@ use tokio::sync::oneshot;
 
 use super::{
     convert,
+    term_edges::TermEdges,
     types::{Entry, LogId, TypeConfig, Vote},
     voting::Voting,
 };
@@ -42,6 +43,7 @@ const APPEND_BYTES_MAX: usize = 256 << 10;
 pub struct LogStore {
     log: Log,
     pub(super) checkpoints: Checkpoints,
+    pub(super) term_edges: TermEdges,
     state: Arc<Mutex<State>>,
     voting: Voting,
 }
@@ -80,6 +82,7 @@ impl LogStore {
         Ok(Self {
             log: storage.log.clone(),
             checkpoints: storage.checkpoints.clone(),
+            term_edges: TermEdges::default(),
             state: Arc::new(Mutex::new(state)),
             voting: Voting::default(),
         })

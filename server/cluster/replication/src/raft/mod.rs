@@ -15,6 +15,7 @@
 //! * `workarounds`: what these rules need, and openraft has no call for.
 //! * `read_index`: what must be applied before a linearizable read.
 //! * `divergence`: stops a member whose committed entries are not those of its leader.
+//! * `term_edges`: what a leader sends with a snapshot, so that the receiver can notice such a divergence.
 //! * `committed`: compares committed entries with a peer's log before fetching its checkpoint.
 //! * `progress`: the terms and log positions that other members have acknowledged.
 //! * `members`: changes of the members. `founding`: the first entry of a cluster.
@@ -48,6 +49,7 @@ mod snapshot;
 mod state;
 mod status;
 pub mod stored;
+mod term_edges;
 mod traffic;
 mod types;
 mod voting;

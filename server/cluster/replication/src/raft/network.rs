@@ -254,6 +254,7 @@ impl NetSnapshot<TypeConfig> for Link {
             &self.peer,
             vote,
             snapshot.snapshot,
+            self.network.log_store.term_edges.all(),
             self.network.transfers.clone(),
         );
         let answer = tokio::select! {

@@ -209,8 +209,9 @@ impl RaftService {
             move |request| {
                 let request = request?;
                 if let Some(Part::Head(head)) = &request.part {
-                    let last = head.last_log_id.map(convert::log_id_from_wire);
-                    verdict.check_leader(&log, &convert::vote_from_wire(head.vote)?, last)?;
+                    let ids = head.term_edges.iter().copied().chain(head.last_log_id);
+                    let ids = ids.map(convert::log_id_from_wire);
+                    verdict.check_leader(&log, &convert::vote_from_wire(head.vote)?, ids)?;
                 }
                 Ok(request)
             },

@@ -25,7 +25,11 @@ use tonic::{Code, Status};
 
 use super::{StoredSnapshot, extent_from_wire, extent_to_wire, missing::REQUESTS_AHEAD};
 use crate::{
-    raft::{convert, traffic::TracedPeer, types::Vote},
+    raft::{
+        convert,
+        traffic::TracedPeer,
+        types::{LogId, Vote},
+    },
     values,
 };
 
@@ -135,7 +139,7 @@ impl Broken {
     }
 }
 
-/// Returns the first part of a transfer, without a vote.
+/// Returns the first part of a transfer, without what only a leader sends.
 fn head(snapshot: &StoredSnapshot) -> io::Result<peer::SnapshotHead> {
     Ok(peer::SnapshotHead {
         vote: None,
@@ -143,6 +147,7 @@ fn head(snapshot: &StoredSnapshot) -> io::Result<peer::SnapshotHead> {
         membership: Some(snapshot.membership()?),
         content: Some(extent_to_wire(snapshot.content())),
         refers_to_values: snapshot.reader.values() == LargeValues::InFiles,
+        term_edges: Vec::new(),
     })
 }
 
@@ -151,11 +156,16 @@ pub(in crate::raft) async fn send(
     peer: &TracedPeer,
     vote: Vote,
     snapshot: StoredSnapshot,
+    term_edges: Vec<LogId>,
     transfers: Transfers,
 ) -> Result<Vote, Broken> {
     let unreadable = |error: io::Error| Broken::Refused(Status::internal(error.to_string()));
     let head = peer::SnapshotHead {
         vote: Some(convert::vote_to_wire(&vote)),
+        term_edges: term_edges
+            .into_iter()
+            .map(convert::log_id_to_wire)
+            .collect(),
         ..head(&snapshot).map_err(unreadable)?
     };
     let (parts, mut queue) = mpsc::channel(CHUNKS_AHEAD);
