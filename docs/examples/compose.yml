@@ -3,7 +3,7 @@
 name: quorate
 
 x-member: &member
-  image: ${QUORATE_IMAGE:-quorate:3.7.4-quorate.0.3.0}
+  image: ${QUORATE_IMAGE:-quorate:3.7.4-quorate.0.4.0}
   restart: on-failure
   healthcheck:
     test: [CMD, etcdctl, endpoint, health]
