@@ -18,6 +18,7 @@ mod port;
 mod protocol;
 mod provider;
 mod refusal;
+mod revocations;
 mod rules;
 mod verify;
 

@@ -15,6 +15,7 @@ use crate::{
     authorities::Authorities,
     files,
     port::{Current, Versions},
+    revocations::Revocations,
     rules::{Rules, host_name},
     verify::{AnyServer, Verifier},
 };
@@ -92,10 +93,13 @@ impl TlsOptions {
         files.into_iter().flatten().collect()
     }
 
-    /// Reads all files and creates the configuration.
-    pub(crate) fn read(&self) -> Result<Current, TlsError> {
+    /// Reads all files and creates the configuration. The `revocations` are updated even if another file is invalid.
+    pub(crate) fn read(&self, revocations: &Revocations) -> Result<Current, TlsError> {
         // Get the metadata first, so that the next check detects changes that happen while reading.
         let files = self.versions();
+        if let Some(path) = &self.crl_file {
+            revocations.read(path)?;
+        }
         let provider = Arc::new(self.protocol.provider().ok_or(TlsError::NoProvider)?);
         let read = |pair: Option<(PathBuf, PathBuf)>| {
             let read = pair.map(|(cert, key)| files::read_pair(&cert, &key, &provider));
@@ -126,9 +130,7 @@ impl TlsOptions {
             .server_name
             .as_ref()
             .and_then(|name| host_name(name).ok());
-        if let Some(path) = &self.crl_file {
-            rules.revoked = files::read_revoked(path)?;
-        }
+        rules.revocations = revocations.clone();
         let certificates = self.certificates(own.as_deref(), as_client.as_deref(), &authorities);
         let verifier = Arc::new(Verifier {
             authorities,

@@ -8,13 +8,17 @@ use rustls::{
     server::danger::ClientCertVerifier,
 };
 
-use crate::{Certificate, TlsError, TlsOptions, hosts::Hosts, refusal::describe_tls};
+use crate::{
+    Certificate, TlsError, TlsOptions, hosts::Hosts, refusal::describe_tls,
+    revocations::Revocations,
+};
 
 /// The TLS configuration in use. [`Tls::reload`] updates it after changes of its files.
 #[derive(Debug)]
 pub struct Tls {
     options: TlsOptions,
     current: RwLock<Current>,
+    revocations: Revocations,
 }
 
 /// Configuration created from the content of the files.
@@ -47,10 +51,12 @@ impl Tls {
         {
             automatic.provide(cert, key)?;
         }
-        let current = options.read()?;
+        let revocations = Revocations::default();
+        let current = options.read(&revocations)?;
         Ok(Self {
             options,
             current: RwLock::new(current),
+            revocations,
         })
     }
 
@@ -130,16 +136,22 @@ impl Tls {
     /// Reads the files again if any of them has changed. Returns whether this was the case.
     ///
     /// # Errors
-    /// See [`TlsError`]. The previous configuration remains in use.
+    /// See [`TlsError`]. The previous configuration remains in use, except for the revocation list.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let files = self.options.versions();
         if self.read(|current| current.files == files) {
             return Ok(false);
         }
-        let mut read = self.options.read();
+        // The files may return to their last good version, and the revocation list must then follow.
+        self.current
+            .write()
+            .unwrap_or_else(PoisonError::into_inner)
+            .files
+            .clear();
+        let mut read = self.options.read(&self.revocations);
         // Files that were replaced meanwhile may have been read partly in their old version.
         if self.options.versions() != files {
-            read = self.options.read();
+            read = self.options.read(&self.revocations);
         }
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = read?;
         Ok(true)

@@ -36,6 +36,9 @@ pub(crate) fn describe_tls(error: &Error) -> String {
                 "client certificate authentication failed".to_owned()
             }
             CertificateError::Revoked => "certificate revoked".to_owned(),
+            CertificateError::UnknownRevocationStatus => {
+                "the revocation list cannot be read".to_owned()
+            }
             error => format!("tls: failed to verify certificate: x509: {}", reason(error)),
         },
         Error::PeerIncompatible(

@@ -1,14 +1,12 @@
 //! Checks of certificates in addition to their signature chain.
 
-use std::collections::BTreeSet;
-
 use rustls::{
     CertificateError, Error,
     pki_types::{CertificateDer, ServerName},
 };
 use x509_parser::{certificate::X509Certificate, parse_x509_certificate};
 
-use crate::{TlsError, hosts::Hosts};
+use crate::{TlsError, hosts::Hosts, revocations::Revocations};
 
 /// Restrictions for certificates.
 #[derive(Clone, Debug, Default)]
@@ -17,8 +15,7 @@ pub(crate) struct Rules {
     allowed_hostnames: Vec<ServerName<'static>>,
     /// See [`TlsOptions::server_name`](crate::TlsOptions::server_name).
     pub(crate) server_name: Option<ServerName<'static>>,
-    /// Serial numbers of revoked certificates.
-    pub(crate) revoked: BTreeSet<Vec<u8>>,
+    pub(crate) revocations: Revocations,
 }
 
 impl Rules {
@@ -59,14 +56,9 @@ impl Rules {
                 return Err(CertificateError::NotValidForName.into());
             }
         }
-        let is_revoked = |cert: &X509Certificate<'_>| self.revoked.contains(cert.raw_serial());
-        if is_revoked(&parsed) {
-            return Err(CertificateError::Revoked.into());
-        }
+        self.revocations.check(parsed.raw_serial())?;
         for intermediate in intermediates {
-            if is_revoked(&parse(intermediate)?) {
-                return Err(CertificateError::Revoked.into());
-            }
+            self.revocations.check(parse(intermediate)?.raw_serial())?;
         }
         Ok(())
     }

@@ -183,7 +183,8 @@ impl WatchedPort {
                 code = "certificate-not-reloaded",
                 port = self.port,
                 error = reason,
-                "cannot use changed certificate files; the previous ones stay in use"
+                "cannot use changed certificate files; the previous certificates and CAs stay in use; while a \
+                 revocation list is invalid, all certificates are refused"
             );
             self.failure = Some(reason);
         }

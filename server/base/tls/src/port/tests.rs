@@ -286,13 +286,13 @@ fn checks_names_and_revocation() {
     };
     let (list, of_another_ca) = (sign(vec![entry]), sign(Vec::new()));
     let both = [of_another_ca.pem(), list.pem()].map(|list| list.expect("PEM"));
-    let refused = |options: TlsOptions| {
-        let tls = Tls::load(options).expect("files");
+    let refused_by = |tls: &Tls| {
         ["revoked", "al", "bo"].map(|client| {
-            let outcome = handshake(&tls, place.client(Some(client), &TLS13));
+            let outcome = handshake(tls, place.client(Some(client), &TLS13));
             outcome.0.err().map(|error| describe_tls(&error))
         })
     };
+    let refused = |options: TlsOptions| refused_by(&Tls::load(options).expect("files"));
     let of_name = || Some("client certificate authentication failed".to_owned());
     let of_list = || Some("certificate revoked".to_owned());
 
@@ -308,6 +308,28 @@ fn checks_names_and_revocation() {
         };
         assert_eq!(refused(with_list), [of_list(), None, None]);
     }
+
+    // The list follows its file, even while another file is invalid.
+    let [empty, revoking] = &both;
+    let ca = fs::read_to_string(place.strict().trusted_ca_file.expect("a CA")).expect("readable");
+    let tls = Tls::load(TlsOptions {
+        crl_file: Some(place.write("changing.pem", empty)),
+        trusted_ca_file: Some(place.write("changing-ca.pem", &ca)),
+        ..place.strict()
+    });
+    let tls = tls.expect("files");
+    place.write("changing-ca.pem", "no certificate");
+    let unreadable = || Some("the revocation list cannot be read".to_owned());
+    for (list, expected) in [
+        (revoking.as_str(), [of_list(), None, None]),
+        ("no list", [unreadable(), unreadable(), unreadable()]),
+        (empty.as_str(), [None, None, None]),
+    ] {
+        place.write("changing.pem", list);
+        tls.reload().expect_err("a file is invalid");
+        assert_eq!(refused_by(&tls), expected);
+    }
+
     let with_cns = TlsOptions {
         allowed_cns: vec!["bo".to_owned()],
         ..place.strict()
