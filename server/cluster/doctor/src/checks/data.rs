@@ -33,7 +33,8 @@ fn alarms(cluster: &Cluster<'_>) -> Vec<Finding> {
     };
     const CORRUPT: Check = Check {
         cause: "The members have found that their keys differ.",
-        next_step: "Replace the member that `etcdctl alarm list` names, then run `etcdctl alarm disarm`.",
+        next_step: "Keep a copy of each data directory: a member that differs may have the only copy of some writes. \
+                    Then see docs/recover/troubleshooting.md#clear-the-corrupt-alarm.",
         ..NO_SPACE
     };
     let raised: BTreeSet<&String> = cluster.reports().flat_map(|(_, it)| &it.alarms).collect();
