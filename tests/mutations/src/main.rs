@@ -56,7 +56,11 @@ const SUITES: &[(&str, &str)] = &[
     ),
     (
         "forced starts",
-        "--workspace --test process no_member_is_forced_while",
+        "--workspace --test process -- no_member_is_forced_while is_not_forced_while takeover::forcing",
+    ),
+    (
+        "rollbacks",
+        "--workspace --test process no_snapshot_replaces",
     ),
     ("model", "-p quorate-model"),
     ("damage", "--workspace --test process damage::"),

@@ -1,6 +1,7 @@
 //! Quorate is started on the directories of etcd, and the procedures of etcd's operators are used on it.
 
 mod doctor;
+mod forcing;
 mod kills;
 mod mistakes;
 mod networks;

@@ -99,6 +99,16 @@ pub enum TakeoverError {
         /// Those of the last calls, with the peer URLs.
         errors: String,
     },
+    /// `--force-new-cluster` is set, but another member has not reported its log yet.
+    #[error(
+        "--force-new-cluster: the member at {peer_urls} is still reading the data of etcd, and may have a later log; \
+         set the flag on only one member, and start this one again when that one waits for the others; see \
+         docs/move/moving.md#when-a-majority-does-not-come"
+    )]
+    StillReading {
+        /// Those of that member.
+        peer_urls: String,
+    },
     /// `--force-new-cluster` is set, but a member runs behind a proxy.
     #[error(
         "--force-new-cluster: member {0:x} is running, but an HTTP proxy does not forward the calls to it; remove the \

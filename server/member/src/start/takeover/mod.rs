@@ -106,6 +106,8 @@ pub(super) async fn prepare(
     let is_fenced = found != EtcdFiles::InPlace;
     let way = match Beginning::of(config.force_new_cluster, source.is_restored, is_fenced) {
         Beginning::Forced => {
+            let forcing = TakeoverStatus::Forcing(callers.clone(), owner.member_id);
+            gates.serve_starting(forcing, &activity);
             survey.check_force(&log, &callers).await?;
             Way::Restore(source.hash().await?)
         }

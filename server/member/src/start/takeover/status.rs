@@ -45,6 +45,8 @@ pub(in crate::start) enum TakeoverStatus {
     Empty(ClusterId, MemberId),
     /// It reads the data of etcd.
     Reading(Callers),
+    /// It has read the data, and checks whether it may go on alone. It tells the others no more than while it reads.
+    Forcing(Callers, MemberId),
     /// It has read the log, which etcd may still change.
     Read(Callers, Owner, EtcdLog),
     /// It has an identity. The answers are reports, so etcd must refuse the directory.
@@ -128,6 +130,7 @@ impl TakeoverStatus {
                 stand_in(&Callers::default(), Some(*own_id))
             }
             Self::Reading(callers) => stand_in(callers, None),
+            Self::Forcing(callers, own_id) => stand_in(callers, Some(*own_id)),
             Self::Read(callers, owner, _) => stand_in(callers, Some(owner.member_id)),
             Self::Identified { .. } => GrpcServices::default(),
         };
@@ -163,7 +166,11 @@ impl takeover_server::Takeover for TakeoverStatus {
                 return Err(Refusal::NotJoined.mark(reason));
             }
             Self::Empty(cluster_id, member_id) => unidentified(*cluster_id, *member_id),
-            Self::Reading(callers) => {
+            // The peer URL of a lost member may now point to this one.
+            Self::Forcing(_, own_id) if claim.member_id == Some(*own_id) => {
+                return Err(Refusal::OwnCall.into());
+            }
+            Self::Reading(callers) | Self::Forcing(callers, _) => {
                 callers.add(claim);
                 return Err(Refusal::ReadingEtcd.into());
             }

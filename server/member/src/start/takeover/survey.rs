@@ -47,6 +47,8 @@ enum Call {
     /// The first call has begun at this time.
     Pending(clock::Instant),
     Failed(String),
+    /// The member runs, but cannot report its log yet.
+    Reading,
     Answered(Box<Status>),
 }
 
@@ -102,7 +104,7 @@ impl Survey {
         let calls = self.0.calls();
         let answers = calls.values().filter_map(|call| match call {
             Call::Answered(answer) => Some((answer.member_id, Status::clone(answer))),
-            Call::Pending(_) | Call::Failed(_) => None,
+            Call::Pending(_) | Call::Failed(_) | Call::Reading => None,
         });
         BTreeMap::from_iter(answers).into_values().collect()
     }
@@ -112,9 +114,16 @@ impl Survey {
         let calls = self.0.calls();
         let failed = calls.iter().filter_map(|(urls, call)| match call {
             Call::Failed(error) => Some(format!("{}: {error}", urls.join(","))),
-            Call::Pending(_) | Call::Answered(_) => None,
+            Call::Pending(_) | Call::Reading | Call::Answered(_) => None,
         });
         failed.collect()
+    }
+
+    /// Returns the peer URLs of a member that is reading the data of etcd.
+    fn reading(&self) -> Option<String> {
+        let calls = self.0.calls();
+        let reading = calls.iter().find(|(_, call)| matches!(call, Call::Reading));
+        reading.map(|(urls, _)| urls.join(","))
     }
 
     /// Whether a member that was first called less than `patience` ago has neither answered nor failed.
@@ -157,6 +166,9 @@ impl Survey {
         }
         if with_etcd.is_empty() && !self.errors().is_empty() {
             clock::sleep(CALL_PATIENCE).await;
+        }
+        if let Some(peer_urls) = self.reading() {
+            return Err(TakeoverError::StillReading { peer_urls }.into());
         }
         let mut callers = callers.of(self.0.owner.cluster_id);
         // This member calls itself if the peer URL of a lost member now points to it.
@@ -219,12 +231,12 @@ impl Shared {
 async fn keep_asking(survey: Weak<Shared>, peer_urls: Vec<String>, mut rpc: TakeoverRpc) {
     loop {
         let response = clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {})).await;
-        let error = match &response {
-            Ok(Ok(_)) => "it is no other member of this cluster",
-            Ok(Err(status)) => status.message(),
-            Err(clock::Elapsed) => "no answer in time",
+        let failed = match &response {
+            Ok(Ok(_)) => Call::Failed("it is no other member of this cluster".to_owned()),
+            Ok(Err(status)) if Refusal::of(status) == Some(Refusal::ReadingEtcd) => Call::Reading,
+            Ok(Err(status)) => Call::Failed(status.message().to_owned()),
+            Err(clock::Elapsed) => Call::Failed("no answer in time".to_owned()),
         };
-        let failed = Call::Failed(error.to_owned());
         let response = response.ok().and_then(Result::ok);
         let Some(survey) = survey.upgrade() else {
             return;
