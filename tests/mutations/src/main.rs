@@ -58,14 +58,13 @@ const SUITES: &[(&str, &str)] = &[
         "forced starts",
         "--workspace --test process -- no_member_is_forced_while is_not_forced_while takeover::forcing",
     ),
-    (
-        "rollbacks",
-        "--workspace --test process no_snapshot_replaces",
-    ),
     ("model", "-p quorate-model"),
     ("damage", "--workspace --test process damage::"),
     ("syncs", "--workspace --test process syncs::"),
-    ("rollback", "--workspace --test process takes_no_checkpoint"),
+    (
+        "rollback",
+        "--workspace --test process -- takes_no_checkpoint no_snapshot_replaces",
+    ),
 ];
 
 /// Who has to find the bugs.
