@@ -10,7 +10,7 @@ use quorate_founding::{
     start::{self, Beginning, Source},
     takeover::EtcdLog,
 };
-use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
+use quorate_ids::{DirectoryId, MemberId, Term};
 use quorate_offline::import::{EtcdPaths, ImportedValues};
 use quorate_replication::{
     peers::{Outgoing, Peers},
@@ -96,18 +96,14 @@ pub(super) async fn prepare(
         files::give_up_etcd_files(layout, config.wal_dir.as_deref()).await?;
         return Ok(None);
     };
-    let owner = Owner {
-        member_id: MemberId(source.owner.member_id),
-        cluster_id: ClusterId(source.owner.cluster_id),
-        name: config.name.clone(),
-    };
+    let owner = source.owner_named(&config.name);
     let (log, mut term) = (source.log.clone(), source.term.next());
     let survey = Survey::new(owner.clone(), outgoing.clone());
     let is_fenced = found != EtcdFiles::InPlace;
     let way = match Beginning::of(config.force_new_cluster, source.is_restored, is_fenced) {
         Beginning::Forced => {
             let forcing = TakeoverStatus::Forcing(callers.clone(), owner.member_id);
-            gates.serve_starting(forcing, &activity);
+            gates.serve_status(forcing, &activity);
             survey.check_force(&log, &callers).await?;
             Way::Restore(source.hash().await?)
         }

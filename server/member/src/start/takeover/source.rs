@@ -6,14 +6,14 @@ use bytes::Bytes;
 use quorate_config::Config;
 use quorate_core::{StateMachine, probe};
 use quorate_founding::takeover::EtcdLog;
-use quorate_ids::{MemberId, Term};
+use quorate_ids::{ClusterId, MemberId, Term};
 use quorate_offline::import::{EtcdDirectory, EtcdPaths, ImportedValues, ReadError};
 use quorate_runtime::{
     disk::{Disk, DiskFile},
     task,
 };
 use quorate_snapshot::WalOwner;
-use quorate_storage::{EtcdFiles, Layout};
+use quorate_storage::{EtcdFiles, Layout, Owner};
 
 use super::{TakeoverError, founders};
 use crate::start::{StartError, Tuning};
@@ -38,6 +38,15 @@ pub(super) struct Source {
 }
 
 impl Source {
+    /// Returns the member that the directory belongs to.
+    pub(super) fn owner_named(&self, name: &str) -> Owner {
+        Owner {
+            member_id: MemberId(self.owner.member_id),
+            cluster_id: ClusterId(self.owner.cluster_id),
+            name: name.to_owned(),
+        }
+    }
+
     /// Returns the hash on which founders with the same data agree. Reads all values.
     pub(super) async fn hash(&self) -> Result<u64, StartError> {
         let (state, values) = (self.state.clone(), self.values.clone());
