@@ -1,6 +1,10 @@
 //! Requests of operators: alarms, quotas, compactions, leader transfers and changes of users.
 
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{self, Arc},
+    time::Duration,
+};
 
 use madsim::{
     runtime::Handle,
@@ -50,6 +54,7 @@ pub(super) struct Operations {
     recorder: Recorder,
     election: Duration,
     patience: Duration,
+    left_alarms: Arc<sync::Mutex<Vec<u64>>>,
 }
 
 impl Operations {
@@ -59,6 +64,7 @@ impl Operations {
             recorder: setup.recorder.clone(),
             election: setup.election,
             patience: setup.patience,
+            left_alarms: setup.left_alarms.clone(),
         }
     }
 
@@ -104,6 +110,30 @@ impl Operations {
             drop(operator);
             sleep(DISARM_RETRY).await;
         }
+        if alarm == AlarmName::NoSpace {
+            self.left_alarms().push(member_id);
+        }
+    }
+
+    /// Tries again to disarm the NOSPACE alarms that [`Self::disarm`] has given up on. A survivor of a lost majority
+    /// keeps such an alarm.
+    pub(super) async fn disarm_left(&self, operator: &Mutex<Session>) {
+        let left = std::mem::take(&mut *self.left_alarms());
+        for member_id in left {
+            let mut operator = operator.lock().await;
+            if operator
+                .alarm(false, AlarmName::NoSpace, member_id)
+                .await
+                .is_err()
+            {
+                operator.go_on();
+                self.left_alarms().push(member_id);
+            }
+        }
+    }
+
+    fn left_alarms(&self) -> sync::MutexGuard<'_, Vec<u64>> {
+        self.left_alarms.lock().expect("lock is not poisoned")
     }
 
     pub(super) async fn transfer_leader(&self, to: Target) {

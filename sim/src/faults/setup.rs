@@ -34,6 +34,8 @@ pub(super) struct Setup {
     pub(super) member_changes: Arc<RwLock<()>>,
     /// Number of members that have not repaired their logs yet.
     pub(super) damaged: Arc<AtomicU64>,
+    /// The member IDs of NOSPACE alarms of the plan that could not be disarmed, for lack of a majority.
+    pub(super) left_alarms: Arc<Mutex<Vec<u64>>>,
     /// What the operator restores if no data directory of the newest cluster can be read.
     pub(super) backup: Arc<Mutex<Option<Import>>>,
 }
@@ -55,6 +57,7 @@ impl Setup {
             patience: Duration::from_millis(schedule.run_ms + schedule.quiet_ms),
             member_changes: Arc::default(),
             damaged: Arc::default(),
+            left_alarms: Arc::default(),
             backup: Arc::default(),
         }
     }

@@ -18,6 +18,7 @@ use crate::{
     cluster::{Cluster, Flags, Remedy, SEGMENT_BYTES, Start},
     faults::{
         NewestClients, Setup,
+        operations::Operations,
         roster::{POLL, Roster, numbers},
     },
     history::{Procedure, ProcessEvent, What},
@@ -55,6 +56,7 @@ pub(in crate::faults) struct Remedies {
     roster: Roster,
     machines: Machines,
     joins: Joins,
+    operations: Operations,
 }
 
 impl Remedies {
@@ -69,6 +71,7 @@ impl Remedies {
             roster: Roster::new(setup),
             machines: Machines::new(setup),
             joins: Joins::new(setup),
+            operations: Operations::new(setup),
         }
     }
 
@@ -106,6 +109,11 @@ impl Remedies {
             let members = self.roster.written_members().await;
             let is_sound = |it: &Members| numbers(it).into_iter().all(|it| self.is_sound(it));
             let was_sound = members.as_ref().is_some_and(is_sound);
+            if was_sound {
+                self.operations
+                    .disarm_left(&self.clients.get().operator)
+                    .await;
+            }
             if was_sound && has_alarm() {
                 // This may use --force-new-cluster, after which `members` is outdated.
                 self.end_corruption(&mut disarmed).await;
