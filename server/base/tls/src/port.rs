@@ -142,7 +142,8 @@ impl Tls {
         if self.read(|current| current.files == files) {
             return Ok(false);
         }
-        // The files may return to their last good version, and the revocation list must then follow.
+        // Forget the versions of the files. A failed reload still changes the revocation list, so the files must be read
+        // again even if the operator puts the previous ones back.
         self.current
             .write()
             .unwrap_or_else(PoisonError::into_inner)

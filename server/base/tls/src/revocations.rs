@@ -22,8 +22,8 @@ impl Default for Revocations {
 }
 
 impl Revocations {
-    /// Replaces the list by that in a file. If that fails, all certificates are refused, as in etcd: the old list
-    /// may lack a certificate that was stolen.
+    /// Reads the revocation list from a file. If the file cannot be read, all certificates are refused, as in etcd,
+    /// because the previous list may lack a certificate that was stolen.
     pub(crate) fn read(&self, path: &Path) -> Result<(), TlsError> {
         let read = files::read_revoked(path);
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = read.as_ref().ok().cloned();

@@ -309,7 +309,7 @@ fn checks_names_and_revocation() {
         assert_eq!(refused(with_list), [of_list(), None, None]);
     }
 
-    // The list follows its file, even while another file is invalid.
+    // A changed revocation list takes effect even while the file of the CA is invalid.
     let [empty, revoking] = &both;
     let ca = fs::read_to_string(place.strict().trusted_ca_file.expect("a CA")).expect("readable");
     let tls = Tls::load(TlsOptions {

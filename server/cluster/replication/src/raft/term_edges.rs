@@ -14,12 +14,13 @@ use super::types::LogId;
 /// Number of entries that are remembered. Each change of the term adds two.
 const EDGES_MAX: usize = 128;
 
-/// The committed entries before and after the latest changes of the term. Clones share them.
+/// For each recent change of the term, the IDs of the last committed entry of the old term and of the first committed
+/// entry of the new term. Clones share the list.
 #[derive(Clone, Default)]
 pub(super) struct TermEdges(Arc<Mutex<VecDeque<LogId>>>);
 
 impl TermEdges {
-    /// Takes note of an applied entry and its predecessor.
+    /// Remembers two consecutive applied entries if their terms differ.
     pub(super) fn note(&self, previous: Option<LogId>, next: LogId) {
         if let Some(previous) = previous.filter(|it| it.leader_id != next.leader_id) {
             let mut edges = self.lock();
