@@ -32,6 +32,7 @@ pub struct Endpoint {
     /// What is dialed in place of `address`.
     detour: Option<Address>,
     local_addr: Option<IpAddr>,
+    handshake_timeout: Option<Duration>,
     refusals: Arc<Refusals>,
     refusal: Arc<Mutex<Option<String>>>,
 }
@@ -79,6 +80,7 @@ impl Endpoint {
             tls,
             detour: None,
             local_addr: None,
+            handshake_timeout: None,
             refusals: Arc::default(),
             refusal: Arc::default(),
         })
@@ -88,6 +90,13 @@ impl Endpoint {
     #[must_use]
     pub fn with_local_addr(self, local_addr: Option<IpAddr>) -> Self {
         Self { local_addr, ..self }
+    }
+
+    /// Gives the TLS handshake its own time limit. By default, the handshake may take as long as the TCP connection.
+    #[must_use]
+    pub fn with_handshake_timeout(mut self, timeout: Duration) -> Self {
+        self.handshake_timeout = Some(timeout);
+        self
     }
 
     /// Returns the endpoint that dials `ip` instead of resolving the host. The port stays, and so does the
@@ -126,7 +135,8 @@ impl Endpoint {
         }
     }
 
-    /// Connects and does the TLS handshake for this `version` of HTTP. `timeout` applies to each of the two.
+    /// Connects and does the TLS handshake for this `version` of HTTP. `timeout` applies to each of the two, unless
+    /// the handshake has [its own limit](Self::with_handshake_timeout).
     ///
     /// # Errors
     /// [`io::ErrorKind::TimedOut`], the system's error, or the reason why either side rejects the
@@ -150,7 +160,7 @@ impl Endpoint {
             Arc::make_mut(&mut config).alpn_protocols.clear();
         }
         let handshake = TlsConnector::from(config).connect(name, Peeked::new(stream));
-        let connected = clock::timeout(timeout, handshake).await;
+        let connected = clock::timeout(self.handshake_timeout.unwrap_or(timeout), handshake).await;
         let connected = connected.map_err(|clock::Elapsed| io::ErrorKind::TimedOut)?;
         let stream = connected.map_err(|error| match describe(&error) {
             Some(reason) => {
@@ -211,6 +221,7 @@ impl From<Authority> for Endpoint {
             tls: None,
             detour: None,
             local_addr: None,
+            handshake_timeout: None,
             refusals: Arc::default(),
             refusal: Arc::default(),
         }

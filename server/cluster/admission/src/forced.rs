@@ -18,8 +18,9 @@ use super::{
     ANSWER_TIMEOUT, Admission, AdmissionError, listener::SILENT_AFTER_HANDSHAKE, random_nonce,
 };
 
-/// How long a forced member listens for calls of the others. A leader dials a missing member at least once a second.
-const LISTEN_TIME: Duration = Duration::from_secs(2);
+/// How long a forced member listens for calls of the others. A leader pauses for up to a second between its dials of
+/// a missing member. With TLS, its call then needs up to four round trips, each of which may take almost a second.
+const LISTEN_TIME: Duration = Duration::from_secs(5);
 
 impl Admission {
     /// Decides whether the member may start with its directory. A start without the flag gives the flag its effect

@@ -41,6 +41,10 @@ pub use self::{
 /// Time limit for a TCP connection to a peer. After it, the dial is repeated.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1000);
 
+/// Time limit for the TLS handshake with a peer. The handshake can take three round trips: TLS 1.2 needs two, and a TCP
+/// proxy connects to the peer only after it has accepted the connection.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Limit on the size of a message from a peer in bytes. Append requests contain up to 1 MiB of
 /// entries, or a single larger entry.
 pub const PEER_MESSAGE_BYTES_MAX: usize = 512 << 20;
@@ -414,7 +418,8 @@ impl Outgoing {
                     "cannot connect to a member"
                 )
             });
-            Some(reported.ok()?.with_local_addr(self.local_addr))
+            let endpoint = reported.ok()?.with_local_addr(self.local_addr);
+            Some(endpoint.with_handshake_timeout(HANDSHAKE_TIMEOUT))
         };
         let named: Vec<Endpoint> = peer_urls.iter().filter_map(endpoint).collect();
         let announced = named.iter().filter_map(|it| it.at(address?));
