@@ -27,6 +27,8 @@ pub(crate) struct Proxy {
     /// Apply to the connections on which the caller has sent [`Self::MARK`].
     pub(crate) marked: Marked,
     bandwidth: Bandwidth,
+    /// How long each new connection waits before it is forwarded.
+    delay: Duration,
     accepting: JoinHandle<()>,
 }
 
@@ -47,15 +49,17 @@ pub(crate) struct Marked {
 impl Proxy {
     pub(crate) const MARK: &str = "hold the answers to this";
 
-    pub(crate) async fn start(to: u16) -> Self {
+    /// Starts a proxy that accepts each connection at once, and connects to the port `to` after the `delay`.
+    pub(crate) async fn start(to: u16, delay: Duration) -> Self {
         let (port, marked) = (Port::free(), Marked::default());
         let bandwidth = Bandwidth::default();
-        let accepting = accept(&port, to, marked.clone(), bandwidth.clone()).await;
+        let accepting = accept(&port, to, marked.clone(), bandwidth.clone(), delay).await;
         Self {
             port,
             marked,
             accepting,
             bandwidth,
+            delay,
         }
     }
 
@@ -76,17 +80,28 @@ impl Proxy {
 
     /// Accepts connections again, some time after [`Self::refuse`].
     pub(crate) async fn resume(&mut self, to: u16) {
-        self.accepting = accept(&self.port, to, self.marked.clone(), self.bandwidth.clone()).await;
+        let (marked, bandwidth) = (self.marked.clone(), self.bandwidth.clone());
+        self.accepting = accept(&self.port, to, marked, bandwidth, self.delay).await;
     }
 }
 
-async fn accept(port: &Port, to: u16, steps: Marked, bandwidth: Bandwidth) -> JoinHandle<()> {
+async fn accept(
+    port: &Port,
+    to: u16,
+    steps: Marked,
+    bandwidth: Bandwidth,
+    delay: Duration,
+) -> JoinHandle<()> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port.number())).await;
     let listener = listener.expect("the port is reserved");
     tokio::spawn(async move {
         let mut connections = JoinSet::new();
         while let Ok((caller, _)) = listener.accept().await {
-            connections.spawn(forward(caller, to, steps.clone(), bandwidth.clone()));
+            let forwarding = forward(caller, to, steps.clone(), bandwidth.clone());
+            connections.spawn(async move {
+                sleep(delay).await;
+                forwarding.await
+            });
         }
     })
 }
@@ -102,7 +117,7 @@ impl Cluster {
         let mut cluster = Self::stopped(directory, count, flags);
         let (mut proxies, mut named) = (Vec::new(), Vec::new());
         for member in &cluster.members {
-            let proxy = Proxy::start(member.peer_port()).await;
+            let proxy = Proxy::start(member.peer_port(), Duration::ZERO).await;
             named.push(format!("{}={}", member.name(), proxy.url()));
             proxies.push(proxy);
         }

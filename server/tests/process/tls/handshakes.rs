@@ -10,7 +10,8 @@ use tokio::{
 
 use super::{certs::Certs, single_member};
 use crate::harness::{
-    Client, Member, Observed as _, Port, Process, QUORATE, debian_program, eventually, run,
+    Client, Cluster, Member, Observed as _, Port, Process, Proxy, QUORATE, debian_program,
+    eventually, run,
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -88,5 +89,30 @@ fn the_first_handshake_does_not_seed_the_random_numbers() {
             seen.push(member.cpu_time() - before);
         }
         assert!(seen.iter().any(|it| *it <= CPU_TIME_MAX), "{seen:?}");
+    });
+}
+
+#[test]
+fn members_connect_although_their_handshakes_are_slow() {
+    /// A handshake takes this long behind a TCP proxy, with round trips of 750 ms.
+    const HANDSHAKE_TIME: Duration = Duration::from_millis(1500);
+    run(async |directory| {
+        let flags = "--peer-auto-tls --listen-peer-urls=https://PEER";
+        let mut members: Vec<Member> = Vec::new();
+        let (mut proxies, mut listed) = (Vec::new(), Vec::new());
+        for name in ["a", "b"] {
+            let mut member = single_member(QUORATE.as_ref(), &directory, name, flags);
+            let proxy = Proxy::start(member.peer_port(), HANDSHAKE_TIME).await;
+            let url = proxy.url().replace("http://", "https://");
+            member.add_flags(&[&format!("--initial-advertise-peer-urls={url}")]);
+            listed.push(format!("{name}={url}"));
+            members.push(member);
+            proxies.push(proxy);
+        }
+        for member in &mut members {
+            member.add_flags(&[&format!("--initial-cluster={}", listed.join(","))]);
+            member.start();
+        }
+        Cluster { members }.wait_until_caught_up().await;
     });
 }
