@@ -68,13 +68,14 @@ pub(super) fn write(root: &Path, copy: &Path, mutations: &Mutations) -> io::Resu
             content = manifest.replace(from, to).into_bytes();
         }
         let to = copy.join(path);
-        if fs::read(&to).is_ok_and(|existing| existing == content) {
-            continue;
+        if !fs::read(&to).is_ok_and(|existing| existing == content) {
+            if let Some(directory) = to.parent() {
+                fs::create_dir_all(directory)?;
+            }
+            fs::write(&to, content)?;
         }
-        if let Some(directory) = to.parent() {
-            fs::create_dir_all(directory)?;
-        }
-        fs::write(to, content)?;
+        // Some tests run the scripts in `ci/lib`, so these must stay executable.
+        fs::set_permissions(to, fs::metadata(root.join(path))?.permissions())?;
     }
     if copy.exists() {
         for stale in self::files(copy, Path::new(""))?.difference(&files) {
