@@ -64,9 +64,11 @@ pub(super) fn check(history: &History, tally: &mut Tally) -> Result<(), Finding>
         let failure = failure(op);
         let is_impatient = !is_late && failure == Some(reason::DEADLINE_EXCEEDED);
         let is_damaged = failure.is_some_and(|it| it.starts_with(reason::DAMAGED_VALUE));
+        let is_replaying = (is_late || failure.is_some()) && replays_log(history, op, end_ns);
         let excuse = (excuse.filter(|_| !due.has_returned(op)))
             .or(is_impatient.then_some("client-gave-up"))
-            .or(is_damaged.then_some("damage"));
+            .or(is_damaged.then_some("damage"))
+            .or(is_replaying.then_some("replaying"));
         let what = match excuse {
             _ if due.has_failed_too_long(op) => "has failed like all such requests for too long",
             Some(reason) => {
@@ -122,6 +124,21 @@ fn repair_wait_ns(history: &History, op: &Operation<'_>) -> u64 {
     let has_lost_values =
         own.any(|it| matches!(it.3, Told::Logs { code, .. } if code == "values-not-repaired"));
     REPAIR_WAIT_NS * u64::from(has_lost_values)
+}
+
+/// Whether the request has waited at a new voter that was still applying the entries from before its promotion. A learner
+/// is promoted when it has stored the log. With tiny value files, it needs many more seconds to apply that log.
+fn replays_log(history: &History, op: &Operation<'_>, end_ns: u64) -> bool {
+    let promotion = history.records().iter().find_map(|it| match &it.what {
+        What::Members { index, voters, .. } if voters.contains(&op.member) => Some(*index),
+        _ => None,
+    });
+    let records = history.records().iter();
+    let mut meanwhile = records.filter(|it| (op.invoke_ns..=end_ns).contains(&it.at_ns));
+    meanwhile.any(|it| match it.what {
+        What::Applied { member, index, .. } => member == op.member && Some(index) < promotion,
+        _ => false,
+    })
 }
 
 /// The error of a request that was not served. A refusal is an answer, unless it is one of the connection.
