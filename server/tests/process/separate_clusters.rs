@@ -4,7 +4,7 @@ use std::{fs, time::Duration};
 
 use crate::{
     doctor::{doctor, finds, has_only, loses},
-    harness::{Cluster, FAST, Member, eventually, run},
+    harness::{Cluster, FAST, Member, Port, eventually, run},
 };
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -63,7 +63,10 @@ fn no_member_is_forced_while_another_one_answers_at_the_address_of_a_third() {
         let connects = async || std::net::TcpStream::connect(address);
         eventually("the third member listens", LIMIT, connects).await;
 
-        cluster.members[0].add_flags(&["--force-new-cluster"]);
+        // The forced member listens elsewhere, because a call of the third member would also prevent its start.
+        let unknown_port = Port::free();
+        let elsewhere = format!("--listen-peer-urls={}", unknown_port.url());
+        cluster.members[0].add_flags(&["--force-new-cluster", &elsewhere]);
         let refused = cluster.members[0].fails_to_start().await;
         assert!(refused.contains("is running"), "{refused}");
 

@@ -48,6 +48,7 @@ const SUITES: &[(&str, &str)] = &[
         "--workspace --lib -- log::tests::gaps log::tests::reads ballast::",
     ),
     ("turns", "--workspace --lib turns::tests"),
+    ("conflicts", "--workspace --lib a_conflict_keeps_its_hint"),
     ("ports", "--workspace --lib a_port_that_stops"),
     ("frozen members", "--workspace --test process frozen::"),
     (
