@@ -92,7 +92,7 @@ impl Endpoint {
         Self { local_addr, ..self }
     }
 
-    /// Gives the TLS handshake its own time limit. By default, the handshake may take as long as the TCP connection.
+    /// Gives the TLS handshake its own time limit. By default, the limit for connecting also applies to the handshake.
     #[must_use]
     pub fn with_handshake_timeout(mut self, timeout: Duration) -> Self {
         self.handshake_timeout = Some(timeout);
