@@ -25,6 +25,8 @@ VARYING = re.compile(
     | (?:(?<=revision)|(?<=revisions)|(?<=term)|(?<=index)|(?<=entry)|(?<=offset))[\ ":]+\d+""",
     re.VERBOSE,
 )
+# The program of a release names its commit after its version, as the pages show. A program that Cargo has built alone does not.
+COMMIT = re.compile(r"(?<=\d\.\d) \([0-9a-f]{7,}\)")
 
 
 @dataclass
@@ -66,7 +68,7 @@ def blocks(page: str) -> list[Block]:
 
 def masked_lines(text: str) -> list[str]:
     """Drops empty lines and alignment, too, because the widths of columns depend on what is masked."""
-    return [" ".join(VARYING.sub("#", line).split()) for line in text.splitlines() if line.strip()]
+    return [" ".join(VARYING.sub("#", line).split()) for line in COMMIT.sub("", text).splitlines() if line.strip()]
 
 
 def matches(shown: str, output: str) -> bool:
