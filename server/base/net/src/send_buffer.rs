@@ -2,9 +2,8 @@
 
 use std::{
     cell::RefCell,
-    collections::BTreeMap,
     net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, Weak},
+    sync::{Arc, Mutex, MutexGuard},
     task::{Context, Waker},
 };
 
@@ -22,8 +21,10 @@ struct Buffer {
 type Shared = Arc<Mutex<Buffer>>;
 
 thread_local! {
-    /// The buffers by sender and receiver. A simulation runs on one thread.
-    static BUFFERS: RefCell<BTreeMap<[SocketAddr; 2], Weak<Mutex<Buffer>>>> = RefCell::default();
+    /// The callees' ends of the connections that are not accepted yet, oldest first, with the addresses of caller and
+    /// callee. The addresses are not unique: a caller that gives up uses the same port for its next dial. A simulation
+    /// runs on one thread.
+    static BACKLOG: RefCell<Vec<([SocketAddr; 2], SendBuffers)>> = RefCell::default();
 }
 
 /// Both directions, as one end of a connection sees them.
@@ -36,26 +37,32 @@ fn lock(buffer: &Shared) -> MutexGuard<'_, Buffer> {
     buffer.lock().expect("no panic while this lock is held")
 }
 
-/// Returns the buffer that the other end has left for this one, or creates it for both.
-fn share(direction: [SocketAddr; 2]) -> Shared {
-    BUFFERS.with_borrow_mut(|buffers| {
-        buffers
-            .remove(&direction)
-            .and_then(|it| it.upgrade())
-            .unwrap_or_else(|| {
-                let buffer = Shared::default();
-                buffers.insert(direction, Arc::downgrade(&buffer));
-                buffer
-            })
-    })
+/// Ends the connections that wait for a listener which closes.
+pub(super) fn drop_backlog(is_closing: impl Fn(SocketAddr) -> bool) {
+    BACKLOG.with_borrow_mut(|backlog| backlog.retain(|([_, callee], _)| !is_closing(*callee)));
 }
 
 impl SendBuffers {
-    pub(super) fn between(local: SocketAddr, peer: SocketAddr) -> Self {
-        Self {
-            outgoing: share([local, peer]),
-            incoming: share([peer, local]),
-        }
+    fn pair() -> (Self, Self) {
+        let (one, other) = (Shared::default(), Shared::default());
+        let end = |outgoing, incoming| Self { outgoing, incoming };
+        (end(one.clone(), other.clone()), end(other, one))
+    }
+
+    /// Returns the caller's end of a new connection. The other end waits for [`Self::accepted`].
+    pub(super) fn dialed(caller: SocketAddr, callee: SocketAddr) -> Self {
+        let (own, other) = Self::pair();
+        BACKLOG.with_borrow_mut(|backlog| backlog.push(([caller, callee], other)));
+        own
+    }
+
+    /// Returns the callee's end. If the caller has dialed with madsim itself, the buffers have no limit.
+    pub(super) fn accepted(caller: SocketAddr, callee: SocketAddr) -> Self {
+        let waiting = BACKLOG.with_borrow_mut(|backlog| {
+            let oldest = backlog.iter().position(|it| it.0 == [caller, callee])?;
+            Some(backlog.remove(oldest).1)
+        });
+        waiting.unwrap_or_else(|| Self::pair().0)
     }
 
     /// Returns how many of these bytes may be written. If none, the task is woken when there is room.

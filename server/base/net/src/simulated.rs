@@ -28,7 +28,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::{
     endpoint::Address,
     links::{self, End, Side},
-    send_buffer::SendBuffers,
+    send_buffer::{self, SendBuffers},
 };
 use crate::url::ListenAddr;
 
@@ -89,7 +89,12 @@ impl Listener {
 
     pub(super) async fn accept(&self) -> io::Result<Accepted> {
         let (stream, remote) = self.socket.accept().await?;
-        Ok(Accepted { stream, remote })
+        let buffers = SendBuffers::accepted(remote, stream.local_addr()?);
+        Ok(Accepted {
+            stream,
+            remote,
+            buffers,
+        })
     }
 }
 
@@ -99,6 +104,7 @@ impl Drop for Listener {
             let own = listening.iter().position(|addr| *addr == self.addr);
             own.map(|own| listening.swap_remove(own))
         });
+        send_buffer::drop_backlog(|callee| !is_listened_to(callee));
     }
 }
 
@@ -115,6 +121,7 @@ fn is_listened_to(to: SocketAddr) -> bool {
 pub(super) struct Accepted {
     stream: TcpStream,
     remote: SocketAddr,
+    buffers: SendBuffers,
 }
 
 impl Accepted {
@@ -127,7 +134,7 @@ impl Accepted {
     }
 
     pub(super) fn into_stream(self) -> io::Result<Stream> {
-        SimStream::new(self.stream, Side::Callee)
+        SimStream::new(self.stream, Side::Callee, self.buffers)
     }
 }
 
@@ -165,24 +172,26 @@ async fn dial(host_and_port: &str) -> io::Result<Stream> {
             sleep(pauses.advance()).await;
             continue;
         }
-        if let Ok(stream) = &connected
-            && links::cannot_dial(stream.local_addr()?.ip())
-        {
-            sleep(DIAL_TIME).await;
+        let stream = match connected {
+            Ok(stream) => stream,
+            Err(error) => {
+                sleep(DIAL_TIME).await;
+                return Err(error);
+            }
+        };
+        let (from, to) = (stream.local_addr()?, stream.peer_addr()?);
+        // From now on, a listener can accept the connection, even if this dial fails.
+        let buffers = is_listened_to(to).then(|| SendBuffers::dialed(from, to));
+        let is_unresolved = links::cannot_dial(from.ip());
+        let is_refused = links::is_refused((from.ip(), to.ip()));
+        sleep(DIAL_TIME).await;
+        if is_unresolved {
             return Err(io::Error::other("the name cannot be resolved"));
         }
-        let is_refused = match &connected {
-            Ok(stream) => {
-                let (from, to) = (stream.local_addr()?, stream.peer_addr()?);
-                !is_listened_to(to) || links::is_refused((from.ip(), to.ip()))
-            }
-            Err(_) => false,
-        };
-        sleep(DIAL_TIME).await;
-        if is_refused {
+        let Some(buffers) = buffers.filter(|_| !is_refused) else {
             return Err(io::ErrorKind::ConnectionRefused.into());
-        }
-        let stream = SimStream::new(connected?, Side::Caller)?;
+        };
+        let stream = SimStream::new(stream, Side::Caller, buffers)?;
         // A dial needs both directions of the link.
         let link = stream.end.link;
         while links::is_held(link) || links::is_held(links::back(link)) {
@@ -220,10 +229,10 @@ struct Passing {
 }
 
 impl SimStream {
-    fn new(io: TcpStream, side: Side) -> io::Result<Self> {
+    fn new(io: TcpStream, side: Side, buffers: SendBuffers) -> io::Result<Self> {
         Ok(Self {
             end: End::new((io.local_addr()?.ip(), io.peer_addr()?.ip()), side),
-            buffers: SendBuffers::between(io.local_addr()?, io.peer_addr()?),
+            buffers,
             io,
             unsent: false,
             gate: Gate::default(),

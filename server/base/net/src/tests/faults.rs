@@ -19,7 +19,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::{Code, Request, Status};
 
 use super::{Fixture, SCENARIO_TIMEOUT, channel, connect, eventually, service::Probe, until_live};
-use crate::{Channel, Listener, reset_connections, set_link_held};
+use crate::{Channel, Listener, reset_connections, set_link_held, set_send_buffers};
 
 const SERVER: ([u8; 4], u16) = ([10, 0, 0, 1], 2379);
 
@@ -346,6 +346,33 @@ fn refuses_connections_without_a_listener_even_if_others_are_open() {
             .expect("no panic")
             .expect_err("there is no listener");
         assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+    });
+}
+
+#[test]
+fn a_connection_from_the_port_of_an_abandoned_one_has_its_own_send_buffers() {
+    simulate(|nodes| async move {
+        set_send_buffers(Some(100));
+        let addr = SocketAddr::from((SERVER.0, 1));
+        nodes.server.spawn(async move {
+            let listener = Listener::bind(addr).await.expect("a free port");
+            clock::sleep(Duration::from_secs(2)).await;
+            let abandoned = listener.accept().await.expect("a connection");
+            drop(abandoned.into_stream());
+            let accepted = listener.accept().await.expect("a connection");
+            let mut stream = accepted.into_stream().expect("a stream");
+            stream.write_all(&[7; 1000]).await.expect("open");
+            stream.flush().await.expect("open");
+        });
+        let client = nodes.client.spawn(async move {
+            clock::sleep(Duration::from_secs(1)).await;
+            drop(connect(addr).await.expect("connected"));
+            let mut stream = connect(addr).await.expect("connected");
+            clock::timeout(SCENARIO_TIMEOUT, stream.read_exact(&mut [0; 1000])).await
+        });
+        let read = client.await.expect("no panic");
+        set_send_buffers(None);
+        read.expect("reading makes room").expect("open");
     });
 }
 
