@@ -14,8 +14,8 @@ use super::{Setup, disks::Disks};
 use crate::{
     cluster::{Cluster, Member},
     disk::Rot,
-    history::{DiskFault, ProcessEvent},
-    plan::Target,
+    history::{DiskFault, ProcessEvent, reason::TOO_OLD},
+    plan::{Release, Target},
     recorder::Recorder,
 };
 
@@ -66,12 +66,17 @@ impl Repairs {
         self.recorder.process(number, ProcessEvent::StartsAgain);
         member.restart();
         while member.server().is_none() {
-            // A failed sync, which is another fault, may end the process during its repair.
             let reason = member.halt_reason();
+            // Another fault may have installed an old release. The error then advises the newer one.
+            let is_too_old = reason.as_ref().is_some_and(|it| it.contains(TOO_OLD));
+            if is_too_old {
+                member.install(Release::NEWEST);
+            }
+            // A failed sync, which is another fault, may end the process during its repair.
+            let is_expected =
+                |it: &String| is_too_old || it.contains("needs a majority") || it == Member::ENDED;
             assert!(
-                reason
-                    .as_ref()
-                    .is_none_or(|it| it.contains("needs a majority") || it == Member::ENDED)
+                reason.as_ref().is_none_or(is_expected)
                     && TimeHandle::current().elapsed() < self.patience,
                 "n{number} does not repair itself: {reason:?}"
             );
