@@ -42,6 +42,9 @@ impl Troubles {
             let next = leaders.get(at + 1);
             let until_ns = next.map_or(u64::MAX, |it| it.since_ns);
             self.add_outages(leader, until_ns, &voters);
+            if let Some(period) = self.lost_change(history, leader, until_ns) {
+                self.add_for_all(Cause::Operator, period);
+            }
             let end = self.end_of_term(history, leader, until_ns);
             if let Some(asked_ns) = self.failed_hand_over(history, leader, *end.end()) {
                 self.add_for_all(Cause::Operator, asked_ns..=*end.end());
@@ -96,9 +99,39 @@ impl Troubles {
             } if member == leader.member && code == "disk-slow" => self
                 .faults(record.at_ns..=record.at_ns)
                 .any(|it| it.scope == Scope::Member(member) && timeout.contains(&it.to_ns)),
+            // So does a leader with a full disk. The history does not name its successor.
+            What::Told {
+                member,
+                told: Told::Logs { ref code, .. },
+            } if member == leader.member && code == "disk-full" => {
+                let mut faults =
+                    self.faults(record.at_ns..=record.at_ns + Cause::Operator.echo_ns());
+                timeout.contains(&record.at_ns)
+                    && faults.any(|it| ![Scope::All, Scope::Member(member)].contains(&it.scope))
+            }
             _ => false,
         });
         Some(failed?.at_ns.max(*timeout.start()))
+    }
+
+    /// Returns the period in which this leader may have had no majority because of a membership change that the history
+    /// does not list. New voters count before their entry is committed, and the next leader can drop that entry. So the
+    /// leader must have stopped committing within 2 s of the operator's step, and a member or a link must have been in trouble.
+    fn lost_change(&self, history: &History, leader: &Leader, until_ns: u64) -> Option<Period> {
+        let records = history.records().iter();
+        let mut earlier = records.filter(|it| it.at_ns < until_ns);
+        let is_own =
+            |it: &&Record| matches!(it.what, What::Committed { term, .. } if term == leader.term);
+        let committed_ns = earlier.clone().rfind(is_own)?.at_ns;
+        let recent_ns = committed_ns.saturating_sub(Cause::Operator.echo_ns());
+        let step = earlier.find(|it| {
+            it.at_ns >= recent_ns && matches!(it.what, What::Fault(Incident::Note(_)))
+        })?;
+        let faults = self.faults(step.at_ns..=step.at_ns);
+        let deposing = faults.filter(|it| it.scope != Scope::All && it.cause.can_depose());
+        let over_ns = deposing.map(|it| it.to_ns).max()?;
+        // If the term lasts, the change stays in the log, and the history lists it when it is committed.
+        (until_ns < u64::MAX).then_some(step.at_ns..=over_ns.min(until_ns))
     }
 
     fn add_for_all(&mut self, cause: Cause, period: Period) {
