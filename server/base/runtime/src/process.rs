@@ -65,7 +65,7 @@ pub fn open_files() -> Option<u64> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(madsim)))]
 mod tests {
     use super::*;
 

@@ -187,7 +187,7 @@ impl<F: Future> Future for Measured<'_, F> {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, not(madsim)))]
 mod tests {
     use std::future::poll_fn;
 
