@@ -67,12 +67,12 @@ impl Repairs {
         member.restart();
         while member.server().is_none() {
             let reason = member.halt_reason();
-            // Another fault may have installed an old release. The error then advises the newer one.
+            // An `install` fault may have downgraded the member, which then refuses to start until it is upgraded.
             let is_too_old = reason.as_ref().is_some_and(|it| it.contains(TOO_OLD));
             if is_too_old {
                 member.install(Release::NEWEST);
             }
-            // A failed sync, which is another fault, may end the process during its repair.
+            // The plan may also let an fsync fail during the repair. The process then exits with `ENDED`.
             let is_expected =
                 |it: &String| is_too_old || it.contains("needs a majority") || it == Member::ENDED;
             assert!(

@@ -21,9 +21,9 @@ struct Buffer {
 type Shared = Arc<Mutex<Buffer>>;
 
 thread_local! {
-    /// The callees' ends of the connections that are not accepted yet, oldest first, with the addresses of caller and
-    /// callee. The addresses are not unique: a caller that gives up uses the same port for its next dial. A simulation
-    /// runs on one thread.
+    /// The connections that no listener has accepted yet, oldest first. Each item has the addresses of the caller and the
+    /// callee, and the buffers for the callee's end. Two items can have the same addresses, because a caller that abandons
+    /// a connection dials again from the same port. A simulation runs on one thread.
     static BACKLOG: RefCell<Vec<([SocketAddr; 2], SendBuffers)>> = RefCell::default();
 }
 
@@ -37,7 +37,7 @@ fn lock(buffer: &Shared) -> MutexGuard<'_, Buffer> {
     buffer.lock().expect("no panic while this lock is held")
 }
 
-/// Ends the connections that wait for a listener which closes.
+/// Drops the buffers of the connections that a closing listener has not accepted. `is_closing` gets the callee's address.
 pub(super) fn drop_backlog(is_closing: impl Fn(SocketAddr) -> bool) {
     BACKLOG.with_borrow_mut(|backlog| backlog.retain(|([_, callee], _)| !is_closing(*callee)));
 }

@@ -42,7 +42,7 @@ impl Troubles {
             let next = leaders.get(at + 1);
             let until_ns = next.map_or(u64::MAX, |it| it.since_ns);
             self.add_outages(leader, until_ns, &voters);
-            if let Some(period) = self.lost_change(history, leader, until_ns) {
+            if let Some(period) = self.dropped_removal(history, leader, until_ns, &voters) {
                 self.add_for_all(Cause::Operator, period);
             }
             let end = self.end_of_term(history, leader, until_ns);
@@ -99,39 +99,63 @@ impl Troubles {
             } if member == leader.member && code == "disk-slow" => self
                 .faults(record.at_ns..=record.at_ns)
                 .any(|it| it.scope == Scope::Member(member) && timeout.contains(&it.to_ns)),
-            // So does a leader with a full disk. The history does not name its successor.
+            // A leader with a full disk also asks for a transfer itself. The history does not name the successor, so a
+            // fault that separates the leader from any follower can make the transfer fail.
             What::Told {
                 member,
                 told: Told::Logs { ref code, .. },
             } if member == leader.member && code == "disk-full" => {
                 let mut faults =
                     self.faults(record.at_ns..=record.at_ns + Cause::Operator.echo_ns());
+                let hits_a_follower = |it: &Trouble| match it.scope {
+                    Scope::Member(other) => other != member,
+                    Scope::Link(..) => it.scope.touches(member),
+                    Scope::All => false,
+                };
                 timeout.contains(&record.at_ns)
-                    && faults.any(|it| ![Scope::All, Scope::Member(member)].contains(&it.scope))
+                    && faults.any(|it| it.cause.can_depose() && hits_a_follower(it))
             }
             _ => false,
         });
         Some(failed?.at_ns.max(*timeout.start()))
     }
 
-    /// Returns the period in which this leader may have had no majority because of a membership change that the history
-    /// does not list. New voters count before their entry is committed, and the next leader can drop that entry. So the
-    /// leader must have stopped committing within 2 s of the operator's step, and a member or a link must have been in trouble.
-    fn lost_change(&self, history: &History, leader: &Leader, until_ns: u64) -> Option<Period> {
-        let records = history.records().iter();
-        let mut earlier = records.filter(|it| it.at_ns < until_ns);
-        let is_own =
+    /// Returns the period in which the removal of a member has left this leader without a quorum.
+    ///
+    /// A removal takes effect as soon as the leader appends the entry. If faults keep the remaining voters from
+    /// committing that entry, the next leader can drop the entry, and the history never lists the remaining voters.
+    /// A leader that still commits 2 s after the operator's request has not lost its quorum in this way.
+    fn dropped_removal(
+        &self,
+        history: &History,
+        leader: &Leader,
+        until_ns: u64,
+        voters: &Voters<'_>,
+    ) -> Option<Period> {
+        // Only a later leader can drop the entry.
+        if until_ns == u64::MAX {
+            return None;
+        }
+        let earlier = history.records().iter().filter(|it| it.at_ns < until_ns);
+        let is_own_commit =
             |it: &&Record| matches!(it.what, What::Committed { term, .. } if term == leader.term);
-        let committed_ns = earlier.clone().rfind(is_own)?.at_ns;
+        let committed_ns = earlier.clone().rfind(is_own_commit)?.at_ns;
         let recent_ns = committed_ns.saturating_sub(Cause::Operator.echo_ns());
-        let step = earlier.find(|it| {
-            it.at_ns >= recent_ns && matches!(it.what, What::Fault(Incident::Note(_)))
-        })?;
-        let faults = self.faults(step.at_ns..=step.at_ns);
-        let deposing = faults.filter(|it| it.scope != Scope::All && it.cause.can_depose());
-        let over_ns = deposing.map(|it| it.to_ns).max()?;
-        // If the term lasts, the change stays in the log, and the history lists it when it is committed.
-        (until_ns < u64::MAX).then_some(step.at_ns..=over_ns.min(until_ns))
+        let mut recent = earlier.filter(|it| it.at_ns >= recent_ns);
+        recent.find_map(|request| {
+            let (removed, asked_ns) = (removed_member(request)?, request.at_ns);
+            let mut remaining = voters.range(..=asked_ns).next_back()?.1.to_vec();
+            remaining.retain(|it| *it != removed);
+            let faults: Vec<&Trouble> = (self.faults(asked_ns..=asked_ns))
+                .filter(|it| it.scope != Scope::All && it.cause.can_depose())
+                .collect();
+            // The quorum is missing for as long as the faults that have not ended yet are enough for an outage.
+            let ends_ns = faults.iter().map(|it| it.to_ns).filter(|end_ns| {
+                let lasting = faults.iter().copied().filter(|it| it.to_ns >= *end_ns);
+                outage(leader.member, &remaining, lasting).is_some()
+            });
+            Some(asked_ns..=ends_ns.max()?.min(until_ns))
+        })
     }
 
     fn add_for_all(&mut self, cause: Cause, period: Period) {
@@ -200,6 +224,15 @@ impl Troubles {
         }
         until_ns.saturating_sub(REPORT_NS)..=until_ns
     }
+}
+
+/// Returns the member if this record is the operator's request to remove a member.
+fn removed_member(record: &Record) -> Option<u64> {
+    let What::Fault(Incident::Note(text)) = &record.what else {
+        return None;
+    };
+    let number = text.strip_prefix('n')?.strip_suffix(" is removed")?;
+    number.parse().ok()
 }
 
 /// Returns one of the causes if these faults hit the leader, or at least half of the voters.
