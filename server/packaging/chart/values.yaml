@@ -44,7 +44,7 @@ service:
   annotations: {}
   loadBalancerSourceRanges: []
 
-# Who may reach the port for clients, as `from` in a NetworkPolicy. By default everybody.
+# Who may reach the port for clients, as `from` in a NetworkPolicy. If it is empty, everybody may.
 clientsFrom: []
 
 # Rules for outgoing connections. true allows all, and is the default with bitnami=true. false allows only DNS, the other
@@ -57,6 +57,9 @@ networkPolicy:
 auth:
   secret: ""
   key: root-password
+  # The chart needs a password, tls.clientCertAuth or clientsFrom, unless this accepts that every pod may use all keys.
+  # It never turns off authentication that you have enabled with etcdctl.
+  allowOpen: false
 
 backup:
   to: "" # s3://BUCKET/PREFIX, or a directory below /backups

@@ -110,7 +110,9 @@ class Members:
         """Installs Quorate's chart, or changes values."""
         own = self.space.kubernetes
         image = "image.repository={},image.tag={}".format(*own.quorate.split(":"))
-        sets = (f"--set={value}" for value in (image, "resources.requests.cpu=10m", *values))
+        # Earlier charts do not know this value.
+        access = () if chart else ("auth.allowOpen=true",)
+        sets = (f"--set={value}" for value in (image, "resources.requests.cpu=10m", *access, *values))
         others = reuse if self.is_ours() else "--reset-values"
         self.space.helm("upgrade", "--install", others, "store", chart or own.chart, *sets)
 

@@ -16,7 +16,8 @@ TO_JSON = '{"all": [{{ range splitList "\\n---\\n" (.Files.Get "input") }}{{ fro
 
 
 def render(helm: Path, chart: Path, values: dict, namespace: str = "default") -> dict[str, dict]:
-    """Returns the first object of each kind."""
+    """Returns the first object of each kind. Unless the values have their own `auth`, the store may be open."""
+    values = {"auth": {"allowOpen": True}} | values
     with tempfile.TemporaryDirectory() as name:
         converter = Path(name)
         (converter / "input").write_text(run(helm, "template", "store", chart, f"--namespace={namespace}", "--values=-", text=json.dumps(values)))

@@ -65,7 +65,9 @@ def bitnami(kubernetes: Kubernetes, version: int) -> None:
         members.inside(0, "auth", "enable")
         members.flags = ("--user=root:secret",)
         before = members.ids()
-        values += ["auth.secret=store-etcd", "auth.key=etcd-root-password"]
+        password = ["auth.secret=store-etcd", "auth.key=etcd-root-password"]
+        # The switch also works without the Secret, and leaves authentication on.
+        values += ["auth.allowOpen=false", *password] if version > 8 else []
         with members.writing("a first pod, and back"):
             members.upgrade(*values)
             members.waits_for(2, "still missing")
@@ -79,10 +81,21 @@ def bitnami(kubernetes: Kubernetes, version: int) -> None:
             members.wait(3)
         runs_quorate(members)
         expect(members.ids() == before, "the takeover has changed the members")
+        refused(lambda: Members(space, members.name).inside(0, "put", "a", "1"), "user name is empty")
         with members.writing("lost volume"):
-            members.delete_claims(0)
-            members.delete_pods(0)
+            members.delete_claims(2)
+            members.delete_pods(2)
+            if version == 8:
+                members.waits_for(2, "set auth.secret")
+                members.upgrade(*password)
             members.wait(3)
+
+        # The peers have no certificates, so the other pods need root's password to join the restored one.
+        members.upgrade(f"generation=2 survivor={members.pod(0)} accept-loss")
+        members.waits_for(2, "generation 2")
+        members.delete_pods(0, 1)
+        members.wait(3)
+        members.has_all_writes(0, 1, 2)
 
 
 def kubeadm(kubernetes: Kubernetes, programs: nodes.Programs) -> None:

@@ -9,6 +9,8 @@ from .rendering import render
 from .tools import expect, refused, run
 
 REFUSED = [
+    ({"auth": {}}, "every pod of the cluster could read"),
+    ({"auth": {}, "bitnami": True, "tls": {"enabled": True}}, "auth.allowOpen=true"),
     ({"replicaCount": 5}, "set bitnami=true"),
     ({"tls": {"clientCertAuth": True}}, "needs tls.enabled"),
     ({"tls": {"issuer": {"name": "ca"}}}, "set tls.enabled=true"),
@@ -35,6 +37,11 @@ REFUSED = [
 
 # Values, a kind of object, and what its JSON must contain.
 HONOURED = [
+    ({"auth": {"secret": "root"}}, "StatefulSet", "--root-password-file"),
+    ({"auth": {}, "tls": {"enabled": True, "secret": "own", "clientCertAuth": True}}, "StatefulSet", "--client-cert-auth"),
+    ({"auth": {}, "clientsFrom": [{"podSelector": {}}]}, "NetworkPolicy", '"from": [{"podSelector": {}}]'),
+    ({"auth": {"rbac": {"create": False}}, "bitnami": True}, "StatefulSet", "--auto-join"),
+    ({"auth": {"rbac": {"enabled": False}}, "bitnami": 8}, "StatefulSet", "--auto-join"),
     ({"global": {"imageRegistry": "mirror.test"}, "image": {"repository": "origin.test/a/q"}}, "StatefulSet", '"mirror.test/a/q:'),
     ({"global": {"storageClass": "fast"}}, "StatefulSet", '"storageClassName": "fast"'),
     ({"global": {"imagePullSecrets": ["a"]}}, "StatefulSet", '"imagePullSecrets": [{"name": "a"}]'),
@@ -60,7 +67,7 @@ HONOURED = [
 
 
 def check(kubernetes: Kubernetes) -> None:
-    run(kubernetes.helm, "lint", "--strict", kubernetes.chart)
+    run(kubernetes.helm, "lint", "--strict", "--set=auth.allowOpen=true", kubernetes.chart)
     objects: Callable[[dict], dict] = partial(render, kubernetes.helm, kubernetes.chart)
     usual = {"ConfigMap", "PodDisruptionBudget", "Service", "StatefulSet"}
     expect(objects({}).keys() == usual | {"Secret"}, "the peers have no certificates")

@@ -40,6 +40,16 @@
 {{- end }}
 {{- end }}
 
+{{/* Refuses a store that is open to every pod, unless the values say so, in our words or in those of Bitnami's chart. */}}
+{{- define "quorate.checkAccess" -}}
+{{- $rbac := .Values.auth.rbac | default dict }}
+{{- $isProtected := or (include "quorate.auth" . | fromJson).secret .Values.tls.clientCertAuth .Values.clientsFrom }}
+{{- $mayBeOpen := or .Values.auth.allowOpen $rbac.allowNoneAuthentication (not (dig "create" true $rbac)) (not (dig "enabled" true $rbac)) }}
+{{- if not (or $isProtected $mayBeOpen) }}
+  {{- fail "every pod of the cluster could read and change all keys; set one of: auth.secret, the name of a Secret with the key root-password; tls.clientCertAuth=true, to require client certificates; clientsFrom, the pods that may connect; or auth.allowOpen=true, if the store may be open or you enable authentication yourself" }}
+{{- end }}
+{{- end }}
+
 {{/* Not empty if the further flags or variables may set --force-new-cluster. A value from elsewhere may be true. */}}
 {{- define "quorate.forces" -}}
 {{- $false := "(0|f|F|false|FALSE|False)" }}

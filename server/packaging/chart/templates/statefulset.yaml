@@ -1,6 +1,7 @@
 {{- include "quorate.checkValues" . }}
 {{- include "quorate.checkBitnamiValues" . }}
 {{- include "quorate.checkUpgrade" . }}
+{{- include "quorate.checkAccess" . }}
 {{- $name := include "quorate.fullname" . }}
 {{- $survivor := include "quorate.survivor" . }}
 {{- $client := include "quorate.clientScheme" . }}
