@@ -17,6 +17,9 @@ const UDP_BYTES_MAX: u16 = 1232;
 /// No record is smaller than this.
 const RECORD_BYTES_MIN: usize = 14;
 
+/// Maximum number of records of one type in a response. Since 9.18.28, BIND fails the whole query if there are more.
+const RECORDS_MAX: usize = 100;
+
 /// How a query has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transport {
@@ -126,8 +129,8 @@ impl Catalog {
             (_, Access::Denied) => Code::Refused,
             (_, Access::NotReady) => Code::ServerFailure,
             ([question], Access::Keys(may_read)) => {
-                // These are more than fit, so the response is marked as truncated if any are left out.
-                let limit = usize::from(bytes_max) / RECORD_BYTES_MIN + 1;
+                // One more than fit in a datagram, so that the response is marked as truncated if TCP would give more.
+                let limit = (usize::from(bytes_max) / RECORD_BYTES_MIN + 1).min(RECORDS_MAX);
                 let mut lookup = Lookup {
                     catalog: self,
                     may_read,

@@ -32,7 +32,7 @@ const TRANSFER_TIMES_S: [i32; 3] = [3600, 600, 86_400];
 #[derive(Debug)]
 pub(crate) struct Entry {
     pub(crate) server: Option<Server>,
-    pub(crate) text: String,
+    pub(crate) text: Vec<u8>,
     /// Only those that can be part of a name, in lower case.
     pub(crate) tags: Vec<String>,
     /// If the key has further labels, as those of external-dns have: the number of labels of the name that is meant.
@@ -73,7 +73,7 @@ impl Entry {
         tags.iter_mut().for_each(|tag| tag.make_ascii_lowercase());
         Self {
             server: Some(server),
-            text: String::new(),
+            text: Vec::new(),
             tags,
             name_labels: None,
             ttl_s,
@@ -116,7 +116,7 @@ impl Entry {
 
     fn data(&self, kind: RecordType) -> Option<RData> {
         if kind == RecordType::TXT && !self.text.is_empty() {
-            let strings = self.text.as_bytes().chunks(STRING_BYTES_MAX);
+            let strings = self.text.chunks(STRING_BYTES_MAX);
             return TXT::try_new(strings).ok().map(RData::TXT);
         }
         let it = self.server.as_ref()?;

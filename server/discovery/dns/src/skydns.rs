@@ -32,6 +32,25 @@ struct Stored {
     targetstrip: usize,
 }
 
+/// CoreDNS reads a text as in a zone file: `\DDD` is the byte with this decimal number, and `\;` is `;`.
+fn unescape(mut text: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(text.len());
+    loop {
+        let number = text
+            .get(1..4)
+            .filter(|it| it.iter().all(u8::is_ascii_digit));
+        let number = number.and_then(|it| str::from_utf8(it).ok()?.parse().ok());
+        let (byte, length) = match (text, number) {
+            ([], _) => return bytes,
+            ([b'\\', ..], Some(number)) => (number, 4),
+            ([b'\\', escaped, ..], None) => (*escaped, 2),
+            ([plain, ..], _) => (*plain, 1),
+        };
+        bytes.push(byte);
+        text = &text[length..];
+    }
+}
+
 /// Returns the name of a key without its prefix.
 pub(crate) fn name(path: &[u8]) -> Result<Name, Malformed> {
     let path = path.strip_suffix(b"/").unwrap_or(path);
@@ -67,7 +86,7 @@ pub(crate) fn entry(name: &Name, value: &[u8], default_ttl_s: u32) -> Result<Ent
     };
     Ok(Entry {
         server,
-        text: stored.text,
+        text: unescape(stored.text.as_bytes()),
         tags: Vec::new(),
         name_labels: (name.iter().len().checked_sub(stored.targetstrip))
             .filter(|_| stored.targetstrip > 0)
@@ -77,4 +96,16 @@ pub(crate) fn entry(name: &Name, value: &[u8], default_ttl_s: u32) -> Result<Ent
             ttl_s => ttl_s.min(TTL_S_MAX),
         },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_text_has_the_escapes_of_zone_files() {
+        let value = br#"{"text":"v=DKIM1\\;\\032k=\\\\ 100"}"#;
+        let entry = entry(&Name::root(), value, 1).expect("valid");
+        assert_eq!(entry.text, br"v=DKIM1; k=\ 100");
+    }
 }

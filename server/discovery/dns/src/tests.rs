@@ -189,6 +189,28 @@ fn instances_are_decoded_as_they_were_encoded() {
 }
 
 #[test]
+fn an_answer_has_a_changing_subset_of_at_most_100_records() {
+    let mut catalog = catalog();
+    for number in 1..=101 {
+        let (key, value) = (
+            format!("/services/big/{number}"),
+            format!(r#"{{"Addr":"10.0.0.{number}:1"}}"#),
+        );
+        catalog.put(key.as_bytes(), Ok(value.as_bytes())).unwrap();
+    }
+    for kind in [RecordType::A, RecordType::SRV] {
+        let (mut query, mut seen) = (query("big.service.quorate", kind), BTreeSet::new());
+        for id in 0..5 {
+            query.metadata.id = id;
+            let (_, answer) = send(&catalog, &query, Transport::Tcp, ALL);
+            assert_eq!((answer.answers.len(), answer.truncation), (100, false));
+            seen.extend(answer.answers.iter().map(|it| it.data.to_string()));
+        }
+        assert_eq!(seen.len(), 101);
+    }
+}
+
+#[test]
 fn large_answers_are_shuffled_and_marked_if_records_are_missing() {
     let (mut catalog, mut firsts) = (catalog(), BTreeSet::new());
     for count in 1..=100 {
