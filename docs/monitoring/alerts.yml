@@ -168,3 +168,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Cluster {{ $labels.job }}: the newest backup is much older than --backup-interval."
+      - alert: QuorateCertificateExpires
+        expr: (quorate_certificate_expiry_time_seconds{job=~".*etcd.*"} - time()) / 86400 < 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: a certificate in {{ $labels.file }} expires within 30 days. Renew it."
+      - alert: QuorateCertificateExpires
+        expr: (quorate_certificate_expiry_time_seconds{job=~".*etcd.*"} - time()) / 86400 < 7
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: a certificate in {{ $labels.file }} expires within 7 days. Renew it."
