@@ -9,7 +9,7 @@ from pathlib import Path
 import kubernetes
 from support import Store, address, browser, cluster, prefix
 
-FLAGS = ("--backup-to={directory}/backups", "--backup-interval=30s", "--warning-unary-request-duration=40ms", "--cors=http://localhost:2379")
+FLAGS = ("--backup-to={directory}/backups", "--backup-interval=30s", "--warning-unary-request-duration=40ms")
 DATABASE = {
     "host": "db-1.internal",
     "port": 5432,

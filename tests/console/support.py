@@ -27,7 +27,7 @@ expect.set_options(timeout=SECONDS * 1000)
 @functools.cache
 def browser():
     playwright = sync_playwright().start()
-    flags = ["--disable-gpu", "--disable-quic", "--no-proxy-server"]
+    flags = ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP *.test 127.0.0.1"]
     launched = playwright.chromium.launch(executable_path=os.environ["CHROMIUM"], args=flags)
     atexit.register(playwright.stop)
     atexit.register(launched.close)

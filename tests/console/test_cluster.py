@@ -9,7 +9,7 @@ from support import Case, Store, b64, eventually
 
 
 class Overview(Case):
-    members, flags = 3, ("--backup-to={directory}/backups", "--backup-interval=1s", "--cors=http://localhost:2379")
+    members, flags = 3, ("--backup-to={directory}/backups", "--backup-interval=1s")
 
     def leader(self):
         statuses = [Store(url).call("maintenance/status") for url in self.cluster.client_urls]

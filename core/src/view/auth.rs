@@ -103,8 +103,7 @@ impl View {
     }
 
     /// Checks whether an author may watch a range. An empty start key stands for `"\0"`, as in
-    /// [`CreateRequest`](crate::watch::CreateRequest). Checked only once, when the watcher is
-    /// created.
+    /// [`CreateRequest`](crate::watch::CreateRequest).
     ///
     /// # Errors
     ///

@@ -11,7 +11,7 @@ use super::{
     index::Index,
     packed::Packer,
     recent::Recent,
-    response::WatchResponse,
+    response::{PERMISSION_DENIED, WatchResponse},
     stream::{Queued, Stream},
     watcher::{Start, Watcher, WatcherId},
 };
@@ -188,16 +188,43 @@ impl Hub {
     /// Cancels a watcher. Its queued events are sent before the canceled response, and none after
     /// it. Has no effect, and queues no response, if the id is unknown.
     pub fn cancel(&mut self, stream: StreamId, watch_id: i64) {
+        self.cancel_for(stream, watch_id, "");
+    }
+
+    /// Like [`Self::cancel`] for each watcher of a stream whose range its client may no longer read. Returns whether
+    /// there was one.
+    pub fn cancel_denied(
+        &mut self,
+        stream: StreamId,
+        may_read: impl Fn(&KeyRange) -> bool,
+    ) -> bool {
+        let ids = self
+            .streams
+            .get(&stream)
+            .into_iter()
+            .flat_map(|on| on.ids.values());
+        let denied: Vec<i64> = ids
+            .filter_map(|id| self.watchers.get(id))
+            .filter(|watcher| !watcher.is_compacted() && !may_read(&watcher.spec.range))
+            .map(|watcher| watcher.watch_id)
+            .collect();
+        for watch_id in &denied {
+            self.cancel_for(stream, *watch_id, PERMISSION_DENIED);
+        }
+        !denied.is_empty()
+    }
+
+    fn cancel_for(&mut self, stream: StreamId, watch_id: i64, reason: &str) {
         let Some(on) = self.streams.get_mut(&stream) else {
             return;
         };
         let Some(id) = on.ids.remove(&watch_id) else {
             return;
         };
-        on.push(Queued::Answer(WatchResponse::canceled(
-            watch_id,
-            self.published,
-        )));
+        on.push(Queued::Answer(WatchResponse {
+            cancel_reason: reason.to_owned(),
+            ..WatchResponse::canceled(watch_id, self.published)
+        }));
         self.remove(id);
     }
 

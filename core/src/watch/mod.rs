@@ -106,7 +106,7 @@ pub use lag::Lag;
 pub use matching::Matching;
 pub use packed::PackedEvents;
 pub use poll::Poll;
-pub use response::{NO_WATCH_ID, WatchResponse};
+pub use response::{NO_WATCH_ID, PERMISSION_DENIED, WatchResponse};
 
 /// Identifies a watch stream. Ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -8,6 +8,11 @@ use crate::kv::Event;
 /// requests.
 pub const NO_WATCH_ID: i64 = -1;
 
+/// The reason for which a watcher is cancelled when its user has lost the permission. A watcher that is refused at its
+/// creation gets the same text from etcd.
+pub const PERMISSION_DENIED: &str =
+    "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+
 /// Upper bound of the encoded size of a response without its events, bytes.
 const RESPONSE_BYTES: usize = 64;
 
@@ -26,7 +31,7 @@ pub struct WatchResponse {
     pub canceled: bool,
     /// The compacted revision if compaction has cancelled the watcher, otherwise 0.
     pub compact_revision: i64,
-    /// Why the watcher was refused, otherwise empty.
+    /// Why the watcher was refused or has lost its permission, otherwise empty.
     pub cancel_reason: String,
     /// Whether more events of the same batch follow in the watcher's next response.
     pub fragment: bool,

@@ -8,7 +8,7 @@ use quorate_runtime::{
     clock::{self, Elapsed, Instant},
 };
 use tonic::{
-    Status,
+    Code, Status,
     metadata::{AsciiMetadataValue, MetadataMap},
 };
 
@@ -62,6 +62,24 @@ pub(crate) fn deadline_exceeded() -> Status {
     Status::deadline_exceeded("context deadline exceeded")
 }
 
+/// Returns the error of a call from those of its last two attempts. The deadline usually passes in the middle of an
+/// attempt, and then only the earlier error names the cause, such as a refused certificate.
+fn last_error(last: &Status, earlier: Option<&Status>, was_sent: bool) -> Status {
+    let text = match earlier.filter(|_| last.code() == Code::DeadlineExceeded) {
+        Some(cause) => format!(
+            "{}; the last error was: {}",
+            last.message(),
+            cause.message()
+        ),
+        None => last.message().to_owned(),
+    };
+    let status = Status::with_metadata(last.code(), text, last.metadata().clone());
+    match was_sent {
+        true => status,
+        false => NotSent::mark(status),
+    }
+}
+
 impl Client {
     /// Executes an RPC. The type of the request selects the method: a `PutRequest` is sent to
     /// `KV/Put`. [`RangeStream`](crate::RangeStream) and [`Observe`](crate::Observe) select those
@@ -100,7 +118,7 @@ impl Client {
             None => self.endpoints.count(),
             Some(_) => 1,
         };
-        let (mut attempts, mut was_sent) = (0, false);
+        let (mut attempts, mut was_sent, mut earlier) = (0, false, None);
         loop {
             let (route, result) = self.attempt(request, deadline).await;
             let status = match result {
@@ -116,15 +134,9 @@ impl Client {
             };
             was_sent |= !NotSent::is_source_of(&status);
             if !(self.options.retries && repeats) || clock::now() + pause >= deadline {
-                return Err(match was_sent {
-                    true => Status::with_metadata(
-                        status.code(),
-                        status.message(),
-                        status.metadata().clone(),
-                    ),
-                    false => status,
-                });
+                return Err(last_error(&status, earlier.as_ref(), was_sent));
             }
+            earlier = Some(status);
             clock::sleep(pause).await;
         }
     }

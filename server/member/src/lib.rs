@@ -1,5 +1,6 @@
 //! A running member: its start and shutdown, and everything that it serves beside etcd's gRPC services.
 
+mod applicants;
 mod http;
 mod metrics;
 mod peer_service;

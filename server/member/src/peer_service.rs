@@ -26,7 +26,7 @@ use quorate_replication::{
 use quorate_runtime::clock::{self, Instant};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::stage::Stage;
+use crate::{applicants, stage::Stage};
 
 /// Minimum time between two warnings about callers from a different cluster.
 const MISMATCH_WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -69,6 +69,8 @@ pub(crate) struct PeerService {
     cluster_id: ClusterId,
     /// The newest cluster version that this member supports.
     version: Version,
+    /// See [`Config::trusts_applicants`](quorate_config::Config::trusts_applicants).
+    trusts_applicants: bool,
     next_warning: Mutex<Instant>,
 }
 
@@ -76,6 +78,7 @@ pub(crate) struct PeerService {
 pub(crate) fn service(
     cluster_id: ClusterId,
     version: Version,
+    trusts_applicants: bool,
     admission: Arc<Admission>,
     stage: Stage,
 ) -> peer_server::PeerServer<PeerService> {
@@ -84,6 +87,7 @@ pub(crate) fn service(
         stage,
         cluster_id,
         version,
+        trusts_applicants,
         next_warning: Mutex::new(Instant::START),
     };
     peer_server::PeerServer::new(service)
@@ -381,8 +385,13 @@ impl peer_server::Peer for PeerService {
         request: Request<peer::ChangeMembersRequest>,
     ) -> Result<Response<peer::ChangeMembersResponse>, Status> {
         let node = self.node(&request)?;
-        let changed = node.change_members(request.into_inner()).await;
-        changed.map(Response::new)
+        // Any other caller is a member that forwards the request of a client, whose permission it has checked.
+        let is_applicant = Claim::of(request.metadata()).member_id.is_none();
+        let mut request = request.into_inner();
+        if is_applicant && !self.trusts_applicants {
+            applicants::check(self.stage.node()?, request.root_password.take()).await?;
+        }
+        node.change_members(request).await.map(Response::new)
     }
 
     async fn members(

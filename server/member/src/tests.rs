@@ -79,7 +79,7 @@ scenarios! {
     http::pages_support_only_get,
     http::a_stalled_log_fails_the_checks_of_health_and_readiness,
     http::unknown_pages_are_not_found,
-    http::requests_from_all_origins_are_allowed,
+    http::no_answer_lets_another_origin_read_it,
 }
 
 scenarios! {

@@ -1,7 +1,6 @@
 //! The settings of a cluster in this process.
 
 use std::{
-    collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -110,8 +109,8 @@ impl Builder {
         self
     }
 
-    /// Keeps web pages other than the console from using the cluster, unless the flags `--cors` and
-    /// `--host-whitelist` allow them. By default, all may, as with etcd.
+    /// Limits all HTTP requests to the hosts `localhost`, `127.0.0.1` and `::1`, unless the flag `--host-whitelist`
+    /// names others. So a web page cannot even read the pages that need no `Origin`, such as Consul's API.
     pub fn refuse_web_pages(mut self) -> Self {
         self.refuses_pages = true;
         self
@@ -214,11 +213,7 @@ impl Builder {
         let mut config = Config::from_flags(own.iter().chain(&self.flags).map(String::as_str))?;
         config.data_dir = directory.join(name(number));
         config.has_fixed_members = true;
-        let closes = |flag| self.refuses_pages && !given.clone().any(|it| it == flag);
-        if closes("cors") {
-            config.access.origins = Some(BTreeSet::new());
-        }
-        if closes("host-whitelist") {
+        if self.refuses_pages && !given.clone().any(|it| it == "host-whitelist") {
             config.access.hosts = Some(LOCAL_HOSTS.map(String::from).into());
         }
         // Only one member can listen on these ports.

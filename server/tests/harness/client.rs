@@ -245,6 +245,22 @@ impl Client {
         samples.map(|rest| value(rest).expect("a number")).sum()
     }
 
+    /// Sends a request with HTTP/1.0, whose response has no chunks and ends with the connection. Each header ends with CRLF.
+    pub(crate) async fn http_post(&self, path: &str, headers: &str, body: &str) -> TcpStream {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.port))
+            .await
+            .expect("connect");
+        let request = format!(
+            "POST {path} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        stream
+            .write_all(request.as_bytes())
+            .await
+            .expect("send the request");
+        stream
+    }
+
     /// Sends a GET request with HTTP/1.1. Returns status line and body.
     pub(crate) async fn http_get(&self, path: &str) -> (String, String) {
         let mut stream = TcpStream::connect(("127.0.0.1", self.port))

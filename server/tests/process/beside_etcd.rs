@@ -2,6 +2,7 @@
 //! are recorded in the tests. If etcd is not available, only Quorate is tested.
 
 mod elections;
+mod fields;
 mod locks;
 mod maintenance;
 mod metrics;

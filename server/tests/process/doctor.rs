@@ -29,8 +29,6 @@ const OF_A_BUSY_MACHINE: [&str; 3] = [
     "warning little-disk-space",
 ];
 
-const CORS: &str = "--cors=http://127.0.0.1:2379";
-
 pub(crate) fn doctor(endpoints: &str, flags: &[&str]) -> Command {
     let mut command = Command::new(QUORATE);
     command
@@ -135,7 +133,7 @@ async fn compact(member: &Member) {
 fn a_healthy_cluster_has_no_finding_until_members_fail() {
     run(async |directory| {
         let backups = format!("--backup-to={}", directory.join("backups").display());
-        let mut cluster = Cluster::start(&directory, 3, &[FAST, &[&backups, CORS]].concat()).await;
+        let mut cluster = Cluster::start(&directory, 3, &[FAST, &[&backups]].concat()).await;
         let endpoint = cluster.members[0].client_url();
         let writers = Writers::start(&cluster.clients(), 2, "w/");
         writers.write(100).await;
@@ -238,7 +236,6 @@ fn a_single_member_without_upkeep_has_warnings() {
         first.start();
         let (member, endpoint) = (&*first, first.client_url());
         finds(member, "warning no-backups").await;
-        finds(member, "warning open-to-web-pages").await;
         finds(member, "warning no-fault-tolerance").await;
         execute(doctor(&endpoint, &[]))
             .await
@@ -256,7 +253,7 @@ fn a_single_member_without_upkeep_has_warnings() {
 
         compact(member).await;
         let backups = format!("--backup-to={}", directory.join("backups").display());
-        let advised = [&backups, CORS, "--host-whitelist=127.0.0.1"];
+        let advised = [backups.as_str()];
         restart(first, &advised).await;
         for member in others {
             member.add_flags(&advised);
@@ -389,7 +386,6 @@ fn certificates_and_passwords_are_used_and_examined() {
         .await;
         let root = format!("--user=root:{}", tokens::PASSWORD);
         loses_with(|| doctor(&endpoint, &[&root]), "not-examined").await;
-        loses_with(|| doctor(&endpoint, &[&root]), "open-to-web-pages").await;
         member.stop().await;
 
         let certificates = directory.join("certificates");

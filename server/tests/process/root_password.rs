@@ -4,10 +4,15 @@ use std::{fs, time::Duration};
 
 use quorate_proto::{
     authpb::UserAddOptions,
-    etcdserverpb::{AuthStatusRequest, AuthUserAddRequest},
+    etcdserverpb::{AuthStatusRequest, AuthUserAddRequest, MemberAddRequest},
 };
 
-use crate::harness::{Cluster, FAST, FAST_ALONE, Member, Observed as _, eventually, run};
+use crate::{
+    grpc::send,
+    harness::{Cluster, FAST, FAST_ALONE, Member, Observed as _, eventually, run},
+    membership::machines::with_spare,
+    tokens::{PASSWORD, enable},
+};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -55,7 +60,7 @@ fn no_client_is_served_without_authentication_and_a_restart_sets_a_new_password(
         logs_in(member, "first").await;
         assert_eq!(revision().await, before);
 
-        fs::write(&file, "second").expect("written");
+        fs::write(&file, "\u{feff}second\r\n").expect("written");
         member.kill();
         member.start();
         logs_in(member, "second").await;
@@ -109,5 +114,111 @@ fn a_password_that_cannot_be_set_stops_the_member() {
             let last_start = log.rsplit("\"starting\"").next().unwrap_or_default();
             assert!(last_start.contains(reason), "{log}");
         }
+    });
+}
+
+#[test]
+fn no_member_changes_a_password_that_a_restart_would_bring_back() {
+    run(async |directory| {
+        let file = directory.join("password");
+        fs::write(&file, "first").expect("written");
+        let mut cluster = Cluster::stopped(&directory, 2, &[FAST, &["--bcrypt-cost=4"]].concat());
+        cluster.members[0].add_flags(&[&format!("--root-password-file={}", file.display())]);
+        cluster.members.iter_mut().for_each(Member::start);
+        for member in &cluster.members {
+            let root = member
+                .client()
+                .with_token(Some(&logs_in(member, "first").await));
+            let refused = send(&root, "user passwd root second")
+                .await
+                .expect_err("refused")
+                .to_string();
+            assert!(
+                refused.contains("--root-password-file of the member") && refused.contains("m1"),
+                "{refused}"
+            );
+            let others = format!("user add {0} a\nuser passwd {0} b", member.name());
+            send(&root, &others)
+                .await
+                .expect("other passwords can be changed");
+        }
+    });
+}
+
+#[test]
+fn a_new_member_needs_the_password_of_root_or_must_have_been_added() {
+    for is_added in [false, true] {
+        run(async |directory| {
+            let mut cluster = with_spare(&directory, 1).await;
+            let [founder, new] = &mut cluster.members[..] else {
+                unreachable!("there are two members");
+            };
+            enable(founder.client()).await;
+            let root = founder
+                .client()
+                .with_token(Some(&logs_in(founder, PASSWORD).await));
+            new.add_flags(&[
+                "--initial-cluster=",
+                &format!("--join={}", founder.peer_url()),
+            ]);
+            let refused = new.fails_to_start().await;
+            let command = format!("`etcdctl member add new --peer-urls={}`", new.peer_url());
+            assert!(refused.contains(&command), "{refused}");
+            if is_added {
+                let add = MemberAddRequest {
+                    peer_ur_ls: vec![new.peer_url()],
+                    is_learner: false,
+                };
+                root.call(add).await.expect("added");
+            } else {
+                let file = directory.join("password");
+                fs::write(&file, "guessed").expect("written");
+                new.add_flags(&[&format!("--root-password-file={}", file.display())]);
+                let refused = new.fails_to_start().await;
+                assert!(
+                    refused.contains("--root-password-file is wrong"),
+                    "{refused}"
+                );
+                assert_eq!(root.member_list().await.expect("listed").len(), 1);
+                fs::write(&file, PASSWORD).expect("written");
+            }
+            new.start();
+            logs_in(new, PASSWORD).await;
+        });
+    }
+}
+
+#[test]
+fn a_member_with_a_lost_directory_waits_until_root_has_replaced_it() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, &[FAST, &["--auto-join"]].concat()).await;
+        let (id, founder) = (
+            cluster.members[2].id().await,
+            cluster.members[0].client().clone(),
+        );
+        enable(&founder).await;
+        let root = founder.with_token(Some(&logs_in(&cluster.members[0], PASSWORD).await));
+        let lost = &mut cluster.members[2];
+        lost.kill();
+        fs::remove_dir_all(lost.data_dir()).expect("removed");
+        lost.start();
+        lost.wait_for_log(&format!(
+            "`etcdctl member remove {id:x}` and `etcdctl member add"
+        ))
+        .await;
+        let remove = quorate_proto::etcdserverpb::MemberRemoveRequest { id };
+        eventually("the member is removed", LIMIT, async || {
+            root.call(remove).await
+        })
+        .await;
+        let add = MemberAddRequest {
+            peer_ur_ls: vec![lost.peer_url()],
+            is_learner: false,
+        };
+        eventually("the member is added", LIMIT, async || {
+            root.call(add.clone()).await
+        })
+        .await;
+        logs_in(lost, PASSWORD).await;
     });
 }

@@ -282,14 +282,9 @@ fn a_learner_replaces_a_learner_but_no_voter() {
 }
 
 #[test]
-fn kept_values_overshoot_a_quota_by_one_value_and_metrics_can_omit_its_name() {
+fn kept_values_overshoot_a_quota_by_one_value_and_metrics_omit_its_name() {
     run(async |directory| {
-        let cluster = Cluster::start(
-            &directory,
-            1,
-            &[FAST_ALONE, &["--metrics-names=false"]].concat(),
-        )
-        .await;
+        let cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
         let client = cluster.members[0].client();
         set_quota(&cluster.members[0], "secret/ 1MB").await;
         client

@@ -2,16 +2,17 @@
 
 use std::{
     fs::{self, File},
-    io::{BufWriter, Write as _},
+    io::{BufWriter, Read as _, Seek as _, Write as _},
     os::unix::fs::{FileExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     thread,
 };
 
+use quorate_config::file_kind;
 use quorate_core::View;
 use quorate_offline::import::Imported;
 use quorate_runtime::disk;
-use quorate_snapshot::{DigestCheck, Export, ReadValue, Snapshot};
+use quorate_snapshot::{DigestCheck, Export, FileError, ReadValue, Snapshot};
 use quorate_storage::ValueOptions;
 
 use super::{
@@ -32,6 +33,7 @@ pub(super) fn begin() -> Snapshot {
 
 /// Reads a snapshot, and checks its digest at the same time.
 pub(super) fn read(file: File) -> Result<Imported> {
+    check_kind(&file)?;
     let step = Step::of_bytes("reading the snapshot", file.metadata()?.len());
     let mut snapshot = thread::scope(|scope| -> Result<Snapshot> {
         let checked = scope.spawn(|| check_digest(&file, &step));
@@ -44,11 +46,40 @@ pub(super) fn read(file: File) -> Result<Imported> {
 
 /// Reads a snapshot or a database that may have no digest.
 pub(super) fn read_unchecked(file: File) -> Result<Imported> {
+    check_kind(&file)?;
     let _step = Step::begin("reading the snapshot");
     Ok(Imported::take(
         &mut begin().append(&file)?,
         disk::opened(file),
     ))
+}
+
+/// Says what a file is that is no snapshot at all. The check of its digest would only call it incomplete.
+fn check_kind(mut file: &File) -> Result {
+    if !matches!(
+        Snapshot::read_applied_index(file),
+        Err(FileError::NotADatabase)
+    ) {
+        return Ok(());
+    }
+    let mut head = Vec::new();
+    file.rewind()?;
+    file.take(file_kind::HEAD_BYTES).read_to_end(&mut head)?;
+    let kind = match file_kind::of_binary(&head) {
+        // Only the beginning of a snapshot is there, or it is damaged.
+        Some(_) if head.get(16..20) == Some(&quorate_snapshot::MAGIC.to_le_bytes()) => {
+            return Ok(());
+        }
+        Some(kind) => kind,
+        None if head.is_empty() => "empty",
+        None if head.starts_with(b"-----BEGIN") => "a certificate or a key",
+        None if !head.contains(&0) => "a text; `quorate kv import` reads keys in JSON or YAML",
+        None => "of an unknown kind, or damaged at its beginning",
+    };
+    Err(format!(
+        "expected a snapshot, as `etcdctl snapshot save` writes it, but this file is {kind}"
+    )
+    .into())
 }
 
 fn check_digest(file: &File, step: &Step) -> Result {

@@ -163,7 +163,11 @@ fn parse(flags: Vec<String>) -> Config {
         Config::from_flags(flags.iter().map(String::as_str))
             .expect("valid plans produce valid flags")
     });
-    config.clone()
+    Config {
+        // The simulated network has no TLS, but no strangers either.
+        trusts_applicants: true,
+        ..config.clone()
+    }
 }
 
 fn common_flags(plan: &Plan, number: u64, lineage: u64) -> Vec<String> {

@@ -25,8 +25,9 @@ var (
 )
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == "restarts" {
-		if err := restarts(); err != nil {
+	if len(os.Args) > 1 {
+		modes := map[string]func() error{"restarts": restarts, "puts": puts}
+		if err := modes[os.Args[1]](); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,20 +15,49 @@ import (
 	"go.uber.org/zap"
 )
 
-// secure connects over TLS, with and without a client certificate.
-func secure(ctx context.Context, _ *clientv3.Client) error {
+// loadFiles reads the CAs and the client's certificate once, as most programs do.
+func loadFiles() (*tls.Config, error) {
 	file := func(name string) string { return filepath.Join(os.Getenv("CERTS"), name) }
 	authority, err := os.ReadFile(file("ca.crt"))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(authority)
 	pair, err := tls.LoadX509KeyPair(file("client.crt"), file("client.key"))
+	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}, err
+}
+
+// puts makes one put over TLS for each line of its input, and prints "ok" or the error.
+func puts() error {
+	config, err := loadFiles()
 	if err != nil {
 		return err
 	}
-	known, err := connectWith(&tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}})
+	client, err := connectWith(config)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	for replies.Scan() {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		if _, err := client.Put(ctx, "tls/a", "1"); err != nil {
+			fmt.Println(err)
+		} else {
+			fmt.Println("ok")
+		}
+		cancel()
+	}
+	return nil
+}
+
+// secure connects over TLS, with and without a client certificate.
+func secure(ctx context.Context, _ *clientv3.Client) error {
+	config, err := loadFiles()
+	if err != nil {
+		return err
+	}
+	known, err := connectWith(config)
 	if err != nil {
 		return err
 	}
@@ -39,7 +69,7 @@ func secure(ctx context.Context, _ *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	stranger, err := connectWith(&tls.Config{RootCAs: roots})
+	stranger, err := connectWith(&tls.Config{RootCAs: config.RootCAs})
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,12 @@ impl Admission {
             Step::As(Some(user)) if !self.is_logged_in(user) => return false,
             Step::As(user) => self.user.clone_from(user),
             Step::Call(request) => return self.admit_call(request),
+            // etcd goes on sending events.
+            Step::Watch(stream, _) | Step::Receive(stream)
+                if self.core.has_lost_permission(stream) =>
+            {
+                return false;
+            }
             Step::Watch(stream, request) => return self.admit_watch(stream, request),
             Step::Receive(stream) => self.receive(stream),
             Step::Restart | Step::After(_) | Step::Differs | Step::DiffersFrom37 => return false,

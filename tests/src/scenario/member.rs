@@ -47,6 +47,9 @@ struct Stream {
     id: StreamId,
     /// The user who opened it.
     user: Option<String>,
+    /// Whether the member knows that user. It ignores tokens while authentication is disabled, and forgets a deleted user.
+    is_known: bool,
+    has_lost_permission: bool,
     /// Checks the responses.
     client: Client,
 }
@@ -69,6 +72,35 @@ impl CoreExecutor {
     /// The current state.
     pub fn state(&self) -> &View {
         &self.replica.core
+    }
+
+    /// Whether a watcher of this stream was cancelled because its user had lost the permission.
+    pub fn has_lost_permission(&self, stream: &str) -> bool {
+        self.streams
+            .get(stream)
+            .is_some_and(|it| it.has_lost_permission)
+    }
+
+    /// Cancels the watchers that have lost their permission by this change.
+    fn review_watchers(&mut self, change: &AuthRequest) {
+        let Replica {
+            core, model, hub, ..
+        } = &mut self.replica;
+        for stream in self.streams.values_mut() {
+            if let AuthRequest::UserDelete { name } = change {
+                stream.is_known &= stream.user.as_ref() != Some(name);
+            }
+            let user = stream.user.clone().filter(|_| stream.is_known);
+            let auth_revision = core.auth_revision();
+            let author = user.map_or(Author::Anonymous, |name| Author::User {
+                name,
+                auth_revision,
+            });
+            let by_model = |range: &KeyRange| model.authorize_watch(&author, range).is_ok();
+            stream.client.cancel_denied(by_model, model);
+            let by_core = |range: &KeyRange| core.authorize_watch(&author, range).is_ok();
+            stream.has_lost_permission |= hub.cancel_denied(stream.id, by_core);
+        }
     }
 
     /// Returns the author that is written to the log for a user.
@@ -118,7 +150,9 @@ impl CoreExecutor {
                 // The permission is checked first, even if the request is invalid.
                 read!(self.replica, authorize_admin(author))?;
                 let request = checked(request, check::auth, Valid::<AuthRequest>::check)?;
-                self.write(author, Command::Auth(request))
+                let answer = self.write(author, Command::Auth(request.clone()))?;
+                self.review_watchers(&request);
+                Ok(answer)
             }
             Request::LeaseGrant { id, ttl_s } => {
                 let id = LeaseId::new(id).expect("the parser rejects 0");
@@ -296,6 +330,7 @@ impl CoreExecutor {
                 hub.refuse(stream.id, reason, core.revision());
             }
             _ => {
+                stream.is_known |= core.auth_enabled();
                 stream.client.ask(request.clone(), model);
                 hub.create(stream.id, request, core.revision(), core.compact_revision());
             }
@@ -326,6 +361,8 @@ impl Executor for CoreExecutor {
         let open = || Stream {
             id: replica.hub.open(),
             user: user.map(str::to_owned),
+            is_known: false,
+            has_lost_permission: false,
             client: Client::new(replica.limits),
         };
         let opened = self.streams.entry(stream.to_owned()).or_insert_with(open);

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use quorate_core::{
     kv::{Event, KeyRange},
     limits::WatchLimits,
-    watch::{CreateRequest, NO_WATCH_ID, WatchResponse},
+    watch::{CreateRequest, NO_WATCH_ID, PERMISSION_DENIED, WatchResponse},
 };
 
 use crate::{
@@ -133,6 +133,20 @@ impl Client {
             };
             let creates = None;
             self.due.push_back(Due { response, creates });
+        }
+    }
+
+    /// Expects the end of each watcher whose range the user may no longer read.
+    pub fn cancel_denied(&mut self, may_read: impl Fn(&KeyRange) -> bool, model: &Model) {
+        let open = self
+            .open
+            .iter()
+            .filter(|(id, it)| self.ids.contains(id) && !it.canceled);
+        let denied = open.filter(|(_, it)| !may_read(&it.request.range));
+        for id in denied.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.cancel(id, model);
+            let due = self.due.back_mut().expect("the id is known");
+            PERMISSION_DENIED.clone_into(&mut due.response.cancel_reason);
         }
     }
 

@@ -124,6 +124,8 @@ struct Connection {
     endpoint: usize,
     /// Raised when the first bytes of the server have arrived.
     greeted: Signal,
+    /// Raised when the connection has ended.
+    closed: Signal,
 }
 
 /// State of the connection.
@@ -207,18 +209,24 @@ impl Channel {
     }
 
     /// Dials unless there is a connection, and waits until the server has said anything on it. A member that is not
-    /// ready, or that sends its clients away, accepts connections but stays silent. h2 would send calls to it.
+    /// ready, or that sends its clients away, accepts connections but says nothing. h2 would send calls to it.
     ///
     /// # Errors
-    /// There is no connection, or the server is silent for the time limit of a dial. The error is [`NotSent`].
+    /// There is no connection, or the server closes it, or is silent for the time limit of a dial. The error is [`NotSent`].
     pub async fn greeted(&self) -> Result<(), Status> {
         let Connection {
-            greeted, endpoint, ..
+            greeted,
+            closed,
+            endpoint,
+            ..
         } = self.0.connection().await?;
-        let waited = clock::timeout(self.0.options.connect_timeout, greeted.raised()).await;
-        waited.map_err(|clock::Elapsed| {
-            unsent(&no_connection(&self.0.endpoints[endpoint], &NO_ANSWER))
-        })
+        let greeting = closed.unless_raised(greeted.raised());
+        let reason = match clock::timeout(self.0.options.connect_timeout, greeting).await {
+            Ok(Some(())) => return Ok(()),
+            Ok(None) => "the server has closed the connection",
+            Err(clock::Elapsed) => NO_ANSWER,
+        };
+        Err(unsent(&no_connection(&self.0.endpoints[endpoint], &reason)))
     }
 
     /// Whether [`Self::greeted`] would succeed at once.
@@ -422,12 +430,18 @@ impl Shared {
         let handshake = self.http_settings().handshake(TokioIo::new(stream));
         match clock::timeout(self.options.connect_timeout, handshake).await {
             Ok(Ok((sender, connection))) => {
-                // Errors are reported by the calls on this connection.
-                task::spawn(async { drop(connection.await) });
+                let closed = Signal::new();
+                let closing = closed.clone();
+                task::spawn(async move {
+                    // Errors are reported by the calls on this connection.
+                    drop(connection.await);
+                    closing.raise();
+                });
                 Ok(Connection {
                     sender,
                     endpoint,
                     greeted,
+                    closed,
                 })
             }
             Ok(Err(error)) => Err(no_connection(&self.endpoints[endpoint], &error).into()),

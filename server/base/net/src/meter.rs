@@ -128,7 +128,7 @@ impl<S> Metered<S> {
         Self { heads, ..self }
     }
 
-    /// Raises this signal when the first read ends, also with an error or with the end of the connection.
+    /// Raises this signal when the first bytes arrive.
     pub(super) fn with_greeting(self, greeted: Signal) -> Self {
         let greeted = Some(greeted);
         Self { greeted, ..self }
@@ -179,9 +179,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
         let read = Pin::new(&mut this.io).poll_read(cx, buf);
         if buf.filled().len() > before {
             this.heads.iter().for_each(HeadTimer::note_read);
-        }
-        if let Some(greeted) = this.greeted.take_if(|_| read.is_ready()) {
-            greeted.raise();
+            this.greeted.take().inspect(Signal::raise);
         }
         let Some(meter) = &this.meter else {
             return read;

@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use http::Version;
 use quorate_runtime::clock;
 use quorate_tls::{Hosts, Tls, common_name_of, describe};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -89,16 +90,17 @@ impl Security {
     }
 
     /// Does the TLS handshake, if there is one. Returns `None` if the client was refused or has
-    /// left.
+    /// left. A client that offers both versions of HTTP gets the `preferred` one.
     pub(super) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
         remote: Option<SocketAddr>,
+        preferred: Version,
     ) -> Option<(Transport<S>, Option<CommonName>)> {
         let Some(secured) = &self.secured else {
             return Some((Transport::Plain(stream), None));
         };
-        match secured.accept(Peeked::new(stream), remote).await {
+        match secured.accept(Peeked::new(stream), remote, preferred).await {
             Ok(accepted) => accepted,
             Err(reason) => {
                 secured.refusals.refused(secured.endpoint, remote, &reason);
@@ -117,8 +119,9 @@ impl Secured {
         &self,
         stream: Peeked<S>,
         remote: Option<SocketAddr>,
+        preferred: Version,
     ) -> Result<Accepted<S>, String> {
-        let opened = clock::timeout(HANDSHAKE_TIMEOUT, self.open(stream)).await;
+        let opened = clock::timeout(HANDSHAKE_TIMEOUT, self.open(stream, preferred)).await;
         let session = match opened {
             Ok(Ok(Some(Transport::Tls(session)))) => session,
             Ok(opened) => return Ok(opened?.map(|stream| (stream, None))),
@@ -142,6 +145,7 @@ impl Secured {
     async fn open<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         mut stream: Peeked<S>,
+        preferred: Version,
     ) -> Result<Option<Transport<S>>, String> {
         match stream.first(1).await {
             Err(_) | Ok([]) => return Ok(None),
@@ -163,7 +167,10 @@ impl Secured {
                 "tls: client offered only unsupported versions: [{major}{minor:02}]"
             ));
         }
-        let config = self.tls.server().ok_or("tls: there is no certificate")?;
+        let mut config = self.tls.server().ok_or("tls: there is no certificate")?;
+        if preferred != Version::HTTP_2 {
+            Arc::make_mut(&mut config).alpn_protocols.reverse();
+        }
         let accepted = TlsAcceptor::from(config).accept(stream).into_fallible();
         let (error, stream) = match accepted.await {
             Ok(stream) => {

@@ -47,10 +47,6 @@ const TLS_HANDSHAKE_GRACE: Duration = Duration::from_secs(1);
 /// themselves, so the connection is closed then.
 const AWAY_GRACE: Duration = Duration::from_secs(1);
 
-/// How long a new connection is held then. Nothing reads it, so it would stay for ever after its client has given up,
-/// which Go's client does after 20 s.
-const AWAY_WAIT_MAX: Duration = Duration::from_secs(30);
-
 /// The default of [`ServeOptions::head_timeout`].
 const HEAD_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -122,8 +118,9 @@ pub struct PortSignals {
     /// Start to serve calls. Until then HTTP/2 clients get no answer, so that a load-balancing
     /// client treats the server as not reachable yet. HTTP/1.1 is served at once.
     pub ready: Signal,
-    /// While this is on, open HTTP/2 connections get GOAWAY, and new ones wait as they do before the port is ready. So
-    /// gRPC clients use other servers. HTTP/1.1 is still served.
+    /// Makes the server look as if it had exited, so that clients use other servers. When this is turned on, all
+    /// connections are closed. While it is on, new connections with HTTP/2 are closed at once. Those with HTTP/1.1 reach
+    /// the pages, of which only the health checks and the metrics should answer.
     pub away: Switch,
     /// Stop the port.
     pub stop: Signal,
@@ -231,6 +228,7 @@ impl Connection {
         };
         let origin = Origin {
             is_tls: matches!(stream, Transport::Tls(_)),
+            has_certificate: stream.has_certificate(),
             remote,
         };
         let refuses_grpc = self.options.security.refuses_plain_grpc && !origin.is_tls;
@@ -256,7 +254,7 @@ impl Connection {
             if half_close::is_for_page(&request) {
                 heads.note_page();
             }
-            Upgrade::offer(&mut request, &self.cut, &self.open);
+            Upgrade::offer(&mut request, &self.cut, &self.phases.away, &self.open);
             let answer = self.services.answer(request, origin, refuses_grpc);
             answer.map(Ok::<_, Infallible>)
         });
@@ -280,11 +278,14 @@ impl Connection {
         // If hyper is asked to shut down before the HTTP/2 handshake is complete, it drops the
         // connection together with calls that the client has already sent.
         let handshake = clock::sleep(HANDSHAKE_TIME);
-        tokio::select! {
-            biased;
-            () = self.phases.stop.raised() => {}
-            () = self.phases.away.until(true), if version == Version::HTTP_2 => {}
-        }
+        let sent_away = async {
+            // A connection that was opened while the switch is on may be a health check.
+            if version != Version::HTTP_2 {
+                self.phases.away.until(false).await;
+            }
+            self.phases.away.until(true).await;
+        };
+        self.phases.stop.unless_raised(sent_away).await;
         handshake.await;
     }
 
@@ -314,7 +315,12 @@ impl Connection {
         remote: Option<SocketAddr>,
     ) -> Option<(Transport<S>, Option<CommonName>)> {
         let security = self.options.security.clone();
-        let handshake = Box::pin(async move { security.accept(stream, remote).await });
+        // A client that offers both protocols, as Prometheus does, then still gets its page.
+        let preferred = match self.phases.away.is_on() {
+            true => Version::HTTP_11,
+            false => Version::HTTP_2,
+        };
+        let handshake = Box::pin(async move { security.accept(stream, remote, preferred).await });
         match &self.options.handshakes {
             Some(workers) => workers.run_on_next(handshake).await?,
             None => handshake.await,
@@ -322,8 +328,11 @@ impl Connection {
     }
 
     /// Returns the protocol of the connection if it is to be served. An HTTP/2 connection waits until the port is
-    /// ready and sends no clients away, and gets GOAWAY if the port stops first. That tells the client that none of
-    /// its calls was handled, so it can safely repeat them.
+    /// ready, and gets GOAWAY if the port stops first. That tells the client that none of its calls was handled, so it
+    /// can safely repeat them.
+    ///
+    /// A client that is sent away gets no frame at all. After SETTINGS, or on a silent connection, jetcd and gRPC's C
+    /// core would take the dial for a success, and never try the next address.
     async fn wait_until_ready(
         &self,
         stream: &mut Peeked<impl AsyncRead + AsyncWrite + Unpin>,
@@ -341,17 +350,9 @@ impl Connection {
         if !is_http2 {
             return Ok(Some(Version::HTTP_11));
         }
-        let is_welcome = async {
-            ready.raised().await;
-            clock::timeout(AWAY_WAIT_MAX, away.until(false)).await
-        };
         tokio::select! {
             biased;
-            waited = is_welcome => {
-                if waited.is_ok() {
-                    return Ok(Some(Version::HTTP_2));
-                }
-            }
+            () = ready.raised() => return Ok((!away.is_on()).then_some(Version::HTTP_2)),
             () = stop.raised() => {}
         }
         stream.write_all(&frames::NOTHING_HANDLED).await?;

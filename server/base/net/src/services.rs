@@ -63,6 +63,8 @@ pub struct GrpcServices {
 pub struct Origin {
     /// Whether the connection uses TLS.
     pub is_tls: bool,
+    /// Whether the client has shown a certificate.
+    pub has_certificate: bool,
     /// Address of the client. `None` for Unix sockets.
     pub remote: Option<SocketAddr>,
 }

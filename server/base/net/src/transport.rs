@@ -45,6 +45,13 @@ pub(super) struct Session<S> {
     pub(super) server: Option<Endpoint>,
 }
 
+impl<S> Transport<S> {
+    /// Whether the other end has shown a certificate.
+    pub(super) fn has_certificate(&self) -> bool {
+        matches!(self, Self::Tls(it) if it.stream.get_ref().1.peer_certificates().is_some())
+    }
+}
+
 impl<S> Session<S> {
     fn describe_error(&self, error: io::Error) -> io::Error {
         let Some(reason) = describe(&error) else {

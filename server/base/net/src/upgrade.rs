@@ -5,7 +5,7 @@ use std::future::Future;
 use http::Request;
 use hyper::upgrade::{OnUpgrade, Upgraded};
 use hyper_util::rt::TokioIo;
-use quorate_runtime::{Signal, task, turns};
+use quorate_runtime::{Signal, Switch, task, turns};
 use tracing::debug;
 
 use super::connections::Open;
@@ -19,23 +19,25 @@ pub type UpgradedStream = TokioIo<Upgraded>;
 pub struct Upgrade {
     switched: OnUpgrade,
     cut: Signal,
+    away: Switch,
     open: Open,
 }
 
 impl Upgrade {
     /// Adds the extension if the client asks for another protocol.
-    pub(super) fn offer<B>(request: &mut Request<B>, cut: &Signal, open: &Open) {
+    pub(super) fn offer<B>(request: &mut Request<B>, cut: &Signal, away: &Switch, open: &Open) {
         if let Some(switched) = request.extensions_mut().remove::<OnUpgrade>() {
             request.extensions_mut().insert(Self {
                 switched,
                 cut: cut.clone(),
+                away: away.clone(),
                 open: open.clone(),
             });
         }
     }
 
     /// Runs `session` when the response with status 101 has been sent. Like other connections, it is
-    /// closed at the end of the grace period.
+    /// closed at the end of the grace period, and when the port sends its clients away.
     pub fn spawn<F>(self, session: impl FnOnce(UpgradedStream) -> F + Send + 'static)
     where
         F: Future<Output = ()> + Send,
@@ -44,6 +46,7 @@ impl Upgrade {
             let Self {
                 switched,
                 cut,
+                away,
                 open,
             } = self;
             let session = async {
@@ -52,7 +55,11 @@ impl Upgrade {
                     Err(error) => debug!(%error, "the connection has ended before its upgrade"),
                 }
             };
-            cut.unless_raised(open.close.unless_raised(session)).await;
+            tokio::select! {
+                biased;
+                () = away.until(true) => {}
+                _ = cut.unless_raised(open.close.unless_raised(session)) => {}
+            }
             drop(open);
         }));
     }

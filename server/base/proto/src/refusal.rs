@@ -34,6 +34,8 @@ pub enum Refusal {
     NoLeader,
     /// The member has got no answer from a leader in time.
     Timeout,
+    /// A new member may not add itself without the right password of root.
+    NeedsRoot,
     /// A client writes to a prefix that has reached its quota.
     PrefixFull,
     /// Any other reason of a member of the caller's cluster, including those of later releases.
@@ -43,7 +45,7 @@ pub enum Refusal {
 /// Each reason with its code, its gRPC code and its text. Release 0.3 sends no code, so the texts must stay until no
 /// supported release needs them.
 #[rustfmt::skip]
-const REFUSALS: [(Refusal, &str, Code, &str); 12] = [
+const REFUSALS: [(Refusal, &str, Code, &str); 13] = [
     (Refusal::Removed, "removed", Code::PermissionDenied, MEMBER_REMOVED),
     (Refusal::OtherCluster, "other-cluster", Code::FailedPrecondition, "cluster ID mismatch"),
     (Refusal::OtherOrigin, "other-origin", Code::FailedPrecondition, "origin mismatch"),
@@ -54,6 +56,7 @@ const REFUSALS: [(Refusal, &str, Code, &str); 12] = [
     (Refusal::ReadingEtcd, "reading-etcd", Code::Unavailable, "this member is reading the data of etcd"),
     (Refusal::NoLeader, "no-leader", Code::Unavailable, "no leader"),
     (Refusal::Timeout, "timeout", Code::Unavailable, "request timed out"),
+    (Refusal::NeedsRoot, "needs-root", Code::PermissionDenied, "a new member needs the password of root"),
     (Refusal::PrefixFull, "prefix-full", Code::ResourceExhausted, "quorate: a prefix has reached its quota"),
     (Refusal::Other, "other", Code::Unavailable, "the member refuses the call"),
 ];

@@ -9,13 +9,14 @@ use std::{
     sync::Arc,
 };
 
+use pem::Pem;
 use rustls::{
     Error,
     crypto::CryptoProvider,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
+    pki_types::{CertificateDer, PrivateKeyDer},
     sign::CertifiedKey,
 };
-use x509_parser::{parse_x509_crl, pem::Pem};
+use x509_parser::parse_x509_crl;
 
 use crate::{TlsError, chain, refusal::describe_tls, rules::parse};
 
@@ -62,25 +63,39 @@ pub(crate) fn invalid(path: &Path, error: &Error) -> TlsError {
     content(path, describe_tls(error))
 }
 
+/// Returns the blocks of a file in PEM format whose label ends with `label`. As in etcd, a file may have other blocks,
+/// and labels such as `TRUSTED CERTIFICATE` count, too.
+///
+/// # Errors
+/// There is no such block. The message begins with `failure`, and says what the file is instead.
+fn blocks(path: &Path, bytes: &[u8], label: &str, failure: &str) -> Result<Vec<Pem>, TlsError> {
+    let all = pem::parse_many(bytes)
+        .map_err(|error| content(path, format!("tls: malformed PEM data: {error}")))?;
+    let (wanted, others): (Vec<_>, Vec<_>) =
+        all.into_iter().partition(|it| it.tag().ends_with(label));
+    let kind = match (others.first().map(Pem::tag), bytes) {
+        _ if !wanted.is_empty() => return Ok(wanted),
+        (Some(other), _) if other.ends_with("PRIVATE KEY") && label == "CERTIFICATE" => {
+            let reason =
+                "tls: this is a private key, not a certificate; are the two files swapped?";
+            return Err(content(path, reason));
+        }
+        (Some(other), _) => &format!("has the label {other:?}, not {label:?}"),
+        (None, []) => "is empty",
+        (None, [0x30, 0x81 | 0x82, ..]) => "is in DER or PKCS #12; convert it to PEM with openssl",
+        (None, _) => "has no block that begins with the line -----BEGIN",
+    };
+    Err(content(path, format!("{failure}: the file {kind}")))
+}
+
 /// Returns at least one certificate.
 pub(crate) fn read_certs(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let pem = read(path)?;
-    let certs: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&pem).collect();
-    match certs {
-        Ok(certs) if !certs.is_empty() => Ok(certs),
-        Ok(_) if PrivateKeyDer::from_pem_slice(&pem).is_ok() => Err(content(
-            path,
-            "tls: this is a private key, not a certificate; are the two files swapped?",
-        )),
-        Ok(_) => Err(content(
-            path,
-            "tls: failed to find any PEM data in certificate input",
-        )),
-        Err(_) => Err(content(
-            path,
-            "tls: malformed PEM data in certificate input",
-        )),
-    }
+    let failure = "tls: failed to find any PEM data in certificate input";
+    let certs = blocks(path, &read(path)?, "CERTIFICATE", failure)?;
+    Ok(certs
+        .into_iter()
+        .map(|it| it.into_contents().into())
+        .collect())
 }
 
 /// Reads a certificate chain and its private key.
@@ -106,26 +121,40 @@ pub(crate) fn read_pair(
 
 /// As in Go, the content determines the format of a key, and not its label.
 fn read_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
-    let pem = read(path)?;
-    let Ok(labelled) = PrivateKeyDer::from_pem_slice(&pem) else {
-        let reason = match String::from_utf8_lossy(&pem).contains("ENCRYPTED") {
-            true => "tls: the private key is encrypted; decrypt it with openssl pkey",
-            false => "tls: failed to find a private key",
-        };
-        return Err(content(path, reason));
-    };
-    Ok(PrivateKeyDer::try_from(labelled.secret_der().to_vec()).unwrap_or(labelled))
+    let key = blocks(
+        path,
+        &read(path)?,
+        "PRIVATE KEY",
+        "tls: failed to find a private key",
+    )?
+    .remove(0);
+    if key.tag().starts_with("ENCRYPTED") || key.headers().get("DEK-Info").is_some() {
+        return Err(content(
+            path,
+            "tls: the private key is encrypted; decrypt it with openssl pkey",
+        ));
+    }
+    let label = key.tag().to_owned();
+    PrivateKeyDer::try_from(key.into_contents()).map_err(|_| {
+        content(
+            path,
+            format!("{UNSUPPORTED_KEY}, in PKCS #8; the file has the label {label:?}"),
+        )
+    })
 }
 
 /// Reads the serial numbers of revoked certificates from one list in DER format or several lists in
 /// PEM format. As in etcd, signatures and dates of the lists are ignored.
 pub(crate) fn read_revoked(path: &Path) -> Result<BTreeSet<Vec<u8>>, TlsError> {
     let bytes = read(path)?;
-    let malformed = || content(path, "x509: malformed certificate revocation list");
-    let in_pem: Result<Vec<Pem>, _> = Pem::iter_from_buffer(&bytes).collect();
-    let lists = match in_pem {
-        Ok(lists) if !lists.is_empty() => lists.into_iter().map(|pem| pem.contents).collect(),
-        _ => vec![bytes],
+    let failure = "x509: malformed certificate revocation list";
+    let malformed = || content(path, failure);
+    let lists = match parse_x509_crl(&bytes).is_ok() {
+        true => vec![bytes],
+        false => blocks(path, &bytes, "CRL", failure)?
+            .into_iter()
+            .map(Pem::into_contents)
+            .collect(),
     };
     let mut serials = BTreeSet::new();
     for list in lists {
@@ -150,5 +179,41 @@ pub(crate) fn pair(
             key: show(key),
             cert: show(cert),
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn labels(text: &str, label: &str) -> Result<usize, String> {
+        let found = blocks("f".as_ref(), text.as_bytes(), label, "no");
+        found.map(|it| it.len()).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn blocks_are_found_as_by_etcd_and_other_files_are_named() {
+        let block = |label: &str, body: &str| {
+            format!("-----BEGIN {label}-----\r\n{body}\r\n-----END {label}-----\r\n")
+        };
+        let bundle = [
+            ("TRUSTED CERTIFICATE", "YQ=="),
+            ("X509 CRL", "  YQ=="),
+            ("CERTIFICATE", "Comment: x\r\n\r\nYQ=="),
+        ];
+        let bundle = bundle.map(|(label, body)| block(label, body)).concat();
+        assert_eq!(labels(&bundle, "CERTIFICATE"), Ok(2));
+        assert_eq!(labels(&bundle, "CRL"), Ok(1));
+        assert_eq!(
+            labels(&block("ECDSA PRIVATE KEY", "YQ=="), "PRIVATE KEY"),
+            Ok(1)
+        );
+        let request = labels(&block("CERTIFICATE REQUEST", "YQ=="), "CERTIFICATE")
+            .expect_err("no certificate");
+        assert!(
+            request.contains(r#"has the label "CERTIFICATE REQUEST""#),
+            "{request}"
+        );
+        assert!(labels("", "CRL").is_err_and(|it| it.ends_with("is empty")));
     }
 }

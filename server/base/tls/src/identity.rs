@@ -12,11 +12,11 @@ pub fn common_name_of(cert: &CertificateDer<'_>) -> String {
 
 #[cfg(test)]
 mod tests {
-    use rcgen::{CertificateParams, DnType, KeyPair};
+    use rcgen::{CertificateParams, DnType, DnValue, KeyPair};
 
     use super::*;
 
-    fn cert(common_name: Option<&str>) -> CertificateDer<'static> {
+    fn cert(common_name: Option<DnValue>) -> CertificateDer<'static> {
         let mut params = CertificateParams::default();
         params.distinguished_name = rcgen::DistinguishedName::new();
         if let Some(name) = common_name {
@@ -29,7 +29,15 @@ mod tests {
 
     #[test]
     fn common_name_is_optional() {
-        assert_eq!(common_name_of(&cert(Some("al"))), "al");
+        assert_eq!(common_name_of(&cert(Some("al".into()))), "al");
         assert_eq!(common_name_of(&cert(None)), "");
+    }
+
+    #[test]
+    fn reads_the_string_types_that_openssl_writes() {
+        let teletex = DnValue::TeletexString("my_app".try_into().expect("ASCII"));
+        assert_eq!(common_name_of(&cert(Some(teletex))), "my_app");
+        let bmp = DnValue::BmpString("my_äpp€".try_into().expect("in the basic plane"));
+        assert_eq!(common_name_of(&cert(Some(bmp))), "my_äpp€");
     }
 }

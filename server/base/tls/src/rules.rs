@@ -4,7 +4,7 @@ use rustls::{
     CertificateError, Error,
     pki_types::{CertificateDer, ServerName},
 };
-use x509_parser::{certificate::X509Certificate, parse_x509_certificate};
+use x509_parser::{asn1_rs::Tag, certificate::X509Certificate, parse_x509_certificate};
 
 use crate::{TlsError, hosts::Hosts, revocations::Revocations};
 
@@ -78,5 +78,18 @@ pub(crate) fn parse<'a>(cert: &'a CertificateDer<'_>) -> Result<X509Certificate<
 /// Returns the last common name of the subject, as Go does.
 pub(crate) fn common_name(cert: &X509Certificate<'_>) -> Option<String> {
     let name = cert.subject().iter_common_name().last()?;
-    name.as_str().ok().map(str::to_owned)
+    let (tag, bytes) = (name.attr_value().tag(), name.as_slice());
+    match tag {
+        // OpenSSL writes Latin-1, and Go reads it so.
+        Tag::T61String => Some(bytes.iter().copied().map(char::from).collect()),
+        Tag::BmpString => {
+            let (units, []) = bytes.as_chunks() else {
+                return None;
+            };
+            let units = units.strip_suffix(&[[0, 0]]).unwrap_or(units);
+            let units = units.iter().copied().map(u16::from_be_bytes);
+            char::decode_utf16(units).map(Result::ok).collect()
+        }
+        _ => name.as_str().ok().map(str::to_owned),
+    }
 }

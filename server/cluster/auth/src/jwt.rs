@@ -92,7 +92,7 @@ impl JwtTokens {
             None => Some(true),
             Some(time) => Some(ok(now_s, time.as_f64()?)),
         };
-        if !is_at("exp", |now, exp| now < exp)? || !is_at("nbf", |now, nbf| nbf <= now)? {
+        if !is_at("exp", |now, exp| now < exp)? || !is_at("nbf", |now, nbf| nbf.floor() <= now)? {
             return None;
         }
         let user = claims.get("username")?.as_str()?.to_owned();
@@ -309,6 +309,10 @@ mod tests {
             ),
             (
                 json!({ "username": "al", "revision": 7, "nbf": now - 60, "aud": "us" }),
+                &al,
+            ),
+            (
+                json!({ "username": "al", "revision": 7, "nbf": now as f64 + 0.999 }),
                 &al,
             ),
             (

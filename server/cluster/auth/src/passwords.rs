@@ -6,7 +6,8 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
-use bcrypt::Version;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use bcrypt::{HashParts, Version};
 use quorate_runtime::{task, turns};
 use tokio::sync::Semaphore;
 
@@ -25,6 +26,8 @@ pub const PASSWORD_BYTES_MAX: usize = 72;
 pub enum PasswordError {
     /// Longer than 72 bytes.
     TooLong,
+    /// Not a hash of bcrypt in Base64.
+    InvalidHash,
     /// Too many other passwords are waiting.
     Busy,
     /// The system returned no random numbers.
@@ -62,6 +65,17 @@ impl Passwords {
         let parts = hashed.await?.map_err(|_| PasswordError::NoEntropy)?;
         // The version that etcd writes and reads.
         Ok(parts.format_for_version(Version::TwoA))
+    }
+
+    /// Returns the hash in the field `hashedPassword` of a request.
+    ///
+    /// # Errors
+    /// [`PasswordError::InvalidHash`].
+    pub fn decode_hash(encoded: &str) -> Result<String, PasswordError> {
+        let bytes = STANDARD.decode(encoded.replace(['\r', '\n'], "")).ok();
+        let hash = bytes.and_then(|it| String::from_utf8(it).ok());
+        hash.filter(|it| it.parse::<HashParts>().is_ok())
+            .ok_or(PasswordError::InvalidHash)
     }
 
     /// Returns whether a password matches a hash. Takes the same time in either case.

@@ -16,6 +16,7 @@ mod go;
 mod overrides;
 mod parse;
 mod reference;
+mod secrets;
 mod show;
 mod tls;
 pub mod units;
@@ -34,6 +35,7 @@ pub(crate) use feature_gates::{COMPACT_HASH_CHECK, INITIAL_CORRUPT_CHECK, SET_ME
 pub use feature_gates::{FeatureGates, Gate, Stage};
 pub use parse::{Invocation, Sources, command, parse};
 pub use reference::reference;
+pub use secrets::without_passwords;
 pub use show::{check, show};
 pub use tls::TlsFlags;
 pub use values::{ClusterState, CompactionMode, MetricsLevel, UrlList};
@@ -250,7 +252,7 @@ pub struct Options {
     #[arg(long, value_name = "LEVEL", help_heading = HTTP, default_value = "basic")]
     pub metrics: MetricsLevel,
     /// Show the prefixes of quotas, and the names and hosts of busy users, in /metrics; if false, they are numbered
-    #[arg(long, value_name = "BOOL", help_heading = HTTP, default_value_t = true,
+    #[arg(long, value_name = "BOOL", help_heading = HTTP, default_value_t = false,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub metrics_names: bool,
@@ -264,11 +266,11 @@ pub struct Options {
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub enable_console: bool,
-    /// Web pages whose scripts may read responses, as http://HOST:PORT; * means all
-    #[arg(long, value_name = "ORIGINS", help_heading = HTTP, default_value = "*")]
+    /// Web pages of other origins that may send requests, as http://HOST:PORT; * means all
+    #[arg(long, value_name = "ORIGINS", help_heading = HTTP, default_value = "", hide_default_value = true)]
     pub cors: String,
-    /// Host names that requests without TLS may use; * means all
-    #[arg(long, value_name = "HOSTS", help_heading = HTTP, default_value = "*")]
+    /// Host names that HTTP requests without TLS may use; * means all; if empty, only web pages are limited, to IP addresses and the member's own names
+    #[arg(long, value_name = "HOSTS", help_heading = HTTP, default_value = "", hide_default_value = true)]
     pub host_whitelist: String,
 
     /// TLS flags.

@@ -21,6 +21,7 @@ mod backup;
 mod cluster;
 mod discovery;
 mod dns;
+pub mod file_kind;
 mod generation;
 mod port;
 mod reporting;
@@ -86,6 +87,8 @@ pub struct Config {
     pub join: Option<JoinConfig>,
     /// Whether a member without data chooses between founding, joining and replacing.
     pub auto_joins: bool,
+    /// Whether a new member may add itself without root's password, because only members can reach the peer port.
+    pub trusts_applicants: bool,
     /// The generation that this member serves.
     pub generation: Option<GenerationConfig>,
     /// Whether it answers all calls while it is a learner.
@@ -334,6 +337,7 @@ impl Config {
         let join = join(&options, &initial)?;
         let (has_gateway, token_ttl) = (options.enable_grpc_gateway, options.auth_token_ttl);
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
+        let access = AccessConfig::new(&options.cors, &options.host_whitelist, urls.advertised());
         Ok(Self {
             keep_alive: KeepAlive::new(&options),
             slow_requests: slow_requests(&options),
@@ -346,6 +350,7 @@ impl Config {
             wal_dir: options.wal_dir.map(PathBuf::from),
             name: options.name,
             clients: ports.clients,
+            trusts_applicants: !ports.peers.is_open(),
             peers: ports.peers,
             peer_local_addr: urls.peer_local_addr,
             peer_address: peer_address(options.advertise_peer_address)?,
@@ -372,8 +377,7 @@ impl Config {
             progress: ProgressInterval::new(options.watch_progress_notify_interval.0),
             auth: AuthConfig::new(&options.auth_token, token_ttl, options.bcrypt_cost)?,
             root_password_file: path(options.root_password_file),
-            access: AccessConfig::new(&options.cors, &options.host_whitelist)
-                .map_err(ConfigError::Cors)?,
+            access: access.map_err(ConfigError::Cors)?,
             metrics_level: options.metrics,
             has_names_in_metrics: options.metrics_names,
             force_new_cluster: options.force_new_cluster,

@@ -30,19 +30,19 @@ pub struct PortConfig {
 impl PortConfig {
     /// Whether other hosts can connect without a certificate.
     pub fn is_open_to_other_hosts(&self) -> bool {
-        self.open_addresses().any(|it| !it.ip().is_loopback())
+        let mut addresses = self.open_listeners().filter_map(|it| it.addr.tcp());
+        addresses.any(|it| !it.ip().is_loopback())
     }
 
-    /// Whether any program can connect by TCP without a certificate.
+    /// Whether any program can connect without a certificate.
     pub fn is_open(&self) -> bool {
-        self.open_addresses().next().is_some()
+        self.open_listeners().next().is_some()
     }
 
-    fn open_addresses(&self) -> impl Iterator<Item = std::net::SocketAddr> {
+    fn open_listeners(&self) -> impl Iterator<Item = &Listen> {
         let needs_certificate = self.tls.as_ref().is_some_and(demands_certificate);
         let all = self.listen.iter();
-        let open = all.filter(move |listen| listen.accepts_plain || !needs_certificate);
-        open.filter_map(|listen| listen.addr.tcp())
+        all.filter(move |listen| listen.accepts_plain || !needs_certificate)
     }
 }
 

@@ -38,6 +38,11 @@ pub(super) struct ListenUrl {
 }
 
 impl Urls {
+    /// The URLs under which others know this member.
+    pub(super) fn advertised(&self) -> impl Iterator<Item = &Url> {
+        self.advertise_client.iter().chain(&self.advertise_peer)
+    }
+
     pub(super) fn new(options: &Options) -> Result<Self, ConfigError> {
         let listen_client_given = given(&options.listen_client_urls);
         let advertise_client_given = given(&options.advertise_client_urls);

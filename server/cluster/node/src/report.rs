@@ -122,7 +122,7 @@ impl Node {
         details.uptime_s = around.started.elapsed().as_secs();
         details.is_peer_port_open = around.is_peer_port_open;
         details.is_client_port_open = around.is_client_port_open;
-        details.allows_any_page = around.allows_any_page;
+        details.has_root_password_file = around.has_root_password_file;
         details.is_local = around.is_local;
         details.certificates = around.certificates.iter().flat_map(certificates).collect();
         details
@@ -178,6 +178,17 @@ impl Node {
             .into_iter()
             .filter_map(|it| it.ok()?.details?.backups)
             .collect()
+    }
+
+    /// Returns the name of a running member that sets root's password from a file at each start.
+    pub async fn member_with_root_password_file(&self) -> Option<String> {
+        let members = self.members();
+        let reports = join_all(members.iter().map(|it| self.report_of(MemberId(it.id), 0))).await;
+        let mut all = members.iter().zip(reports);
+        all.find_map(|(member, report)| {
+            let has_file = report.ok()?.details?.has_root_password_file;
+            has_file.then(|| member.name.clone())
+        })
     }
 
     /// Examines all members. Needs no leader.

@@ -150,8 +150,8 @@ pub struct Surroundings {
     pub is_peer_port_open: bool,
     /// The same for the client port.
     pub is_client_port_open: bool,
-    /// Whether the scripts of any web page can call the JSON gateway.
-    pub allows_any_page: bool,
+    /// Whether `--root-password-file` is set.
+    pub has_root_password_file: bool,
     /// Whether the cluster runs in one process, as that of `quorate dev`.
     pub is_local: bool,
 }

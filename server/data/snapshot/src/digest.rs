@@ -11,8 +11,8 @@ const BLOCK_BYTES: u64 = 512;
 pub enum DigestError {
     /// The file has no digest.
     #[error(
-        "snapshot missing hash but --skip-hash-check=false; the file is incomplete, or was copied from a \
-         data directory; `quorate restore --skip-hash-check` reads such a copy"
+        "snapshot missing hash but --skip-hash-check=false; the file is incomplete, so copy it again; if \
+         it is etcd's member/snap/db, give the whole data directory, whose log has the latest writes"
     )]
     Missing,
     /// The digest does not match the content.

@@ -31,7 +31,9 @@ pub enum ImportError {
     #[error("not a database of etcd")]
     NoKeys,
     /// The file is incremental, and earlier changes are missing.
-    #[error("the file contains only the changes after revision {0}, and earlier ones are missing")]
+    #[error(
+        "the file contains only the changes after revision {0}, and earlier ones are missing; `quorate backup restore` reads all backups in the location of --backup-to"
+    )]
     MissingBase(i64),
 }
 

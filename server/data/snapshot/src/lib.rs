@@ -10,6 +10,7 @@ mod import;
 mod members;
 mod wal;
 
+pub use bolt::MAGIC;
 pub use bolt::{
     read::FileError,
     write::{ExportError, KEY_BYTES_MAX as NAME_BYTES_MAX},

@@ -79,7 +79,7 @@ async fn respond(
     let query = query.unwrap_or_default();
     let (mut lines, mut has_failed) = (String::new(), false);
     for check in checks {
-        if parameters(&query).any(|parameter| parameter == ("exclude", check.name())) {
+        if parameters(&query).any(|(name, value)| name == "exclude" && value == check.name()) {
             continue;
         }
         let result = check.run(&node).await;

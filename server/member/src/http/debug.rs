@@ -4,6 +4,7 @@ use std::{env, sync::Arc};
 
 use axum::response::IntoResponse;
 use http::header;
+use quorate_config::cli::without_passwords;
 use quorate_ids::MemberId;
 use quorate_node::Node;
 use quorate_runtime::process::Usage;
@@ -29,7 +30,7 @@ fn describe(node: &Node) -> Value {
     let resident_bytes = Usage::now().map_or(0, |usage| usage.resident_bytes);
     let arguments = env::args_os().map(|argument| argument.to_string_lossy().into_owned());
     json!({
-        "cmdline": arguments.collect::<Vec<_>>(),
+        "cmdline": without_passwords(&arguments.collect::<Vec<_>>()),
         "file_descriptor_limit": getrlimit(Resource::Nofile).current,
         "memstats": {"Alloc": resident_bytes, "Sys": resident_bytes},
         "raft.status": {

@@ -44,7 +44,8 @@ pub(super) fn respond(reason: Option<String>) -> Response {
 
 /// Returns the first alarm that the query does not exclude.
 fn raised_alarm(node: &Node, query: &str) -> Option<&'static str> {
-    let excluded = |kind: &str| parameters(query).any(|pair| pair == ("exclude", kind));
+    let excluded =
+        |kind: &str| parameters(query).any(|(name, value)| name == "exclude" && value == kind);
     node.with_state(|state| {
         let mut kinds = state
             .alarms()
@@ -106,6 +107,7 @@ mod tests {
     #[test]
     fn parses_the_query() {
         assert!(has("serializable=true", "serializable", "true"));
+        assert!(has("serializable=%74rue", "serializable", "true"));
         assert!(has(
             "exclude=NOSPACE&serializable=true",
             "serializable",

@@ -19,12 +19,11 @@ use axum::{
     routing::{MethodRouter, any},
 };
 use http::{Method, StatusCode, Uri, header};
-use quorate_auth::audit::{Call, Client, Event, Line, text};
 use quorate_config::Config;
 use quorate_gateway::Gateway;
-use quorate_net::{CommonName, Origin, PortSignals};
+use quorate_net::PortSignals;
 use quorate_node::Node;
-use quorate_pages::{TEXT, redirect, text_error, text_headers};
+use quorate_pages::{TEXT, hang_up, redirect, text_error, text_headers};
 use quorate_runtime::clock;
 
 pub(crate) use self::{
@@ -39,7 +38,7 @@ const CHUNKS_DIVISOR: u64 = 16;
 /// The pages of the client port, and the JSON gateway to its gRPC services.
 pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>, phases: &PortSignals) -> Router {
     let (node, services) = (metrics.node.clone(), &metrics.calls);
-    let mut router = health_pages()
+    let mut router = Router::new()
         .route("/version", get_only(version::version))
         .route("/debug/vars", get_only(debug::vars));
     if config.has_gateway {
@@ -59,7 +58,9 @@ pub(crate) fn pages(config: &Config, metrics: &Arc<Metrics>, phases: &PortSignal
         }
     }
     let access = Arc::new(config.access.clone());
-    router
+    let for_pages = middleware::from_fn_with_state(access.clone(), access::refuse_pages);
+    health_pages()
+        .merge(router.route_layer(for_pages))
         .layer(middleware::from_fn_with_state(access, access::control))
         .with_state(node)
         .merge(metrics::page(metrics.clone()))
@@ -75,15 +76,13 @@ fn health_pages() -> Router<Arc<Node>> {
     checks::add_to(no_pages()).route("/health", get_only(health::health))
 }
 
-/// With `--client-cert-auth`, gRPC calls use the common name of the certificate as the user name.
-/// The gateway does not, so requests with a common name are refused, as in etcd.
+/// The port itself holds back, and sends away, only connections with HTTP/2.
 async fn call_gateway(
     node: Arc<Node>,
     gateway: Arc<Gateway>,
     phases: PortSignals,
     request: Request,
 ) -> Response {
-    // The port itself holds back only connections with HTTP/2.
     if !phases.ready.is_raised() {
         let ready = phases.stop.unless_raised(phases.ready.raised());
         if !matches!(
@@ -96,36 +95,10 @@ async fn call_gateway(
             );
         }
     }
-    let name = request.extensions().get::<CommonName>();
-    if name.is_some_and(|name| !name.0.is_empty()) && node.with_state(|state| state.auth_enabled())
-    {
-        let reason = "CommonName of client sending a request against gateway will be ignored and \
-                      not used as expected";
-        if let Some(log) = &node.replica().audit_log {
-            let client = Client {
-                address: request
-                    .extensions()
-                    .get::<Origin>()
-                    .and_then(|it| it.remote),
-                certificate: name.map(|it| it.0.clone()),
-            };
-            let call = Call {
-                method: &text(request.uri().path().as_bytes()),
-                client: Some(&client),
-                error: Some(reason),
-                ..Call::default()
-            };
-            let revision = node.with_state(|state| state.revision());
-            log.record(&Line::call(
-                clock::wall_ms(),
-                Event::Refusal,
-                call,
-                revision,
-            ));
-        }
-        return text_error(StatusCode::BAD_REQUEST, reason);
+    match phases.away.is_on() {
+        true => hang_up(),
+        false => gateway.answer(request).await,
     }
-    gateway.answer(request).await
 }
 
 /// Returns a router that answers "not found" to every clean path.
@@ -161,8 +134,7 @@ fn only_get_is_allowed() -> Response {
     ([(header::ALLOW, "GET")], error).into_response()
 }
 
-/// Returns the parameters of a query. Those without a value are empty.
-fn parameters(query: &str) -> impl Iterator<Item = (&str, &str)> {
-    let pairs = query.split('&');
-    pairs.map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+/// Returns the decoded parameters of a query. Those without a value are empty.
+fn parameters(query: &str) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(query.as_bytes())
 }

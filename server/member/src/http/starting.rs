@@ -1,20 +1,15 @@
 //! The pages of a member that waits before it has a state: it is live, but not ready.
 
-use std::{
-    io,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use axum::{
     Router,
-    body::{Body, Bytes},
     response::{IntoResponse as _, Response},
 };
-use futures_util::stream;
 use http::{StatusCode, Uri};
 use quorate_admission::QUORATE_HEADER;
 
-use super::{get_only, health, redirect, text_error, text_headers};
+use super::{get_only, hang_up, health, redirect, text_error, text_headers};
 
 /// What a starting member is doing.
 #[derive(Default)]
@@ -78,12 +73,4 @@ async fn health(activity: Arc<Activity>, query: Option<String>) -> Response {
 async fn not_ready(activity: Arc<Activity>, _query: Option<String>) -> Response {
     let line = format!("[-]not ready: {}", activity.text());
     text_error(StatusCode::SERVICE_UNAVAILABLE, &line)
-}
-
-/// Closes the connection without a response, as if the member were down. Clients such as Patroni try
-/// another member only then, and not after an error.
-fn hang_up() -> Response {
-    let broken: io::Result<Bytes> = Err(io::ErrorKind::ConnectionAborted.into());
-    let body = Body::from_stream(stream::iter([broken]));
-    (StatusCode::SERVICE_UNAVAILABLE, body).into_response()
 }

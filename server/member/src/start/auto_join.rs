@@ -17,6 +17,7 @@ use quorate_replication::peers::{Dialer, Outgoing, PeerClient};
 use quorate_runtime::{backoff::with_jitter, clock};
 
 use super::{
+    RootPassword,
     joining::{self, Joined},
     serving::Gates,
     takeover::TakeoverStatus,
@@ -37,6 +38,7 @@ pub(super) async fn find_cluster(
     directory_id: DirectoryId,
     gates: &mut Gates,
     outgoing: &Outgoing,
+    root_password: Option<&RootPassword>,
 ) -> Option<Joined> {
     let activity = Arc::new(Activity::default());
     activity.set("asking the other members whether they have data");
@@ -62,9 +64,14 @@ pub(super) async fn find_cluster(
             Step::Found => break None,
             Step::Join(cluster_id, urls) => {
                 let own_urls = &listed.own().peer_urls;
-                let joined = joining::join_as(&urls, cluster_id, own_urls, outgoing, |members| {
-                    newcomer.place(members, &replies)
-                });
+                let joined = joining::join_as(
+                    &urls,
+                    cluster_id,
+                    own_urls,
+                    outgoing,
+                    root_password,
+                    |members| newcomer.place(members, &replies),
+                );
                 match joined.await {
                     Ok(joined) => break Some(joined),
                     Err(error) => (error.to_string(), JOIN_INTERVAL),

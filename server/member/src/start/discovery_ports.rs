@@ -10,7 +10,10 @@ use quorate_discovery::{
 };
 use quorate_net::{PortSignals, ServeOptions, Services, dns};
 use quorate_node::Node;
-use quorate_runtime::task::{self, Workers};
+use quorate_runtime::{
+    Switch,
+    task::{self, Workers},
+};
 
 use super::{StartError, options::Tuning};
 use crate::port::{Gate, Listeners};
@@ -28,11 +31,12 @@ pub(super) struct DiscoveryPorts {
 }
 
 impl DiscoveryPorts {
-    /// `consul` are the listeners of `--listen-consul`.
+    /// `consul` are the listeners of `--listen-consul`. `away` is the switch of the client port.
     pub(super) async fn open(
         config: &Config,
         tuning: &Tuning,
         consul: Listeners,
+        away: &Switch,
     ) -> Result<Self, StartError> {
         let mut dns = Vec::new();
         for &addr in config.dns.iter().flat_map(|it| &it.listen) {
@@ -53,6 +57,7 @@ impl DiscoveryPorts {
             ..ServeOptions::default()
         };
         let mut gate = Gate::new(consul, thread.clone(), options);
+        gate.phases.away = away.clone();
         gate.serve_meanwhile(Services::new(Arc::default(), consul::starting_pages()));
         let consul = Some((gate, thread));
         Ok(Self { dns, consul })

@@ -12,10 +12,15 @@ use quorate_founding::{
 use quorate_ids::{ClusterId, DirectoryId, MemberId};
 use quorate_net::url::Url;
 use quorate_node::{Changed, NodeError, member_request, member_result, members_from_wire};
-use quorate_proto::{peer::MembersRequest, refusal::Refusal};
+use quorate_proto::{
+    peer::{ChangeMembersRequest, MembersRequest},
+    refusal::Refusal,
+};
 use quorate_replication::peers::{Dialer, Outgoing};
 use quorate_runtime::clock;
 use tonic::{Code, Status};
+
+use super::RootPassword;
 
 mod error;
 mod listing;
@@ -86,6 +91,7 @@ pub(super) async fn join(
     own_urls: &[Url],
     directory_id: DirectoryId,
     outgoing: Outgoing,
+    root_password: Option<&RootPassword>,
 ) -> Result<Joined, JoinError> {
     let (peer_urls, replaced) = (sorted_texts(own_urls), join.replaced.as_deref());
     let answer = ask(&join.urls, outgoing.clone()).await?;
@@ -95,6 +101,7 @@ pub(super) async fn join(
         own_urls,
         Some(join),
         outgoing,
+        root_password,
         |members| joining::decide(members, &peer_urls, directory_id, replaced),
     )
     .await
@@ -106,12 +113,22 @@ pub(super) async fn join_as(
     cluster_id: ClusterId,
     own_urls: &[Url],
     outgoing: &Outgoing,
+    root_password: Option<&RootPassword>,
     place: impl Fn(&Members) -> Step<'_>,
 ) -> Result<Joined, JoinError> {
     let urls: Vec<Url> = urls.iter().flat_map(|url| Url::parse(url)).collect();
     let answer = ask(&urls, outgoing.clone()).await?;
     answer.0.check_cluster(cluster_id)?;
-    enter(answer, &urls, own_urls, None, outgoing.clone(), place).await
+    enter(
+        answer,
+        &urls,
+        own_urls,
+        None,
+        outgoing.clone(),
+        root_password,
+        place,
+    )
+    .await
 }
 
 /// Takes a place in the cluster that has answered at `urls`. `flags` are those of `--join`.
@@ -121,37 +138,36 @@ async fn enter(
     own_urls: &[Url],
     flags: Option<&JoinConfig>,
     outgoing: Outgoing,
+    root_password: Option<&RootPassword>,
     place: impl Fn(&Members) -> Step<'_>,
 ) -> Result<Joined, JoinError> {
     let replaced = flags.and_then(|it| it.replaced.as_deref());
     let is_learner = flags.is_some_and(|it| it.is_learner);
-    let rules = match replaced {
-        Some(_) if is_learner => LEARNER_FOR_LEARNER,
-        _ => Rules {
-            is_strict: true,
-            learners_max: flags.map_or(0, |it| it.learners_max),
-        },
-    };
     let dialer = Dialer::of_applicant(Some(asked.cluster_id), asked.origin_state, outgoing.clone());
+    let leader = Leader {
+        dialer: &dialer,
+        members: &found.members,
+        root_password,
+    };
     let id = ids::member_id(own_urls, &found.index.to_string()).get();
     let peer_urls = sorted_texts(own_urls);
-    let add = match place(&found.members) {
+    let step = place(&found.members);
+    let with_steps = |error: JoinError| error.with_steps_for_root(step, own_urls, is_learner);
+    let added = |peer_urls| MemberChange::Add {
+        id,
+        peer_urls,
+        is_learner,
+    };
+    let add = match step {
         Step::Listed(member_id) => return Ok(asked.joined(member_id, found.members)),
-        Step::Add => MemberChange::Add {
-            id,
-            peer_urls,
-            is_learner,
-        },
+        Step::Add => added(peer_urls),
         Step::Replace(failed) => {
             let name = replaced.unwrap_or(&failed.name);
             check_has_failed(&dialer, failed, name).await?;
             if is_learner {
-                remove_learner(&dialer, &found.members, failed, name).await?;
-                MemberChange::Add {
-                    id,
-                    peer_urls,
-                    is_learner,
-                }
+                let removed = remove_learner(&leader, failed, name).await;
+                removed.map_err(with_steps)?;
+                added(peer_urls)
             } else {
                 voter_in_place_of(failed, id, peer_urls)
             }
@@ -162,7 +178,7 @@ async fn enter(
             return Err(JoinError::NotReplaced { name, known });
         }
     };
-    let refused = match change(&dialer, &found.members, &add, rules).await {
+    let refused = match leader.change(&add, rules(flags)).await {
         Ok(changed) => {
             if let (MemberChange::Replace { removed, .. }, None) = (add, replaced) {
                 tracing::warn!(
@@ -183,16 +199,22 @@ async fn enter(
     {
         return Ok(asked.joined(member_id, found.members));
     }
-    Err(refused)
+    Err(with_steps(refused))
+}
+
+/// The rules by which the leader judges a new member with these flags.
+fn rules(flags: Option<&JoinConfig>) -> Rules {
+    match flags {
+        Some(flags) if flags.is_learner && flags.replaced.is_some() => LEARNER_FOR_LEARNER,
+        _ => Rules {
+            is_strict: true,
+            learners_max: flags.map_or(0, |it| it.learners_max),
+        },
+    }
 }
 
 /// Makes room for a new learner. No majority changes, so this need not be one step with the addition.
-async fn remove_learner(
-    dialer: &Dialer,
-    members: &Members,
-    failed: &Member,
-    name: &str,
-) -> Result<(), JoinError> {
+async fn remove_learner(leader: &Leader<'_>, failed: &Member, name: &str) -> Result<(), JoinError> {
     if failed.is_voter() {
         let name = name.to_owned();
         return Err(JoinError::IsVoter { name });
@@ -203,7 +225,7 @@ async fn remove_learner(
         is_strict: true,
         ..LEARNER_FOR_LEARNER
     };
-    change(dialer, members, &remove, rules).await.map(drop)
+    leader.change(&remove, rules).await.map(drop)
 }
 
 fn voter_in_place_of(failed: &Member, id: u64, peer_urls: Vec<String>) -> MemberChange {
@@ -239,40 +261,57 @@ async fn check_has_failed(dialer: &Dialer, member: &Member, name: &str) -> Resul
     }
 }
 
-/// Sends a change to the leader.
-async fn change(
-    dialer: &Dialer,
-    members: &Members,
-    change: &MemberChange,
-    rules: Rules,
-) -> Result<Changed, JoinError> {
-    let deadline = clock::now() + LEADER_TIMEOUT;
-    loop {
-        for member in members.iter() {
-            let mut rpc = dialer
-                .dial(&member.name, &member.peer_urls)
-                .dialed()
-                .await
-                .rpc();
-            let call = rpc.change_members(member_request(change, rules));
-            match clock::timeout(ANSWER_TIMEOUT, call).await {
-                Ok(Ok(answer)) => match member_result(answer.into_inner().result) {
-                    // The leader may not have noticed the failure yet.
-                    Err(NodeError::Refused(IS_RUNNING)) if clock::now() < deadline => {}
-                    result => return Ok(result?),
-                },
-                Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                    return Err(NodeError::NotSupported.into());
-                }
-                // Other members do not lead, or are down.
-                Ok(Err(_)) => {}
-                Err(_) => return Err(NodeError::Timeout.into()),
+/// The way to the leader, which is one of the `members`.
+struct Leader<'a> {
+    dialer: &'a Dialer,
+    members: &'a Members,
+    root_password: Option<&'a RootPassword>,
+}
+
+impl Leader<'_> {
+    /// Requests a change. Root's password is sent only to a leader that asks for it.
+    async fn change(&self, change: &MemberChange, rules: Rules) -> Result<Changed, JoinError> {
+        let mut request = member_request(change, rules);
+        match (self.send(&request).await, self.root_password) {
+            (Err(JoinError::NeedsRoot { .. }), Some(password)) => {
+                request.root_password = Some(password.0.clone());
+                self.send(&request).await
             }
+            (answer, _) => answer,
         }
-        if clock::now() >= deadline {
-            return Err(NodeError::NoLeader.into());
+    }
+
+    async fn send(&self, request: &ChangeMembersRequest) -> Result<Changed, JoinError> {
+        let deadline = clock::now() + LEADER_TIMEOUT;
+        loop {
+            for member in self.members.iter() {
+                let peer = self.dialer.dial(&member.name, &member.peer_urls);
+                let mut rpc = peer.dialed().await.rpc();
+                match clock::timeout(ANSWER_TIMEOUT, rpc.change_members(request.clone())).await {
+                    Ok(Ok(answer)) => match member_result(answer.into_inner().result) {
+                        // The leader may not have noticed the failure yet.
+                        Err(NodeError::Refused(IS_RUNNING)) if clock::now() < deadline => {}
+                        result => return Ok(result?),
+                    },
+                    Ok(Err(status)) if status.code() == Code::Unimplemented => {
+                        return Err(NodeError::NotSupported.into());
+                    }
+                    Ok(Err(status)) if Refusal::of(&status) == Some(Refusal::NeedsRoot) => {
+                        return Err(JoinError::NeedsRoot {
+                            is_wrong: request.root_password.is_some(),
+                            steps: String::new(),
+                        });
+                    }
+                    // Other members do not lead, or are down.
+                    Ok(Err(_)) => {}
+                    Err(_) => return Err(NodeError::Timeout.into()),
+                }
+            }
+            if clock::now() >= deadline {
+                return Err(NodeError::NoLeader.into());
+            }
+            clock::sleep(LEADER_PAUSE).await;
         }
-        clock::sleep(LEADER_PAUSE).await;
     }
 }
 

@@ -23,7 +23,7 @@ use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, Identity, Owner, Storage};
 
 use super::{
-    StartError,
+    RootPassword, StartError,
     auto_join::{self, JOIN_INTERVAL},
     discovery,
     joining::{self, JoinError, Joined},
@@ -127,6 +127,7 @@ pub(super) async fn claim(
     disk: Arc<dyn Disk>,
     gates: &mut Gates,
     outgoing: Outgoing,
+    root_password: Option<&RootPassword>,
 ) -> Result<(Directory, Option<KnownCluster>), StartError> {
     if let Some(directory) = Directory::open_joined(disk.clone()).await? {
         let Owner {
@@ -148,7 +149,8 @@ pub(super) async fn claim(
     let directory_id = Directory::directory_id(disk.clone())
         .await?
         .unwrap_or(directory_id);
-    let (owner, initial) = first_start(config, directory_id, gates, outgoing).await?;
+    let (owner, initial) =
+        first_start(config, directory_id, gates, outgoing, root_password).await?;
     let directory = Directory::claim(disk, &owner, directory_id).await?;
     Ok((directory, Some(initial)))
 }
@@ -159,15 +161,23 @@ async fn first_start(
     directory_id: DirectoryId,
     gates: &mut Gates,
     outgoing: Outgoing,
+    root_password: Option<&RootPassword>,
 ) -> Result<(Owner, KnownCluster), StartError> {
     if let Some(join) = &config.join {
-        let joined =
-            joining::join(join, config.initial.advertised(), directory_id, outgoing).await?;
+        let joined = joining::join(
+            join,
+            config.initial.advertised(),
+            directory_id,
+            outgoing,
+            root_password,
+        )
+        .await?;
         return Ok(known(config, joined));
     }
     let cluster = discovery::cluster(&config.initial).await?;
     if config.auto_joins {
-        let found = auto_join::find_cluster(&cluster, directory_id, gates, &outgoing);
+        let found =
+            auto_join::find_cluster(&cluster, directory_id, gates, &outgoing, root_password);
         if let Some(joined) = found.await {
             return Ok(known(config, joined));
         }

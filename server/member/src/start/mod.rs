@@ -31,7 +31,7 @@ use quorate_core::command::MemberAttributes;
 use quorate_net::{PortSignals, url::ListenAddr};
 use quorate_node::Node;
 use quorate_replication::raft::stored;
-use quorate_runtime::{BoxFuture, Signal, disk::Disk, task};
+use quorate_runtime::{BoxFuture, Signal, Switch, disk::Disk, task};
 use quorate_storage::Storage;
 use tokio::sync::Notify;
 
@@ -125,10 +125,12 @@ impl<'a> Starting<'a> {
             let root_password = RootPassword::read(config.root_password_file.as_deref())?;
             let mut listeners = certificates.bind(config).await?;
             let consul = mem::take(&mut listeners.consul);
-            let discovery = DiscoveryPorts::open(config, &tuning, consul).await?;
+            let away = Switch::default();
+            let discovery = DiscoveryPorts::open(config, &tuning, consul, &away).await?;
             let client_addrs = listeners.client_addrs();
             let workers = start_workers(config, &tuning).map_err(StartError::System)?;
-            let gates = Gates::new(config, &tuning, listeners, &workers);
+            let mut gates = Gates::new(config, &tuning, listeners, &workers);
+            gates.clients.phases.away = away;
             Ok(Self {
                 config,
                 tuning,
@@ -168,6 +170,7 @@ impl<'a> Starting<'a> {
             &self.hooks,
             &mut self.gates,
             outgoing,
+            self.root_password.as_ref(),
         )
         .await
     }
@@ -238,9 +241,8 @@ impl<'a> Starting<'a> {
         let calls = client_calls(config, &node, times.clone(), &end_streams);
         // All ports with data open together, when root has its password.
         let phases = PortSignals {
-            ready: gates.clients.phases.ready.clone(),
             stop: end_streams.clone(),
-            ..PortSignals::default()
+            ..gates.clients.phases.clone()
         };
         let discovery = self.discovery.serve(config, &tuning, &node, &phases)?;
         let tls = self.certificates.ports();

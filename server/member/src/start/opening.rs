@@ -14,7 +14,7 @@ use quorate_runtime::disk::Disk;
 use quorate_storage::{Identity, Layout, Storage, StorageError};
 
 use super::{
-    Hooks, StartError, Tuning,
+    Hooks, RootPassword, StartError, Tuning,
     members::{self, KnownCluster, attributes},
     own_urls,
     serving::{Gates, PeerServices},
@@ -49,12 +49,16 @@ pub(super) async fn open(
     hooks: &Hooks,
     gates: &mut Gates,
     outgoing: Outgoing,
+    root_password: Option<&RootPassword>,
 ) -> Result<Opened, StartError> {
     let layout = Layout::open(disk).await?;
     let takeover = takeover::prepare(config, tuning, &layout, gates, &outgoing).await?;
     let (directory, mut initial) = match &takeover {
         Some(takeover) => (takeover.claim(layout.clone()).await?, None),
-        None => members::claim(config, layout.clone(), gates, outgoing.clone()).await?,
+        None => {
+            let (layout, outgoing) = (layout.clone(), outgoing.clone());
+            members::claim(config, layout, gates, outgoing, root_password).await?
+        }
     };
     let identity = directory.identity().clone();
     let peers = peers(&identity, tuning, gates, outgoing.clone());
@@ -66,6 +70,7 @@ pub(super) async fn open(
         cluster_id: identity.owner.cluster_id,
         etcd_log: takeover.as_ref().and_then(Takeover::log),
         version: tuning.version,
+        trusts_applicants: config.trusts_applicants,
         admission: admission.clone(),
         notices: gates.notices.clone(),
     };
@@ -84,14 +89,7 @@ pub(super) async fn open(
     let storage = open_storage(config, tuning, hooks, &admission, step).await?;
     let open = peer_services.at(Stage::Open(storage.values.clone()));
     gates.peers.serve_meanwhile(open);
-    let (state, election) = match founded {
-        Some((state, election)) => {
-            let missing = storage.values.claim(&state);
-            debug_assert!(missing.is_empty(), "the values were just stored");
-            (state, Some(election))
-        }
-        None => (restore(&storage).await?, None),
-    };
+    let (state, election) = first_state(&storage, founded).await?;
     peers.check_removal(state.members());
     let cluster = members::recover(config, &identity, &storage, &state, initial, outgoing);
     let cluster = cluster.await?;
@@ -109,6 +107,19 @@ pub(super) async fn open(
         peer_services,
         is_forced: step != Step::Stay,
     })
+}
+
+/// Returns the state that a takeover has just `founded`, or else that of the newest checkpoint.
+async fn first_state(
+    storage: &Storage,
+    founded: Option<(StateMachine, FirstElection)>,
+) -> Result<(StateMachine, Option<FirstElection>), StartError> {
+    let Some((state, election)) = founded else {
+        return Ok((restore(storage).await?, None));
+    };
+    let missing = storage.values.claim(&state);
+    debug_assert!(missing.is_empty(), "the values were just stored");
+    Ok((state, Some(election)))
 }
 
 fn peers(identity: &Identity, tuning: &Tuning, gates: &Gates, outgoing: Outgoing) -> Arc<Peers> {

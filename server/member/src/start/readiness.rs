@@ -38,7 +38,6 @@ pub(super) fn serve_when_ready(
     });
     let is_compared = config.corruption_check.is_initial;
     let is_exposed = config.peers.is_open_to_other_hosts();
-    let shows_names = config.has_names_in_metrics;
     task::spawn(async move {
         node.ready().await;
         if let Some(admission) = forced {
@@ -55,12 +54,6 @@ pub(super) fn serve_when_ready(
         }
         if is_exposed {
             warn_of_open_peer_port(&node);
-        }
-        if shows_names && node.with_state(|state| state.auth_enabled()) {
-            tracing::info!(
-                "/metrics needs no login, and shows the prefixes of quotas and the names and hosts of busy users; \
-                 --metrics-names=false omits them"
-            );
         }
         if is_compared && let Ok(Some(other)) = node.find_difference().await {
             return on_fatal(format!(

@@ -111,9 +111,7 @@ fn surroundings(
         certificates,
         is_peer_port_open: config.peers.is_open_to_other_hosts(),
         is_client_port_open: config.clients.is_open_to_other_hosts(),
-        allows_any_page: config.has_gateway
-            && config.access.origins.is_none()
-            && config.clients.is_open(),
+        has_root_password_file: config.root_password_file.is_some(),
         is_local: config.has_fixed_members,
     }
 }

@@ -11,6 +11,7 @@ use quorate_auth::{
     PASSWORD_BYTES_MAX,
     audit::{Call, Event, Line},
 };
+use quorate_config::cli::yaml;
 use quorate_core::{
     Command, Valid,
     auth::{AuthRequest, Author, Credential, UserContent},
@@ -21,6 +22,9 @@ use quorate_runtime::clock;
 /// The name of the user, and of its role.
 const ROOT: &str = "root";
 
+/// More than the longest password needs in UTF-16, with a byte order mark and a line break.
+const FILE_BYTES_MAX: u64 = 4 * PASSWORD_BYTES_MAX as u64;
+
 /// Pause after a step has failed, for example without a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -29,7 +33,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const USUAL_FAILURES_MAX: u64 = 10;
 
 /// The content of the file.
-pub struct RootPassword(String);
+pub struct RootPassword(pub(super) String);
 
 /// Why the file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -59,16 +63,19 @@ enum Progress {
 }
 
 impl RootPassword {
-    /// Reads the password, if there is a file. A line break at its end is not part of it.
+    /// Reads the password, if there is a file. A byte order mark, and a line break at its end, are not part of it.
     ///
     /// # Errors
     /// The file cannot be read, or has no valid password.
     pub fn read(path: Option<&Path>) -> Result<Option<Self>, RootPasswordError> {
         let Some(path) = path else { return Ok(None) };
-        let mut text = String::new();
-        let limit = (PASSWORD_BYTES_MAX + "\r\n".len() + 1) as u64;
-        let read = File::open(path).and_then(|file| file.take(limit).read_to_string(&mut text));
+        let mut bytes = Vec::new();
+        let read =
+            File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
         read.map_err(|error| RootPasswordError::Read(path.to_owned(), error))?;
+        let text = yaml::decode(&bytes)
+            .filter(|it| !it.contains('\0'))
+            .unwrap_or_default();
         let mut lines = text.lines();
         match (lines.next(), lines.next()) {
             (Some(line), None) if (1..=PASSWORD_BYTES_MAX).contains(&line.len()) => {

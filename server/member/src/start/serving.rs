@@ -188,6 +188,8 @@ pub(super) struct PeerServices {
     pub(super) etcd_log: Option<EtcdLog>,
     /// The newest cluster version that this member supports.
     pub(super) version: Version,
+    /// See [`Config::trusts_applicants`].
+    pub(super) trusts_applicants: bool,
     pub(super) admission: Arc<Admission>,
     pub(super) notices: OwnNotice,
 }
@@ -200,7 +202,13 @@ impl PeerServices {
             stage: stage.clone(),
         };
         let (cluster_id, admission) = (self.cluster_id, self.admission.clone());
-        let service = peer_service::service(cluster_id, self.version, admission, stage.clone());
+        let service = peer_service::service(
+            cluster_id,
+            self.version,
+            self.trusts_applicants,
+            admission,
+            stage.clone(),
+        );
         Services::new(
             Arc::new(status.services().with(service).with(self.notices.service())),
             http::peer_pages(stage),
@@ -214,7 +222,7 @@ pub(super) fn warn_of_open_peer_port(node: &Node) {
         tracing::warn!(
             code = "peer-port-open",
             "authentication is enabled, but other hosts can reach the peer port without a client \
-             certificate, and can use it to join the cluster and read all data; use https peer URLs with \
+             certificate, and can use it to pose as a member and read all data; use https peer URLs with \
              --peer-trusted-ca-file and --peer-client-cert-auth, or a firewall"
         );
     }

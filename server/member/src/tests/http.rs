@@ -115,7 +115,7 @@ pub(super) async fn unknown_pages_are_not_found(member: Member) {
     }
 }
 
-pub(super) async fn requests_from_all_origins_are_allowed(member: Member) {
+pub(super) async fn no_answer_lets_another_origin_read_it(member: Member) {
     for (method, path, status) in [
         (Method::OPTIONS, "/", StatusCode::OK),
         (Method::OPTIONS, "/v3/kv/put", StatusCode::OK),
@@ -126,7 +126,7 @@ pub(super) async fn requests_from_all_origins_are_allowed(member: Member) {
         let request = request.body(Body::empty()).expect("a request");
         let answer = member.channel().oneshot(request).await.expect("an answer");
         assert_eq!(answer.status(), status, "{path}");
-        let origin = &answer.headers()[header::ACCESS_CONTROL_ALLOW_ORIGIN];
-        assert_eq!(origin, "*", "{path}");
+        let origin = answer.headers().get(header::ACCESS_CONTROL_ALLOW_ORIGIN);
+        assert_eq!(origin, None, "{path}");
     }
 }

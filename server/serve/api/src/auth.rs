@@ -2,6 +2,7 @@
 //!
 //! The permission of the caller is checked before the request is validated.
 
+use quorate_auth::Passwords;
 use quorate_core::{
     Command, Valid,
     auth::{AuthError, AuthRequest, Author, Credential, Permission},
@@ -295,7 +296,10 @@ impl AuthService {
         let has_no_password = request.options.is_some_and(|options| options.no_password);
         let credential = match has_no_password {
             true => Credential::NoPassword,
-            false => Credential::PasswordHash(self.hash(request.password).await?),
+            false => Credential::PasswordHash(
+                self.hash(request.password, &request.hashed_password)
+                    .await?,
+            ),
         };
         let name = request.name;
         self.change(caller, AuthRequest::UserAdd { name, credential })
@@ -310,9 +314,18 @@ impl AuthService {
     ) -> Result<Option<ResponseHeader>, ApiError> {
         audit::about("user", &request.name);
         self.permit(caller).await?;
-        let password_hash = match request.password.is_empty() {
+        if request.name == "root"
+            && let Some(member) = self.0.node.member_with_root_password_file().await
+        {
+            return Err(ApiError::RootPasswordInFile(member.into()));
+        }
+        let password_hash = match request.password.is_empty() && request.hashed_password.is_empty()
+        {
             true => String::new(),
-            false => self.hash(request.password).await?,
+            false => {
+                self.hash(request.password, &request.hashed_password)
+                    .await?
+            }
         };
         let change = AuthRequest::UserChangePassword {
             name: request.name,
@@ -321,8 +334,12 @@ impl AuthService {
         self.change(caller, change).await
     }
 
-    async fn hash(&self, password: String) -> Result<String, ApiError> {
-        Ok(self.0.node.auth().passwords.hash(password).await?)
+    /// Returns the hash to store. As in etcd, a password takes precedence over a hash that the client has made.
+    async fn hash(&self, password: String, hashed: &str) -> Result<String, ApiError> {
+        match password.is_empty() && !hashed.is_empty() {
+            true => Ok(Passwords::decode_hash(hashed)?),
+            false => Ok(self.0.node.auth().passwords.hash(password).await?),
+        }
     }
 
     async fn grant_permission(

@@ -13,6 +13,7 @@ use quorate_core::{
 use quorate_ids::Index;
 use quorate_node::{Node, NodeError};
 use quorate_proto::etcdserverpb::ResponseHeader;
+use quorate_replication::replica::Reader;
 use quorate_runtime::{
     Signal,
     stages::{self, Stages},
@@ -154,6 +155,27 @@ impl Context {
         let answer = self.permit_here(caller, &may).await;
         probe!(PermittedAfterBarrier if answer.is_ok());
         answer
+    }
+
+    /// Like [`Self::permit`], for a watcher. Returns whose permissions it depends on from now on.
+    pub(super) async fn permit_reader(
+        &self,
+        caller: &Caller,
+        may: impl Fn(&View, &Author) -> Result<(), Error>,
+    ) -> Result<Reader, ApiError> {
+        let mut author = self.permit(caller, &may).await?;
+        // A member that has not applied `auth enable` yet ignores the token, and would cancel the watcher right away.
+        if author == Author::Anonymous && caller.token().is_some() {
+            Box::pin(self.node.read_barrier()).await?;
+            author = self.permit(caller, &may).await?;
+        }
+        let user = match author {
+            Author::User { name, .. } => Some(name),
+            _ if caller.token().is_some() => None,
+            // A certificate will name the user as soon as authentication is enabled.
+            _ => caller.common_name().map(str::to_owned),
+        };
+        Ok(Reader { user })
     }
 
     /// Runs a request in a stream of `method`. The audit log gets a refusal, whose key or subject `describe` sets.

@@ -51,6 +51,10 @@ pub enum ApiError {
     NameTooLong,
     /// A password of more than 72 bytes.
     PasswordTooLong,
+    /// A `hashedPassword` that is no hash of bcrypt in Base64.
+    InvalidPasswordHash,
+    /// A change of root's password, which the next start of the member with this name would undo.
+    RootPasswordInFile(Box<str>),
     /// A login at a member that can only verify tokens.
     VerifyOnly,
     /// The system returned no random numbers, or signing failed.
@@ -92,6 +96,7 @@ impl From<PasswordError> for ApiError {
     fn from(error: PasswordError) -> Self {
         match error {
             PasswordError::TooLong => Self::PasswordTooLong,
+            PasswordError::InvalidHash => Self::InvalidPasswordHash,
             PasswordError::Busy => NodeError::TooManyRequests.into(),
             PasswordError::NoEntropy => Self::TokenUnavailable,
         }
@@ -129,6 +134,10 @@ impl From<ApiError> for Status {
                 );
                 Self::new(code, format!("{text}; {remedy}"))
             }
+            ApiError::RootPasswordInFile(member) => {
+                let remedy = "change that file on all members that have the flag, and restart them";
+                Self::new(code, format!("{text} of the member {member:?}; {remedy}"))
+            }
             _ => Self::new(code, text),
         }
     }
@@ -139,6 +148,9 @@ pub fn status(error: NodeError) -> Status {
     ApiError::Node(error).into()
 }
 
+const NO_DOWNGRADE: &str = "etcdserver: Quorate has no downgrade; to move to any release of etcd, restore a snapshot with \
+                            its etcdutl; to report an older version, start the members with --report-version=3.5.30";
+
 fn code_and_text(error: &ApiError) -> (Code, &'static str) {
     match error {
         ApiError::Node(NodeError::Refused(error)) => of_core(*error),
@@ -148,11 +160,7 @@ fn code_and_text(error: &ApiError) -> (Code, &'static str) {
             Code::InvalidArgument,
             "etcdserver: wrong downgrade target version format",
         ),
-        ApiError::NoDowngrade => (
-            Code::FailedPrecondition,
-            "etcdserver: Quorate has no downgrade; to move to any release of etcd, restore a snapshot with its \
-             etcdutl; to report an older version, start the members with --report-version=3.5.30",
-        ),
+        ApiError::NoDowngrade => (Code::FailedPrecondition, NO_DOWNGRADE),
         ApiError::UnknownMethod => (Code::Unknown, "etcdserver: unknown method"),
         ApiError::InvalidClientApiVersion => (
             Code::InvalidArgument,
@@ -181,6 +189,14 @@ fn code_and_text(error: &ApiError) -> (Code, &'static str) {
         ApiError::NameTooLong => (
             Code::InvalidArgument,
             "quorate: the name of a user or role may have at most 32768 bytes; choose a shorter one",
+        ),
+        ApiError::InvalidPasswordHash => (
+            Code::InvalidArgument,
+            "quorate: hashedPassword must be a hash of bcrypt, encoded in Base64; or send the password itself",
+        ),
+        ApiError::RootPasswordInFile(_) => (
+            Code::FailedPrecondition,
+            "quorate: root's password comes from the --root-password-file",
         ),
         // These texts come from etcd's inner layers, which do not assign a code.
         ApiError::PasswordTooLong => (Code::Unknown, "bcrypt: password length exceeds 72 bytes"),

@@ -61,6 +61,10 @@ pub(super) async fn open(
     let author = context.author(caller).await?;
     let view = context.node.view().await;
     view.authorize_range(&author, &request)?;
+    // The chunks are read later, when a future revision may exist, and the caller may have lost the permission.
+    if request.revision > view.revision() {
+        return Err(Error::FutureRevision.into());
+    }
     let header = context.header(view.revision());
     if order == Order::Sorted {
         let memory = Effort::new(context, true).await?;

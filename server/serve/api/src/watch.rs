@@ -248,8 +248,7 @@ impl Session {
         Ok(())
     }
 
-    /// Checks the permission of the caller once, when the watcher is created (corner case 137). A
-    /// denial is sent as a response, and the stream continues.
+    /// Checks the permission of the caller. A denial is sent as a response, and the stream continues.
     ///
     /// Clients never repeat a refused watch. So if this member cannot decide because it reaches no leader, it ends the
     /// stream instead, and the client resumes the stream. The error is a timeout, because Go's client gives up after `no leader`.
@@ -262,14 +261,18 @@ impl Session {
             Ok(())
         };
         let describe = || quorate_runtime::stages::set_key(request.range.start());
-        let permit = self.context.permit(&self.caller, may);
+        let permit = self.context.permit_reader(&self.caller, may);
         match self
             .context
             .in_stream("Watch/Watch", &self.caller, describe, permit)
             .await
             .map_err(Status::from)
         {
-            Ok(_) => self.watch.create(request),
+            Ok(reader) => {
+                // The hub's refusal of a negative revision comes first.
+                let reader = Some(reader).filter(|_| request.start_revision >= 0);
+                self.watch.create_for(reader, request);
+            }
             Err(status) if status.code() == Code::Unavailable => {
                 return Err(NodeError::Timeout.into());
             }

@@ -8,6 +8,7 @@ mod message;
 mod request;
 mod response;
 mod routes;
+mod spellings;
 mod websocket;
 
 use std::sync::Arc;

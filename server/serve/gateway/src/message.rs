@@ -8,6 +8,8 @@ use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, Seria
 use serde_json::{Deserializer, Serializer};
 use tonic::Status;
 
+use crate::spellings;
+
 /// Size of a frame's flag and length.
 const FRAME_HEAD_BYTES: usize = 5;
 
@@ -26,11 +28,19 @@ const REQUEST: DeserializeOptions = DeserializeOptions::new().deny_unknown_field
 /// # Errors
 /// `INVALID_ARGUMENT` with the position of the error.
 pub(crate) fn to_frame(json: &[u8], kind: MessageDescriptor) -> Result<Bytes, Status> {
-    let mut json = Deserializer::from_slice(json);
-    let message = DynamicMessage::deserialize_with_options(kind, &mut json, &REQUEST);
-    message
-        .map(|message| frame(&message))
-        .map_err(|error| invalid_json(&error))
+    let read = DynamicMessage::deserialize_with_options(
+        kind.clone(),
+        &mut Deserializer::from_slice(json),
+        &REQUEST,
+    );
+    // Simplifying takes a copy of the request, and loses the positions for errors.
+    let read_simplified = || {
+        let mut value = Deserializer::from_slice(json).into_iter().next()?.ok()?;
+        spellings::simplify(&mut value, &kind);
+        DynamicMessage::deserialize_with_options(kind.clone(), value, &REQUEST).ok()
+    };
+    let message = read.or_else(|error| read_simplified().ok_or_else(|| invalid_json(&error)))?;
+    Ok(frame(&message))
 }
 
 /// Returns the frame of an empty message.
@@ -125,6 +135,27 @@ pub(crate) fn write_json(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reads_the_spellings_that_go_accepts() {
+        let read =
+            |json: &str| to_frame(json.as_bytes(), crate::routes::METHODS["kv/txn"].input()).ok();
+        let txn = |fields| format!(r#"{{"success":[{{"requestRange":{{{fields}}}}}]}}"#);
+        let plain = read(&txn(
+            r#""key":"Zm9vYmFy","limit":60,"revision":10000000,"sort_order":2"#,
+        ));
+        let unusual = read(&txn(
+            r#""key":"Zm9v\r\nYmFy\n","limit":"60.0","revision":"1e+07","sort_order":2.0"#,
+        ));
+        assert!(plain.is_some() && plain == unusual, "{unusual:?}");
+        for invalid in [
+            r#""limit":"1.5""#,
+            r#""key":"Zm9v YmFy""#,
+            r#""limit":"7587869753155676123.0""#,
+        ] {
+            assert_eq!(read(&txn(invalid)), None, "{invalid}");
+        }
+    }
 
     #[test]
     fn splits_frames_that_arrive_in_pieces() {

@@ -19,9 +19,6 @@ use super::message;
 /// Headers with this prefix become metadata of the call, without the prefix.
 const METADATA_PREFIX: &str = "grpc-metadata-";
 
-/// Metadata by which the services recognize calls from a gateway (docs/etcd/api.md §1).
-const GATEWAY_KEY: HeaderName = HeaderName::from_static("grpcgateway-accept");
-
 /// Content types that a web page can send to other sites without a preflight request.
 const CROSS_SITE_CONTENT_TYPES: [&str; 3] = [
     "application/x-www-form-urlencoded",
@@ -89,8 +86,10 @@ pub(crate) async fn to_grpc(
     *call.version_mut() = Version::HTTP_2;
     *call.uri_mut() = Uri::try_from(path).expect("names of methods are valid in paths");
     *call.headers_mut() = metadata(&head);
-    // For the audit log. With `GATEWAY_KEY`, it gives no rights.
-    if let Some(name) = head.extensions.get::<CommonName>() {
+    // A certificate without a name leaves its client anonymous, as in etcd's gateway. Clients such as Patroni log in
+    // after the error that this gives.
+    let name = head.extensions.get::<CommonName>();
+    if let Some(name) = name.filter(|it| !it.0.is_empty()) {
         call.extensions_mut().insert(name.clone());
     }
     Ok(call)
@@ -113,7 +112,6 @@ fn metadata(head: &Parts) -> HeaderMap {
         header::CONTENT_TYPE,
         HeaderValue::from_static("application/grpc"),
     );
-    metadata.insert(GATEWAY_KEY, HeaderValue::from_static("application/json"));
     metadata
 }
 

@@ -2,10 +2,14 @@
 
 pub mod redirect;
 
+use std::io;
+
 use axum::{
+    body::{Body, Bytes},
     extract::Request,
     response::{IntoResponse as _, Response},
 };
+use futures_util::stream;
 use http::{HeaderName, StatusCode, header};
 use quorate_config::AccessConfig;
 use quorate_net::Origin;
@@ -26,6 +30,14 @@ pub fn text_error(status: StatusCode, text: &str) -> Response {
     (status, text_headers(), format!("{text}\n")).into_response()
 }
 
+/// Closes the connection without a response, as if the member were down. Clients such as Patroni try
+/// another member only then, and not after an error.
+pub fn hang_up() -> Response {
+    let broken: io::Result<Bytes> = Err(io::ErrorKind::ConnectionAborted.into());
+    let body = Body::from_stream(stream::iter([broken]));
+    (StatusCode::SERVICE_UNAVAILABLE, body).into_response()
+}
+
 /// Applies `--host-whitelist`, which prevents DNS rebinding. With TLS, the browser does this, because the certificate
 /// is not valid for the attacker's host name.
 pub fn refuse_host(config: &AccessConfig, request: &Request) -> Option<Response> {
@@ -38,12 +50,17 @@ pub fn refuse_host(config: &AccessConfig, request: &Request) -> Option<Response>
         .then(|| text_error(StatusCode::MISDIRECTED_REQUEST, &unknown_host(&host)))
 }
 
-/// Returns the name in the `Host` header, or in the URI for HTTP/2, without the port.
-fn host(request: &Request) -> String {
+/// Returns the `Host` header, or the same part of the URI for HTTP/2.
+pub fn authority(request: &Request) -> &str {
     let header = request.headers().get(header::HOST);
     let header = header.and_then(|host| host.to_str().ok());
     let authority = request.uri().authority().map(http::uri::Authority::as_str);
-    let host = authority.or(header).unwrap_or_default();
+    authority.or(header).unwrap_or_default()
+}
+
+/// Returns the [`authority`] without the port.
+pub fn host(request: &Request) -> String {
+    let host = authority(request);
     match host.parse::<http::uri::Authority>() {
         Ok(authority) => authority.host().trim_matches(['[', ']']).to_owned(),
         Err(_) => host.to_owned(),

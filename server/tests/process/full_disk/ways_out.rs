@@ -7,6 +7,10 @@ use std::{
 };
 
 use quorate_proto::etcdserverpb::{DefragmentRequest, StatusRequest};
+use tokio::{
+    io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
+};
 
 use super::*;
 use crate::{
@@ -25,10 +29,37 @@ fn fill(place: &Path) {
     written.expect_err("the disk is small");
 }
 
+/// Checks that new connections get no byte, unless they ask for the pages of operators.
+async fn looks_as_if_exited(client: &Client) {
+    let mut http2 = TcpStream::connect(("127.0.0.1", client.port()))
+        .await
+        .expect("connected");
+    http2
+        .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+        .await
+        .expect("sent");
+    let keep_alive = client
+        .http_post("/v3/lease/keepalive", "", r#"{"ID":1}"#)
+        .await;
+    let read = client
+        .http_post("/v3/kv/range", "", r#"{"key":"YQ==","serializable":true}"#)
+        .await;
+    for mut stream in [http2, keep_alive, read] {
+        let first = tokio::time::timeout(LIMIT, stream.read_u8()).await;
+        first
+            .expect("the connection is closed")
+            .expect_err("no answer");
+    }
+    assert!(client.metric("etcd_server_id").await > 0.0);
+}
+
 /// Writes more than fits on the disk of `full`. That member must fail visibly, and catch up on a larger disk.
 async fn fails_alone(sound: &Member, full: &Member, mounted: &Mounted<'_>) {
     is_prepared(&full.data_dir()).await;
     let (client, value) = (sound.client(), "x".repeat(VALUE_BYTES));
+    let create = r#"{"create_request":{"key":"YQ=="}}"#;
+    let mut watch = full.client().http_post("/v3/watch", "", create).await;
+    watch.read_u8().await.expect("the watch begins");
     let mut acknowledged = BTreeMap::new();
     for number in 0..PUTS_MAX / 2 {
         let key = format!("k/{number:04}");
@@ -43,13 +74,10 @@ async fn fails_alone(sound: &Member, full: &Member, mounted: &Mounted<'_>) {
         .await;
     let (status, page) = full.client().http_get("/readyz/disk").await;
     assert!(status.contains("503") && page.contains("full"), "{page}");
-    // Go's client avoids only a member that leaves its connection unanswered.
-    let impatient = full.client().with_timeout(Duration::from_secs(2));
-    eventually("the member sends its clients away", LIMIT, async || {
-        let refused = refusal(impatient.call(StatusRequest {}).await)?;
-        refused.code().equal_to(Code::DeadlineExceeded)
-    })
-    .await;
+    let mut rest = Vec::new();
+    let ended = tokio::time::timeout(LIMIT, watch.read_to_end(&mut rest)).await;
+    ended.expect("the JSON watch ends").ok();
+    looks_as_if_exited(full.client()).await;
 
     crate::doctor::finds(sound, "failure full-disk").await;
     eventually(

@@ -172,3 +172,50 @@ fn control_characters_stay_text_and_secrets_are_masked() {
             .await;
     });
 }
+
+#[test]
+fn changes_show_values_only_on_a_terminal_or_on_request() {
+    with_both(async |kv, _| {
+        kv.ok("put a/k hunter1").await;
+        kv.write("new.json", r#"{"k": "hunter2"}"#);
+        kv.write("tree/k", "hunter3");
+        kv.ok("put a/k hunter4").await;
+        for line in [
+            "import a/ new.json",
+            "cp a/ b/",
+            "mv a/ b/",
+            "revert a/ --to 2",
+            "del a/",
+            "export a/ tree",
+        ] {
+            for flags in ["", " -w json"] {
+                let said = kv.ok(&format!("{line} --dry-run{flags}")).await;
+                assert!(
+                    said.contains('k') && !said.contains("hunter"),
+                    "{line}{flags}: {said}"
+                );
+                kv.says(
+                    &format!("{line} --dry-run --show-values{flags}"),
+                    &["hunter4"],
+                )
+                .await;
+            }
+            assert_has(
+                &terminal::shown(kv.command(&format!("{line} --dry-run"))).await,
+                &["hunter4"],
+            );
+        }
+        for line in [
+            "import a/ new.json",
+            "diff --since 2 --brief -w json",
+            "cp a/ b/ --brief --show-values -w json",
+            "del a/",
+        ] {
+            let said = kv.ok(line).await;
+            assert!(
+                said.contains("/k") && !said.contains("hunter"),
+                "{line}: {said}"
+            );
+        }
+    });
+}

@@ -264,9 +264,6 @@ fn no_port_has_data_before_root_has_its_password() {
         };
         let (status, _) = tokio::join!(gateway(member), eventually("a denial", LIMIT, is_denied));
         assert_ne!(status, 200);
-        member
-            .wait_for_log("--metrics-names=false omits them")
-            .await;
         member.stop().await;
         let text = std::fs::read_to_string(audit).expect("a file");
         let lines = text.lines().map(|it| it.parse::<Value>().expect(it));

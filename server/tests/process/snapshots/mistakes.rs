@@ -209,3 +209,36 @@ fn a_simple_token_from_before_a_restore_is_refused_within_the_deadline() {
         assert_eq!(refused.message(), "etcdserver: invalid auth token");
     });
 }
+
+#[test]
+fn a_file_of_the_wrong_kind_is_named() {
+    run(async |directory| {
+        let file = directory.join("file");
+        let snapshot = [&[0; 16][..], b"\xed\xda\x0c\xed"].concat();
+        for (content, command, kind) in [
+            (&b"\x1f\x8b\x08\0"[..], "restore", "must be unpacked first"),
+            (b"{\"a\": \"1\"}", "restore", "`quorate kv import` reads"),
+            (b"", "inspect", "this file is empty"),
+            (b"QUORALOG\0", "inspect", "one file of a data directory"),
+            (&snapshot, "inspect", "incomplete, so copy it again"),
+            (&snapshot, "backup list", "but this is a file"),
+            (
+                &snapshot,
+                "config check --config-file",
+                "a snapshot or a full backup",
+            ),
+        ] {
+            fs::write(&file, content).expect("writable");
+            let mut quorate = std::process::Command::new(QUORATE);
+            quorate
+                .current_dir(&directory)
+                .args(command.split(' '))
+                .arg(&file);
+            let said = execute(quorate).await.expect_err(command);
+            assert!(
+                said.contains(kind) && !said.contains("restore --skip-hash-check"),
+                "{command}: {said}"
+            );
+        }
+    });
+}

@@ -4,7 +4,6 @@
 use std::{path::Path, sync::Arc};
 
 use http::Request;
-use http_body_util::BodyExt as _;
 use quorate_tls::{Tls, TlsOptions};
 use tonic::body::Body;
 use tower::ServiceExt as _;
@@ -55,13 +54,25 @@ async fn session(program: &Path, certs: &Certs, name: &str, flags: &str) -> Vec<
     let al = client("al").with_token(Some(&token));
     let answer = al.put("other", "").await;
     said.push(format!("al with root's token: {}", answer.is_ok()));
-    for name in ["al", "unnamed"] {
-        let request = Request::post("/v3/kv/range").body(Body::empty());
+    let at_gateway = [
+        ("al", ""),
+        ("nobody", ""),
+        ("unnamed", ""),
+        ("nobody", "authorization"),
+        ("al", "origin"),
+    ];
+    for (name, header) in at_gateway {
+        let request = Request::post("/v3/kv/put").header("content-type", "application/json");
+        let request = match header {
+            "authorization" => request.header(header, &token),
+            "origin" => request.header(header, "https://page.test"),
+            _ => request,
+        };
+        // The key is "allowed".
+        let request = request.body(Body::new(r#"{"key":"YWxsb3dlZA=="}"#.to_owned()));
         let call = client(name).channel().oneshot(request.expect("a request"));
-        let body = call.await.expect("an answer").into_body().collect();
-        let body = body.await.expect("a body").to_bytes();
-        let is_ignored = body.starts_with(b"CommonName of client");
-        said.push(format!("{name} at the gateway: {is_ignored}"));
+        let status = call.await.expect("an answer").status().as_u16();
+        said.push(format!("{name} at the gateway with {header:?}: {status}"));
     }
     said
 }
@@ -93,7 +104,7 @@ fn common_name_is_the_user_with_client_cert_auth() {
         }
         certs.issue("unnamed", &Holder::default());
         for (name, program) in programs() {
-            let flags = format!("{FLAGS} --client-cert-auth");
+            let flags = format!("{FLAGS} --client-cert-auth --cors=*");
             let said = session(&program, &certs, name, &flags).await;
             let expected = [
                 "root allowed: ok".to_owned(),
@@ -105,10 +116,19 @@ fn common_name_is_the_user_with_client_cert_auth() {
                 format!("unnamed allowed: {denied}"),
                 format!("unnamed other: {denied}"),
                 "al with root's token: true".to_owned(),
-                "al at the gateway: true".to_owned(),
-                "unnamed at the gateway: false".to_owned(),
             ];
-            assert_eq!(said, expected, "{name}");
+            let (by_grpc, by_gateway) = said.split_at(expected.len());
+            assert_eq!(by_grpc, expected, "{name}");
+            // etcd's gateway refuses every certificate with a common name.
+            let statuses = match name {
+                "etcd" => ["400"; 5],
+                _ => ["200", "403", "400", "200", "403"],
+            };
+            let is_right = by_gateway
+                .iter()
+                .zip(statuses)
+                .all(|(line, it)| line.ends_with(it));
+            assert!(is_right, "{name}: {by_gateway:#?}");
             // `--trusted-ca-file` alone requires certificates, but ignores their names.
             let said = session(&program, &certs, &format!("{name}-2"), FLAGS).await;
             let refused = said.iter().filter(|line| line.ends_with(empty));
@@ -143,5 +163,37 @@ fn the_audit_log_has_the_common_name_without_authentication() {
         member.stop().await;
         let text = std::fs::read_to_string(file).expect("a file");
         assert_eq!(text.matches(r#""certificate":"al""#).count(), 3, "{text}");
+    });
+}
+
+#[test]
+fn a_command_names_the_refusal_of_its_certificate() {
+    run(async |directory| {
+        let (certs, others) = (
+            Certs::new(&directory),
+            Certs::new(&crate::snapshots::create(&directory, "others")),
+        );
+        others.issue("al", &Holder::default());
+        let mut member = single_member(QUORATE.as_ref(), &certs.directory, "one", FLAGS);
+        member.start();
+        member.wait_for_log("ready to serve client requests").await;
+        // Whether the deadline passes during an attempt, or between two, is a matter of chance.
+        for _ in 0..5 {
+            let mut get = std::process::Command::new(QUORATE);
+            get.args(["kv", "get", "a", "--command-timeout=2s"]);
+            get.arg(format!(
+                "--endpoints=https://127.0.0.1:{}",
+                member.client_port()
+            ));
+            get.arg("--cacert").arg(certs.path("ca.pem"));
+            get.arg("--cert")
+                .arg(others.path("al.pem"))
+                .arg("--key")
+                .arg(others.path("al.key"));
+            let said = crate::harness::execute(get).await.expect_err("refused");
+            let names_cause =
+                said.contains("remote error: tls:") && said.contains("give --cert and --key");
+            assert!(names_cause && !said.contains("leader"), "{said}");
+        }
     });
 }

@@ -188,7 +188,7 @@ fn pages_of_all_ports_have_the_headers_of_go() {
             let reserved = Port::free();
             let monitoring = reserved.number();
             let flag = format!("--listen-metrics-urls=http://127.0.0.1:{monitoring}");
-            let flags = [FAST_ALONE, &[&flag]].concat();
+            let flags = [FAST_ALONE, &[&flag, "--cors=*"]].concat();
             let cluster = Cluster::start_program(&program, &directory, 1, &flags).await;
             let (client, peer) = (
                 cluster.members[0].client_port(),

@@ -70,7 +70,7 @@ fn check_calls(ask: impl AsyncFn(u16, &Call<'_>) -> Option<Outcome>) {
     let mut differences = Vec::new();
     for (name, program) in servers() {
         run(async |directory| {
-            let flags = [FAST_ALONE, &["--bcrypt-cost=4"]].concat();
+            let flags = [FAST_ALONE, &["--bcrypt-cost=4", "--cors=*"]].concat();
             let cluster = Cluster::start_program(&program, &directory, 1, &flags).await;
             let member = &cluster.members[0];
             let id = member.id().await.to_string();

@@ -1,9 +1,11 @@
 //! Finds the backup that the operator means, or lists the candidates.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 use humantime::format_rfc3339_seconds as format_time;
-use quorate_backup::{Backup, BackupError, BackupId, Doubt, Folder, Generations, Selection, last};
+use quorate_backup::{
+    Backup, BackupError, BackupId, Doubt, Folder, Generations, Selection, Series, last,
+};
 
 use crate::{Result, advice::word};
 
@@ -19,7 +21,24 @@ pub(crate) struct Candidate {
 
 /// Lists the backups of all generations.
 pub(crate) async fn read_all(location: &str) -> Result<Generations> {
+    check_kind(location)?;
     Ok(Generations::read(&*quorate_stores::locate(location)?, 1).await?)
+}
+
+/// Refuses a file or a folder inside a location, in place of the location itself.
+fn check_kind(location: &str) -> Result {
+    let path = Path::new(location);
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let kind = match path.is_file() {
+        true => {
+            "a file; `quorate restore` and `quorate inspect` read a single snapshot or full backup"
+        }
+        false if Series::is_folder(&name) => {
+            "the folder of one series; give the folder that contains it"
+        }
+        false => return Ok(()),
+    };
+    Err(format!("{location}: expected the location of --backup-to, but this is {kind}").into())
 }
 
 /// A member creates the directory of its generation when it starts to serve, so an empty one has lost its backups. A bucket

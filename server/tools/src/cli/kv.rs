@@ -35,7 +35,10 @@ pub struct KvCommand {
     /// Read what one member has, which may be out of date; needs no leader, unless a password is used
     #[arg(long)]
     pub serializable: bool,
-    /// Show Secrets of Kubernetes in differences
+    /// Show the old and new values of the keys that a command changes, even without a terminal
+    #[arg(long)]
+    pub show_values: bool,
+    /// Show Secrets of Kubernetes in differences; implies --show-values
     #[arg(long)]
     pub show_secrets: bool,
     /// The cluster

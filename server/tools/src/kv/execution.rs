@@ -28,7 +28,8 @@ const COMPARED_KEYS_MAX: usize = 10_000;
 
 impl Kv {
     /// Shows a plan, asks if there is a terminal, and carries it out.
-    pub(super) async fn carry_out(&self, plan: &Plan, flags: ChangeFlags) -> Result {
+    pub(super) async fn carry_out(&self, plan: &Plan, mut flags: ChangeFlags) -> Result {
+        flags.brief |= !self.screen.shows_values;
         let limits = Limits {
             operations: flags.max_txn_ops as usize,
             request_bytes: flags.max_request_bytes,
@@ -118,7 +119,7 @@ impl Kv {
         if self.screen.is_json() {
             let changes: Value = plan
                 .changes()
-                .map(|it| self.screen.change_json(it))
+                .map(|it| self.screen.change_json(it, flags.brief))
                 .collect();
             say(format!(
                 "{:#}",

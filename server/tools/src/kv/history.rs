@@ -158,7 +158,7 @@ impl Kv {
         let mut changes = Vec::new();
         for version in &revision.changes {
             changes.push(match self.patch(version, has_patch).await? {
-                Some(change) => self.screen.change_json(&change),
+                Some(change) => self.screen.change_json(&change, false),
                 None => {
                     json!({"key": crate::text::escape(&version.key), "action": action(version)})
                 }
@@ -208,7 +208,9 @@ impl Kv {
         let changes = difference(&from, &to);
         let changes = changes.iter().filter(|it| it.has_effect());
         if self.screen.is_json() {
-            let changes: Value = changes.map(|it| self.screen.change_json(it)).collect();
+            let changes: Value = changes
+                .map(|it| self.screen.change_json(it, is_brief))
+                .collect();
             return print(format!(
                 "{:#}\n",
                 json!({"from": since, "to": to.revision, "changes": changes})
@@ -286,7 +288,7 @@ impl Kv {
         if self.screen.is_json() {
             let changes: Value = changes
                 .iter()
-                .map(|it| self.screen.change_json(it))
+                .map(|it| self.screen.change_json(it, false))
                 .collect();
             let fields = json!({"revision": revision, "changes": changes});
             return print(format!("{}\n", show::with_stamp(fields, stamp)));

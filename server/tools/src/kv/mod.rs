@@ -38,7 +38,7 @@ struct Kv {
 }
 
 pub(crate) async fn run(command: KvCommand) -> Result<ExitCode> {
-    let screen = Screen::new(command.output, command.show_secrets);
+    let screen = Screen::new(&command);
     match saved::act(&command.action, &screen, &Advice::of(&command.connection)).await {
         Some(Err(error)) if !error.is::<show::Unread>() => return Err(error),
         Some(_) => return Ok(ExitCode::SUCCESS),
@@ -118,6 +118,9 @@ fn explain(status: &Status) -> String {
             "see --max-request-bytes of the members"
         }
         _ if reason.contains("space exceeded") => "run `quorate doctor`",
+        _ if reason.contains("remote error: tls:") => {
+            "the member refuses this client; give --cert and --key of a certificate that its --trusted-ca-file has signed"
+        }
         _ if is_silence(status) => {
             "check --endpoints, and for TLS --cacert, or run `quorate doctor`. Without a leader, only reads with \
              --serializable work, and no login with a password"

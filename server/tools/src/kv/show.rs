@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     Result,
-    cli::Output,
+    cli::{KvCommand, Output},
     moment::local,
     text::{escape, table},
 };
@@ -82,15 +82,19 @@ impl Tense {
 pub(super) struct Screen {
     output: Output,
     shows_secrets: bool,
+    /// Whether commands that change keys or files show the values. Without a terminal, the output is often a log.
+    pub(super) shows_values: bool,
     has_colours: bool,
 }
 
 impl Screen {
-    pub(super) fn new(output: Output, shows_secrets: bool) -> Self {
+    pub(super) fn new(command: &KvCommand) -> Self {
         let wants_colours = env::var_os("NO_COLOR").is_none_or(|it| it.is_empty());
+        let is_on_terminal = io::stdout().is_terminal() && io::stderr().is_terminal();
         Self {
-            output,
-            shows_secrets,
+            output: command.output,
+            shows_secrets: command.show_secrets,
+            shows_values: command.show_values || command.show_secrets || is_on_terminal,
             has_colours: wants_colours && io::stdout().is_terminal(),
         }
     }
@@ -193,7 +197,7 @@ impl Screen {
         changes: impl IntoIterator<Item = &'a Change>,
         is_brief: bool,
     ) -> String {
-        self.in_tense(Tense::Planned, changes, is_brief)
+        self.in_tense(Tense::Planned, changes, is_brief || !self.shows_values)
     }
 
     fn in_tense<'a>(
@@ -280,9 +284,10 @@ impl Screen {
         lines
     }
 
-    pub(super) fn change_json(&self, change: &Change) -> Value {
+    pub(super) fn change_json(&self, change: &Change, is_brief: bool) -> Value {
         let is_masked = self.is_masked(change);
         let content = |it: &Content| match is_masked {
+            _ if is_brief => json!({"lease": lease_json(it.lease)}),
             true => json!({"secret": true, "lease": lease_json(it.lease)}),
             false => json!({"value": value_json(&it.value), "lease": lease_json(it.lease)}),
         };

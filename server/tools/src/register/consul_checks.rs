@@ -42,6 +42,10 @@ pub(super) fn monitor(fields: Fields, ignored: &mut BTreeSet<String>) -> Result<
 
 fn read(mut fields: Fields, ignored: &mut BTreeSet<String>) -> Result<Monitor> {
     let (checks, thresholds) = (checks(&mut fields)?, thresholds(&mut fields)?);
+    // Programs in Go write "0s" for a check without one.
+    if fields.clone().take_time("ttl")?.is_none() {
+        fields.take_time("ttl")?;
+    }
     let (interval, timeout) = (fields.take_time("interval")?, fields.take_time("timeout")?);
     ignored.extend(
         fields
@@ -118,7 +122,10 @@ fn with_host(target: String) -> String {
 /// Certificates are loaded only for a check that calls.
 fn caller(fields: &mut Fields) -> Result<impl Fn() -> Result<Caller> + use<>> {
     let mut headers = HeaderMap::new();
-    for (name, values) in fields.take_or_default::<BTreeMap<String, Vec<String>>>("header")? {
+    for (name, values) in fields
+        .take_map::<BTreeMap<String, Vec<String>>>("header")?
+        .unwrap_or_default()
+    {
         for value in values {
             headers.append(name.parse::<HeaderName>()?, value.parse()?);
         }

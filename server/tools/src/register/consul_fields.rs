@@ -21,7 +21,7 @@ fn is_unset(value: &Value) -> bool {
         Value::Null | Value::Bool(false) => true,
         Value::String(text) => text.is_empty(),
         Value::Array(items) => items.is_empty(),
-        Value::Object(fields) => fields.is_empty(),
+        Value::Object(fields) => fields.is_empty() || fields.values().all(|it| *it == false),
         Value::Bool(true) | Value::Number(_) => false,
     }
 }
@@ -66,6 +66,16 @@ impl Fields {
         Ok(self.take(key)?.unwrap_or_default())
     }
 
+    /// Takes an object. A file that was converted from HCL has it as the only item of a list.
+    pub(super) fn take_map<T: DeserializeOwned>(&mut self, key: &str) -> Result<Option<T>> {
+        if let Some((_, value)) = self.0.get_mut(&normal(key))
+            && let Some([only]) = value.as_array_mut().map(Vec::as_mut_slice)
+        {
+            *value = only.take();
+        }
+        self.take(key)
+    }
+
     /// A number counts nanoseconds, and zero is the same as none.
     pub(super) fn take_time(&mut self, key: &str) -> Result<Option<Duration>> {
         let text = match self.take(key)? {
@@ -73,7 +83,7 @@ impl Fields {
             Some(Value::String(text)) => text,
             Some(number) => format!("{number}ns"),
         };
-        let time = (!["0", "0s", "0ns"].contains(&&*text)).then(|| service_time(&text));
+        let time = (text.trim_end_matches(char::is_alphabetic) != "0").then(|| service_time(&text));
         Ok(time.transpose().map_err(|it| format!("{key:?}: {it}"))?)
     }
 

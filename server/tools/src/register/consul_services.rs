@@ -144,10 +144,10 @@ fn service(
     let mut instance = Instance {
         node: node.filter(|it| *it != address.host()).map(Into::into),
         tags: fields.take_or_default("tags")?,
-        meta: fields.take_or_default("meta")?,
+        meta: fields.take_map("meta")?.unwrap_or_default(),
         ..Instance::at(address)
     };
-    if let Some(mut weights) = fields.take("weights")?.map(Fields::of).transpose()? {
+    if let Some(mut weights) = fields.take_map("weights")?.map(Fields::of).transpose()? {
         instance.weight = weights.take("passing")?.unwrap_or(DEFAULT_WEIGHT);
         instance.warning_weight = weights.take("warning")?.unwrap_or(DEFAULT_WEIGHT);
         weights.finish(&[], "the weights are passing and warning")?;

@@ -70,9 +70,10 @@ fn read_one(path: &Path, agent: &mut Agent) -> Result<Vec<Definition>> {
         Err(error) if content.len() > FILE_BYTES_MAX => return Err(error.into()),
         Err(error) => error,
     };
-    let text = str::from_utf8(&content)
-        .map_err(|_| "it is not UTF-8")?
-        .trim_start_matches('\u{feff}');
+    let Ok(text) = str::from_utf8(&content) else {
+        return Err(as_ours.into());
+    };
+    let text = text.trim_start_matches('\u{feff}');
     if text.lines().any(begins_block_of_hcl) {
         return Err(
             "HCL is not supported; write the same keys as JSON, which Consul reads, too".into(),

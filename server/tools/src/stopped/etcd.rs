@@ -28,7 +28,8 @@ pub(super) async fn find(directory: &Path) -> Result<Option<EtcdDirectory>> {
 }
 
 pub(super) async fn import(directory: &Path, members_max: usize) -> Result<Imported> {
-    let missing = "has no member/snap/db; give the --data-dir of etcd, or use `quorate export` for that of Quorate";
+    let missing = "has no member/snap/db; give the --data-dir of etcd, or use `quorate export` for that of Quorate, \
+                   or `quorate backup restore` for a location of backups";
     let read = find(directory)
         .await?
         .ok_or(missing)

@@ -75,10 +75,15 @@ impl Log {
         }
     }
 
+    /// The log index at which a revision was created.
+    pub(super) fn index_of(&self, revision: i64) -> Option<u64> {
+        self.index_of.get(&revision).copied()
+    }
+
     /// The log index of a successful write that changed keys.
     pub(super) fn entry_of(&self, operation: &Operation<'_>) -> Option<u64> {
         let (_, response) = operation.acknowledged().filter(|_| operation.wrote())?;
-        self.index_of.get(&response.revision).copied()
+        self.index_of(response.revision)
     }
 
     /// The log index at which a lease ended, with the deleted keys.

@@ -1,10 +1,10 @@
-//! Checks permissions for watches and for observations of elections. Permissions are only required
-//! when the stream is created; later changes do not affect it.
+//! Checks permissions for watches and for observations of elections. A stream needs its permission
+//! when it is created, and gets nothing that is committed after it has lost that permission. Only such a loss may end it.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_core::kv::KeyRange;
+use quorate_core::kv::{KeyRange, KeyValue};
 
 use super::{Judge, Stages, Token, rights::Needed, who};
 use crate::{
@@ -12,7 +12,7 @@ use crate::{
     oracles::Finding,
 };
 
-/// A requested stream that has not been created yet.
+/// A requested stream.
 struct Asked {
     /// Description for messages.
     what: String,
@@ -22,6 +22,8 @@ struct Asked {
     record: usize,
     /// The login that returned the client's token.
     login: Option<u64>,
+    /// The stages at which the member may have created it; `None` until the client has heard of that.
+    created: Option<Stages>,
 }
 
 #[derive(Default)]
@@ -40,9 +42,14 @@ impl Judge<'_> {
             match &entry.what {
                 What::WatchCreated { watch, .. } => {
                     // Watches only require the permission in the member's own state.
-                    if let Some(asked) = streams.watches.get(watch) {
+                    if let Some(asked) = streams.watches.get_mut(watch) {
                         let stages = self.met_at(asked.member, asked.at_ns, entry.at_ns);
                         self.check_set_up(asked, stages, record)?;
+                    }
+                }
+                What::WatchEvents { watch, events, .. } => {
+                    if let Some((asked, last)) = streams.watches.get(watch).zip(events.last()) {
+                        self.check_event(asked, last.mod_revision(), record)?;
                     }
                 }
                 What::WatchEnd {
@@ -55,11 +62,14 @@ impl Judge<'_> {
                 }
                 What::Observes {
                     client,
-                    seen: Observation::Hears { .. },
+                    seen: Observation::Hears { kv, .. },
                 } => {
-                    if let Some(asked) = streams.observing.remove(client) {
-                        let stages = self.met_between(asked.at_ns, entry.at_ns);
-                        self.check_set_up(&asked, stages, record)?;
+                    if let Some(asked) = streams.observing.get_mut(client) {
+                        if asked.created.is_none() {
+                            let stages = self.met_between(asked.at_ns, entry.at_ns);
+                            self.check_set_up(asked, stages, record)?;
+                        }
+                        self.check_heard(asked, kv, entry.at_ns, record)?;
                     }
                 }
                 _ => {}
@@ -78,10 +88,11 @@ impl Judge<'_> {
 
     fn check_set_up(
         &self,
-        asked: &Asked,
+        asked: &mut Asked,
         mut stages: Stages,
         record: usize,
     ) -> Result<(), Finding> {
+        asked.created = Some(stages.clone());
         let (token, needed) = (self.token_of(asked), Needed::to_read(&asked.keys));
         if stages.any(|stage| self.passes(stage, token, &needed)) {
             return Ok(());
@@ -94,10 +105,95 @@ impl Judge<'_> {
         Finding::err(text, [asked.record, record])
     }
 
+    /// For each stage at which the member may have created a watch, returns the first later stage without its
+    /// permission, or `usize::MAX`. A token that was ignored names no user, and a deleted user never comes back.
+    fn losses(&self, asked: &Asked) -> Vec<usize> {
+        let (token, needed) = (self.token_of(asked), Needed::to_read(&asked.keys));
+        let loss = |created: usize| {
+            let is_enabled = self.timeline.get(created).rights.enabled();
+            let mut user = token.filter(|_| is_enabled).map(|it| it.user);
+            let mut later = self.timeline.after(created);
+            let lost = later.find(|(_, stage)| {
+                user.take_if(|it| stage.deletes(it));
+                stage.rights.enabled() && !user.is_some_and(|it| stage.rights.allow(it, &needed))
+            });
+            lost.map_or(usize::MAX, |(number, _)| number)
+        };
+        let stages = asked.created.clone().into_iter().flatten();
+        stages
+            .filter(|it| self.passes(*it, token, &needed))
+            .map(loss)
+            .collect()
+    }
+
+    /// The stage in which a revision was committed, if the history records that.
+    fn stage_of(&self, revision: i64) -> Option<usize> {
+        Some(self.timeline.at_index(self.log.index_of(revision)?))
+    }
+
+    fn check_event(&self, asked: &Asked, revision: i64, record: usize) -> Result<(), Finding> {
+        let stages = self
+            .losses(asked)
+            .into_iter()
+            .max()
+            .zip(self.stage_of(revision));
+        match stages {
+            Some((lost, committed)) if lost <= committed => {
+                self.accuse_of_leak(asked, revision, lost, record)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// An observer reads the keys again for each new leader. So it may hear any value that it could have read at some time.
+    fn check_heard(
+        &self,
+        asked: &Asked,
+        kv: &KeyValue,
+        at_ns: u64,
+        record: usize,
+    ) -> Result<(), Finding> {
+        let Some(committed) = self.stage_of(kv.mod_revision) else {
+            return Ok(());
+        };
+        let (token, needed) = (
+            self.token_of(asked),
+            Needed::to_read(&KeyRange::Key(kv.key.clone())),
+        );
+        let mut since = committed..=self.timeline.newest(at_ns);
+        match since.all(|stage| self.may_be_denied(&(stage..=stage), token, &needed)) {
+            true => self.accuse_of_leak(asked, kv.mod_revision, committed, record),
+            false => Ok(()),
+        }
+    }
+
+    fn accuse_of_leak(
+        &self,
+        asked: &Asked,
+        revision: i64,
+        lost: usize,
+        record: usize,
+    ) -> Result<(), Finding> {
+        let (what, who) = (&asked.what, who(self.token_of(asked)));
+        let text = format!(
+            "{what} delivered revision {revision} to {who}, who had lost the permission before"
+        );
+        Finding::err(
+            text,
+            [asked.record, record]
+                .into_iter()
+                .chain(self.timeline.get(lost).record),
+        )
+    }
+
     fn check_denied(&self, asked: &Asked, end_ns: u64, record: usize) -> Result<(), Finding> {
         let met = self.met_between(asked.at_ns, end_ns);
         let (token, needed) = (self.token_of(asked), Needed::to_read(&asked.keys));
-        if self.may_be_denied(&met, token, &needed) {
+        let is_right = match asked.created {
+            None => self.may_be_denied(&met, token, &needed),
+            Some(_) => self.losses(asked).iter().any(|lost| lost <= met.end()),
+        };
+        if is_right {
             return Ok(());
         }
         let text = format!(
@@ -124,6 +220,7 @@ impl Streams {
                     at_ns,
                     record,
                     login: self.logins.get(&watch.client).copied(),
+                    created: None,
                 };
                 self.watches.insert(watch.watch, asked);
             }
@@ -142,6 +239,7 @@ impl Streams {
                     at_ns,
                     record,
                     login: self.logins.get(&client).copied(),
+                    created: None,
                 };
                 self.observing.insert(client, asked);
             }

@@ -26,6 +26,13 @@ pub(super) struct Stage {
     pub(super) record: Option<usize>,
 }
 
+impl Stage {
+    /// Whether the change that created this state has deleted `user`.
+    pub(super) fn deletes(&self, user: &str) -> bool {
+        matches!(&self.change, Some(AuthRequest::UserDelete { name }) if name == user)
+    }
+}
+
 impl Timeline {
     pub(super) fn of(history: &History, operations: &[Operation<'_>]) -> Result<Self, Finding> {
         let mut changes: BTreeMap<u64, (usize, u64, &AuthRequest)> = BTreeMap::new();
@@ -106,6 +113,11 @@ impl Timeline {
 
     pub(super) fn get(&self, stage: usize) -> &Stage {
         &self.stages[stage]
+    }
+
+    /// The later stages, with their numbers.
+    pub(super) fn after(&self, stage: usize) -> impl Iterator<Item = (usize, &Stage)> {
+        self.stages.iter().enumerate().skip(stage + 1)
     }
 
     /// The log index at which the next stage begins.

@@ -8,7 +8,7 @@ use rcgen::{
 };
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use time::{Date, Duration, OffsetDateTime};
-use x509_parser::parse_x509_certificate;
+use x509_parser::{certificate::X509Certificate, parse_x509_certificate, x509::X509Version};
 
 use super::CertError;
 
@@ -41,6 +41,11 @@ pub(super) fn generate(days: Days) -> Result<(String, String), CertError> {
     Ok((authority.pem(), authority.key().serialize_pem()))
 }
 
+/// A certificate of X.509 version 1 cannot say that it is a CA.
+fn is_leaf(cert: &X509Certificate<'_>) -> bool {
+    !cert.is_ca() && cert.version() != X509Version::V1
+}
+
 impl Authority {
     /// Loads a CA, which may have been created by another tool. During the replacement of a CA, the
     /// file contains two certificates; the one that belongs to the key is used. Returns `None` if
@@ -50,8 +55,9 @@ impl Authority {
         let public_key = key.subject_public_key_info();
         let certs = CertificateDer::pem_slice_iter(cert_pem.as_bytes());
         for cert in certs.flatten() {
-            let is_of_key = parse_x509_certificate(&cert)
-                .is_ok_and(|(_, parsed)| parsed.public_key().raw == public_key);
+            let is_of_key = parse_x509_certificate(&cert).is_ok_and(|(_, parsed)| {
+                parsed.public_key().raw == public_key && !is_leaf(&parsed)
+            });
             if is_of_key {
                 return Issuer::from_ca_cert_der(&cert, key).map(|issuer| Some(Self(issuer)));
             }

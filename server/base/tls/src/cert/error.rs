@@ -26,8 +26,8 @@ pub enum CertError {
         /// Description of the error.
         error: rcgen::Error,
     },
-    /// The key belongs to another CA.
-    #[error("{0} has no certificate for the key in ca.key; put both files of one CA there")]
+    /// The key belongs to another CA, or to no CA.
+    #[error("{0} has no certificate of a CA for the key in ca.key; put both files of one CA there")]
     KeyMismatch(PathBuf),
     /// An argument does not have the form `NAME=HOST`.
     #[error("{0:?} is not a member; write each member as NAME=HOST")]

@@ -197,7 +197,7 @@ fn signs_with_the_ca_that_belongs_to_the_key() {
     fs::write(old.0.join("ca.crt"), of_new).expect("writable");
     let refused = old.run(&["member", "a=10.0.0.1"]).expect_err("another key");
     assert!(
-        refused.contains("has no certificate for the key"),
+        refused.contains("has no certificate of a CA for the key"),
         "{refused}"
     );
 }

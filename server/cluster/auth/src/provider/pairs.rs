@@ -9,7 +9,7 @@ use aws_lc_rs::{
         ParsedPublicKey, RsaEncoding, RsaKeyPair, VerificationAlgorithm,
     },
 };
-use x509_parser::{parse_x509_certificate, pem::Pem};
+use x509_parser::parse_x509_certificate;
 
 use crate::config::{
     Algorithm::{self, Ecdsa, Ed25519, Hmac, Rsa, RsaPss},
@@ -130,10 +130,13 @@ fn find<Key>(
     pem: &[u8],
     parse: impl Fn(&[u8]) -> Option<Key>,
 ) -> Result<Key, &'static str> {
-    let mut blocks = Pem::iter_from_buffer(pem).map_while(Result::ok);
-    let found = blocks.find_map(|block| parse(&block.contents));
+    let blocks = pem::parse_many(pem).unwrap_or_default();
+    let found = blocks.iter().find_map(|block| parse(block.contents()));
     found.ok_or_else(|| match algorithm {
         _ if String::from_utf8_lossy(pem).contains("ENCRYPTED") => "the key is encrypted",
+        Rsa(_) | RsaPss(_) | Ecdsa(_) | Ed25519 if blocks.is_empty() => {
+            "it is not in PEM; convert DER or PKCS #12 with openssl"
+        }
         Rsa(_) | RsaPss(_) => "it needs an RSA key with 2048 to 8192 bits",
         Ecdsa(Sha256) => "it needs an ECDSA key with the curve P-256 (prime256v1)",
         Ecdsa(Sha384) => "it needs an ECDSA key with the curve P-384 (secp384r1)",

@@ -8,7 +8,7 @@ use super::{
     unneeded::{DEFRAGMENTS_ASIDE, LEASES, NO_BBOLT},
 };
 
-/// A feature gate of etcd 3.6 or 3.7.
+/// A feature gate of etcd 3.6 or later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gate {
     /// Its name in `--feature-gates`.
@@ -36,7 +36,7 @@ pub(crate) const SET_MEMBER_LOCAL_ADDR: Gate = Gate::alpha("SetMemberLocalAddr")
 const ALL_ALPHA: Gate = Gate::alpha("AllAlpha");
 const ALL_BETA: Gate = Gate::beta("AllBeta");
 
-const GATES: [Gate; 11] = [
+const GATES: [Gate; 12] = [
     ALL_ALPHA,
     ALL_BETA,
     COMPACT_HASH_CHECK,
@@ -44,6 +44,7 @@ const GATES: [Gate; 11] = [
     INITIAL_CORRUPT_CHECK,
     Gate::alpha("LeaseCheckpoint").unneeded(LEASES),
     Gate::alpha("LeaseCheckpointPersist").unneeded(LEASES),
+    Gate::beta("NonBlockingDefrag").unneeded(DEFRAGMENTS_ASIDE),
     Gate::alpha("PriorityRequest").unneeded("all requests of clients have the same priority"),
     SET_MEMBER_LOCAL_ADDR,
     Gate::alpha("StopGRPCServiceOnDefrag").unneeded(DEFRAGMENTS_ASIDE),
@@ -157,6 +158,7 @@ mod tests {
             ("AllBeta=false,InitialCorruptCheck=True,", true),
             ("LeaseCheckpoint=1, InitialCorruptCheck = t", true),
             ("InitialCorruptCheck=true,InitialCorruptCheck=0", false),
+            ("NonBlockingDefrag=false,InitialCorruptCheck=true", true),
             ("AllAlpha=true", true),
             ("InitialCorruptCheck=false,AllAlpha=true", false),
         ] {

@@ -6,6 +6,7 @@ use super::{
     Options, Sources, UsageError,
     overrides::{self, default_of, values_of},
     parse::{Given, command, matches_of, unknown_key, variable_of, with_two_dashes},
+    secrets::shown,
 };
 
 /// Returns one line for each flag, with its value and origin.
@@ -35,7 +36,7 @@ pub fn show(flags: Vec<OsString>, sources: &Sources<'_>) -> Result<String, Usage
     {
         let name = argument.get_long().unwrap_or_default();
         let line = match set.get(argument.get_id().as_str()) {
-            Some((value, origin)) => format!("{name}: {value}  # {origin}"),
+            Some((value, origin)) => format!("{name}: {}  # {origin}", shown(name, value)),
             None if argument.is_hide_set() => continue,
             None => format!("{name}: {}  # default", default_of(argument)),
         };

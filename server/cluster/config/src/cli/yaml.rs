@@ -46,6 +46,7 @@ pub fn parse(file: &[u8]) -> Result<Node, String> {
     if file.len() > FILE_BYTES_MAX {
         return Err(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10));
     }
+    crate::file_kind::expect_text(file)?;
     let text = decode(file).ok_or("it is neither UTF-8 nor UTF-16; save it as UTF-8")?;
     if text.matches(['[', '{']).count() > BRACKETS_MAX {
         return Err(format!("it has more than {BRACKETS_MAX} opening brackets"));

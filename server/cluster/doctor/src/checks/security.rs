@@ -13,7 +13,6 @@ pub(super) fn check(cluster: &Cluster<'_>) -> Vec<Finding> {
         certificates(cluster),
         peer_ports(cluster),
         client_ports(cluster),
-        web_pages(cluster),
     ]
     .into_iter()
     .flatten()
@@ -81,7 +80,7 @@ fn certificates(cluster: &Cluster<'_>) -> Option<Finding> {
 fn peer_ports(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "open-peer-port",
-        cause: "Whoever reaches a peer port can join the cluster and read all data, without a login.",
+        cause: "Whoever reaches a peer port can pose as a member and read all data, without a login.",
         next_step: "Use https peer URLs with --peer-trusted-ca-file and --peer-client-cert-auth, or a firewall.",
     };
     let open = cluster.details().filter(|(_, it)| it.is_peer_port_open);
@@ -113,27 +112,6 @@ fn client_ports(cluster: &Cluster<'_>) -> Option<Finding> {
     Some(CHECK.found(
         Severity::Warning,
         "Other hosts may use a client port",
-        list(each)?,
-    ))
-}
-
-fn web_pages(cluster: &Cluster<'_>) -> Option<Finding> {
-    const CHECK: Check = Check {
-        name: "open-to-web-pages",
-        cause: "As in etcd, --cors is * by default. So a page in any browser that reaches a client port, also on \
-                loopback, can read and change all keys.",
-        next_step: "Set --cors to a client URL and --host-whitelist to its host, or enable authentication. The console \
-                    works either way.",
-    };
-    let open = cluster
-        .details()
-        .filter(|(_, it)| it.allows_any_page && !it.has_authentication);
-    let each = open.map(|(name, _)| {
-        format!("{name} allows all origins, and asks for no login or certificate")
-    });
-    Some(CHECK.found(
-        Severity::Warning,
-        "Web pages may read and change keys",
         list(each)?,
     ))
 }

@@ -95,6 +95,7 @@ pub fn request(change: &MemberChange, rules: Rules) -> ChangeMembersRequest {
         command: encode(change),
         is_strict: rules.is_strict,
         learners_max: rules.learners_max as u64,
+        root_password: None,
     }
 }
 

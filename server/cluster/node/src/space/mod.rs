@@ -209,7 +209,7 @@ impl SpaceGuard {
             probe!(DiskFullAlone);
             tracing::warn!(
                 code = "disk-full",
-                "the disk is full, and the other members go on without this one, which sends its gRPC \
+                "the disk is full, and the other members go on without this one, which sends its \
                  clients to them; free space, extend the disk, or replace the member"
             );
         }

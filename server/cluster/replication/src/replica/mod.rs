@@ -3,7 +3,7 @@
 //! * `decoded`: what is applied. `effects`: what it does to the state.
 //! * `proposals`: requests that wait for the outcome of their proposals.
 //! * `applied_index`: readers that wait until an entry is applied.
-//! * `watches`: delivers changes to watchers. `event_size`: the size of these changes.
+//! * `watches`: delivers changes to watchers. `event_size`: the size of these changes. `readers`: who may get them.
 //! * `leases`: the deadlines of leases, which the leader keeps. `cluster_clock`: the leader's time.
 //! * `apart`: commands that take long. `restore`: the state of a checkpoint.
 //! * `release`: makes room for that state. `compactions`: removes compacted history.
@@ -22,6 +22,7 @@ mod log_growth;
 mod manual_alarms;
 mod metrics;
 mod proposals;
+mod readers;
 mod release;
 mod restore;
 mod running_hash;
@@ -37,7 +38,7 @@ use quorate_auth::{
     audit::{AuditLog, Line},
 };
 use quorate_core::{
-    Applied, Entry, StateMachine, Version, View, kv::Event, limits::WatchLimits, probe,
+    Applied, Command, Entry, StateMachine, Version, View, kv::Event, limits::WatchLimits, probe,
     probe::ProposalStep, values::NewValues,
 };
 use quorate_ids::{Index, Term};
@@ -61,7 +62,7 @@ pub(crate) use self::{
     decoded::DecodedProposal,
     restore::{Needs, restore, summarize},
 };
-pub use self::{leases::LeaseTimes, watches::WatchStream};
+pub use self::{leases::LeaseTimes, readers::Reader, watches::WatchStream};
 
 /// Observes every applied entry, in order. The simulator uses this to compare replicas with each
 /// other and with models. Implementations must be fast and must not call back into the server.
@@ -254,6 +255,9 @@ impl Replica {
         if let Some(effect) = token_effect.and_then(|effect| effect.after(&applied.result)) {
             self.auth.applied(term.get(), index.get(), effect);
         }
+        if let (Command::Auth(change), Ok(_)) = (&entry.command, &applied.result) {
+            (self.watches).review(change, &self.with_state(StateMachine::view));
+        }
         if let Some(keys) = apart.as_ref().and_then(|it| it.changed_keys.as_ref()) {
             self.watches.publish_range(applied.revision, keys);
         } else if applied.events.len() > self.inline_keys_max {
@@ -360,10 +364,16 @@ impl Replica {
         if let Some(observer) = &self.observer {
             observer.restored(&machine);
         }
-        let replaced = {
+        let rights = |state: &StateMachine| (state.auth_enabled(), state.auth_revision());
+        let has_same_rights = self.with_state(rights) == rights(&machine);
+        let replace = || {
             let mut state = self.state.write().expect("apply does not panic");
             self.note_state(&machine);
             std::mem::replace(&mut *state, machine)
+        };
+        let replaced = match has_same_rights {
+            true => replace(),
+            false => self.watches.end_for_clients(replace),
         };
         task::drop_in_background(replaced);
         self.replaced.announce();

@@ -5,17 +5,22 @@ use std::{
     future::{Future as _, poll_fn},
     ops::RangeInclusive,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard},
+    sync::{
+        Arc, Mutex, MutexGuard,
+        atomic::{AtomicBool, Ordering},
+    },
     task::Poll,
 };
 
 use bytes::Bytes;
 use quorate_core::{
+    View,
+    auth::AuthRequest,
     kv::Event,
     limits::WatchLimits,
     watch::{
-        self, CaughtUp, CreateRequest, Hub, Matching, PackedEvents, StreamId, WatchCounts,
-        WatchResponse,
+        self, CaughtUp, CreateRequest, Hub, Matching, PERMISSION_DENIED, PackedEvents, StreamId,
+        WatchCounts, WatchResponse,
     },
 };
 use quorate_runtime::{
@@ -24,7 +29,11 @@ use quorate_runtime::{
 };
 use tokio::sync::Notify;
 
-use super::{Replica, event_size::encoded_bytes};
+use super::{
+    Replica,
+    event_size::encoded_bytes,
+    readers::{Reader, Readers},
+};
 
 /// Number of watchers that are processed at a time for a revision with very many events. In
 /// between, the lock is released.
@@ -48,8 +57,23 @@ pub struct Watches {
 
 struct Inner {
     hub: Hub,
-    wakers: BTreeMap<StreamId, Arc<Notify>>,
+    wakers: BTreeMap<StreamId, Arc<Waker>>,
+    readers: Readers,
     closed: bool,
+}
+
+/// Tells the task of a stream that there is something to do.
+#[derive(Default)]
+struct Waker {
+    notify: Notify,
+    /// Whether the stream must end. Only used under the lock of the hub.
+    is_ended: AtomicBool,
+}
+
+impl Waker {
+    fn notify_one(&self) {
+        self.notify.notify_one();
+    }
 }
 
 impl Inner {
@@ -70,6 +94,7 @@ impl Watches {
             inner: Mutex::new(Inner {
                 hub,
                 wakers: BTreeMap::new(),
+                readers: Readers::default(),
                 closed: false,
             }),
             events_sent: Counter::new(),
@@ -150,6 +175,34 @@ impl Watches {
         inner.wake(streams);
     }
 
+    /// Cancels the watchers that have lost their permission by `change`, which has resulted in `state`. This must happen
+    /// before the next entry is applied, so that none of them gets a later event.
+    pub(super) fn review(&self, change: &AuthRequest, state: &View) {
+        let deleted = match change {
+            AuthRequest::UserDelete { name } => Some(name.as_str()),
+            _ => None,
+        };
+        let inner = &mut *self.inner();
+        let streams = inner.readers.review(&mut inner.hub, state, deleted);
+        inner.wake(streams);
+    }
+
+    /// Ends the streams of all clients, and calls `replace` before a client can create another watcher. This is for a
+    /// checkpoint with other users or roles, which does not tell who has lost a permission in the skipped entries. The
+    /// clients resume their watches, and are then checked again.
+    pub(super) fn end_for_clients<T>(&self, replace: impl FnOnce() -> T) -> T {
+        let inner = self.inner();
+        for waker in inner
+            .readers
+            .streams()
+            .filter_map(|it| inner.wakers.get(&it))
+        {
+            waker.is_ended.store(true, Ordering::Relaxed);
+            waker.notify_one();
+        }
+        replace()
+    }
+
     /// Called when a checkpoint has replaced the state, which is now at `revision`. There are no
     /// events for this change, so watchers catch up from the history of the state.
     pub fn restored(&self, revision: i64) {
@@ -170,7 +223,7 @@ impl Watches {
 pub struct WatchStream {
     replica: Arc<Replica>,
     id: StreamId,
-    waker: Arc<Notify>,
+    waker: Arc<Waker>,
     /// A catch-up that takes long, or waits for a snapshot to be installed. It is stored here because
     /// [`Self::next`] may be canceled and called again before it completes.
     catching_up: Mutex<Option<JoinHandle<CaughtUp>>>,
@@ -179,7 +232,7 @@ pub struct WatchStream {
 impl WatchStream {
     /// Opens a stream without watchers.
     pub fn open(replica: Arc<Replica>) -> Self {
-        let waker = Arc::new(Notify::new());
+        let waker = Arc::new(Waker::default());
         let id = {
             let mut inner = replica.watches.inner();
             let id = inner.hub.open();
@@ -194,15 +247,32 @@ impl WatchStream {
         }
     }
 
-    /// Creates a watcher. [`next`](Self::next) returns the result.
+    /// Creates a watcher for the member itself. [`next`](Self::next) returns the result.
     pub fn create(&self, request: CreateRequest) {
-        // Lock the hub before reading the state: the events of an entry that is applied in between
-        // are published afterwards, and reach the watcher.
+        self.create_for(None, request);
+    }
+
+    /// Like [`Self::create`]. The watcher of a client is cancelled as soon as its `reader` may not read the range.
+    pub fn create_for(&self, reader: Option<Reader>, request: CreateRequest) {
+        // Lock the hub before reading the state: an entry that is applied in between is published or reviewed
+        // afterwards, and reaches the watcher.
         let mut inner = self.replica.watches.inner();
-        let (revision, compacted) = self
-            .replica
-            .with_state(|state| (state.revision(), state.compact_revision()));
-        inner.hub.create(self.id, request, revision, compacted);
+        let (revision, compacted, is_denied) = self.replica.with_state(|state| {
+            let is_denied = reader
+                .as_ref()
+                .is_some_and(|it| !it.may_read(state)(&request.range));
+            (state.revision(), state.compact_revision(), is_denied)
+        });
+        if is_denied {
+            inner
+                .hub
+                .refuse(self.id, PERMISSION_DENIED.to_owned(), revision);
+        } else {
+            reader
+                .into_iter()
+                .for_each(|it| inner.readers.note(self.id, it));
+            inner.hub.create(self.id, request, revision, compacted);
+        }
         self.waker.notify_one();
     }
 
@@ -241,7 +311,7 @@ impl WatchStream {
         self.replica.watches.inner().hub.is_congested(self.id)
     }
 
-    /// Waits for the next response. Returns `None` when the server stops.
+    /// Waits for the next response. Returns `None` when the server stops, or has ended this stream.
     pub async fn next(&self) -> Option<WatchResponse> {
         let (mut response, packed) = self.next_packed().await?;
         response.events.extend(packed.iter());
@@ -256,7 +326,7 @@ impl WatchStream {
             }
             let ((poll, packed), revision) = {
                 let mut inner = self.replica.watches.inner();
-                if inner.closed {
+                if inner.closed || self.waker.is_ended.load(Ordering::Relaxed) {
                     return None;
                 }
                 (inner.hub.poll_packed(self.id), inner.hub.published())
@@ -282,7 +352,7 @@ impl WatchStream {
                     // Scans take long, so let other tasks run between two parts.
                     tokio::task::yield_now().await;
                 }
-                watch::Poll::Empty => self.waker.notified().await,
+                watch::Poll::Empty => self.waker.notify.notified().await,
             }
         }
     }
@@ -313,6 +383,7 @@ impl Drop for WatchStream {
         let leftovers = {
             let mut inner = self.replica.watches.inner();
             inner.wakers.remove(&self.id);
+            inner.readers.forget(self.id);
             inner.hub.close(self.id)
         };
         if let Some(leftovers) = leftovers

@@ -20,7 +20,8 @@ const META: u16 = 0x04;
 /// Flag of a leaf element whose value is a bucket.
 const IS_BUCKET: u32 = 0x01;
 
-pub(crate) const MAGIC: u32 = 0xED0C_DAED;
+/// Begins the content of a meta page.
+pub const MAGIC: u32 = 0xED0C_DAED;
 
 /// Replaces [`MAGIC`] in an incremental snapshot. `etcdutl` would otherwise restore it as a cluster that
 /// lacks most keys.

@@ -1,7 +1,9 @@
 //! The errors of a member that joins.
 
 use quorate_core::{Error, members::MemberError};
+use quorate_founding::joining::Step;
 use quorate_ids::ClusterId;
+use quorate_net::url::Url;
 use quorate_node::NodeError;
 
 /// The refusal to replace a member that still answers.
@@ -84,6 +86,18 @@ pub enum JoinError {
         /// Name or ID of the member.
         name: String,
     },
+    /// The cluster has authentication, and its peer port has no certificates.
+    #[error(
+        "the cluster has authentication, so only root may add a member{}; give this member a --root-password-file with \
+         root's current password, or first run {steps} as root",
+        if *.is_wrong { ", and the password in --root-password-file is wrong" } else { "" }
+    )]
+    NeedsRoot {
+        /// Whether this member has sent a password.
+        is_wrong: bool,
+        /// The commands that add this member.
+        steps: String,
+    },
     /// The leader has refused a change.
     #[error("cannot add this member: {error}; {remedy}")]
     Refused {
@@ -92,6 +106,26 @@ pub enum JoinError {
         /// What to do.
         remedy: &'static str,
     },
+}
+
+impl JoinError {
+    /// Completes [`Self::NeedsRoot`] for a member that wanted to take this `step`.
+    pub(super) fn with_steps_for_root(
+        mut self,
+        step: Step<'_>,
+        own_urls: &[Url],
+        is_learner: bool,
+    ) -> Self {
+        if let Self::NeedsRoot { steps, .. } = &mut self {
+            if let Step::Replace(failed) = step {
+                *steps = format!("`etcdctl member remove {:x}` and ", failed.id);
+            }
+            let urls = super::sorted_texts(own_urls).join(",");
+            let role = if is_learner { " --learner" } else { "" };
+            *steps += &format!("`etcdctl member add new --peer-urls={urls}{role}`");
+        }
+        self
+    }
 }
 
 impl From<NodeError> for JoinError {

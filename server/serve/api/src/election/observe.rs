@@ -2,11 +2,14 @@
 
 use futures_util::stream;
 use quorate_core::{
+    Error,
+    auth::AuthError,
     kv::{Event, KeyRange, KeyValue},
     request::RangeRequest,
 };
 use quorate_node::NodeError;
 use quorate_proto::v3electionpb::{LeaderRequest, LeaderResponse};
+use quorate_replication::replica::Reader;
 use quorate_runtime::stages;
 use tonic::{Request, Status};
 
@@ -32,6 +35,7 @@ pub(super) fn open(
             context: context.clone(),
             caller,
             range: queue::below(&request.get_ref().name),
+            reader: None,
             leader: None,
         },
     };
@@ -61,8 +65,12 @@ impl Observation {
                     NodeError::Stopped | NodeError::NoLeader | NodeError::DamagedValue(_),
                 ),
             ) => Some((Err(error.into()), None)),
-            // As in etcd, the stream ends without an error in all other cases, for example without
-            // permission.
+            Err(
+                error
+                @ ApiError::Node(NodeError::Refused(Error::Auth(AuthError::PermissionDenied))),
+            ) if observation.view.reader.is_some() => Some((Err(error.into()), None)),
+            // As in etcd, the stream ends without an error in all other cases, for example if the caller has never had
+            // the permission.
             Err(_) => None,
         }
     }
@@ -74,6 +82,8 @@ struct View {
     caller: Caller,
     /// The range of the candidates' keys.
     range: KeyRange,
+    /// Whose permissions the stream depends on; `None` until the first read has succeeded.
+    reader: Option<Reader>,
     /// Events of the leader's key; `None` while no leader is known.
     leader: Option<Events>,
 }
@@ -84,7 +94,7 @@ impl View {
             let Some(leader) = &mut self.leader else {
                 let (kv, revision) = self.next_leader().await?;
                 let range = KeyRange::Key(kv.key.clone());
-                self.leader = Some(Events::of(&self.context, range, revision + 1));
+                self.leader = Some(self.events(range, revision + 1));
                 return Ok(leader_response(&self.context, kv, revision));
             };
             match leader.next().await? {
@@ -97,9 +107,13 @@ impl View {
         }
     }
 
+    fn events(&self, range: KeyRange, start_revision: i64) -> Events {
+        Events::of(&self.context, self.reader.clone(), range, start_revision)
+    }
+
     /// Returns the leader and its revision: the owner of the first key, or else the first client to
-    /// put one. The read also checks the permission that the watch needs.
-    async fn next_leader(&self) -> Result<(KeyValue, i64), ApiError> {
+    /// put one.
+    async fn next_leader(&mut self) -> Result<(KeyValue, i64), ApiError> {
         let first: RangeRequest = queue::first_of(self.range.clone());
         let read = queue::read(&self.context, &self.caller, first);
         let describe = || stages::set_key(self.range.start());
@@ -107,10 +121,12 @@ impl View {
             .context
             .in_stream("Election/Observe", &self.caller, describe, read)
             .await?;
+        let reader = self.context.permit_reader(&self.caller, |_, _| Ok(()));
+        self.reader = Some(reader.await?);
         if let Some(kv) = read.kvs.into_iter().next() {
             return Ok((kv, read.revision));
         }
-        let mut events = Events::of(&self.context, self.range.clone(), read.revision + 1);
+        let mut events = self.events(self.range.clone(), read.revision + 1);
         loop {
             if let Event::Put { kv, .. } = events.next().await? {
                 let revision = kv.mod_revision;

@@ -4,11 +4,12 @@ use std::vec;
 
 use quorate_core::{
     Error,
+    auth::AuthError,
     kv::{Event, KeyRange},
     watch::CreateRequest,
 };
 use quorate_node::NodeError;
-use quorate_replication::replica::WatchStream;
+use quorate_replication::replica::{Reader, WatchStream};
 use quorate_storage::Values;
 
 use crate::{context::Context, errors::ApiError};
@@ -21,19 +22,27 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    /// Watches a range from a revision on. The caller must have checked the permission.
-    pub(crate) fn of(context: &Context, range: KeyRange, start_revision: i64) -> Self {
+    /// Watches a range from a revision on. `reader` is the client that gets the events, if there is one.
+    pub(crate) fn of(
+        context: &Context,
+        reader: Option<Reader>,
+        range: KeyRange,
+        start_revision: i64,
+    ) -> Self {
         let watch = context.node.watch();
-        watch.create(CreateRequest {
-            range,
-            start_revision,
-            progress_notify: false,
-            no_put: false,
-            no_delete: false,
-            prev_kv: false,
-            watch_id: 0,
-            fragment: false,
-        });
+        watch.create_for(
+            reader,
+            CreateRequest {
+                range,
+                start_revision,
+                progress_notify: false,
+                no_put: false,
+                no_delete: false,
+                prev_kv: false,
+                watch_id: 0,
+                fragment: false,
+            },
+        );
         Self {
             watch,
             values: context.node.values().clone(),
@@ -44,7 +53,8 @@ impl Events {
     /// The next event.
     ///
     /// # Errors
-    /// The event was compacted before it was read, its value is damaged, or the server stops.
+    /// The event was compacted before it was read, its value is damaged, the reader has lost its permission, or the
+    /// server stops.
     pub(crate) async fn next(&mut self) -> Result<Event, ApiError> {
         loop {
             if let Some(mut event) = self.ready.next() {
@@ -53,7 +63,10 @@ impl Events {
             }
             let response = self.watch.next().await.ok_or(NodeError::Stopped)?;
             if response.canceled {
-                return Err(Error::Compacted.into());
+                return Err(match response.compact_revision {
+                    0 => AuthError::PermissionDenied.into(),
+                    _ => Error::Compacted.into(),
+                });
             }
             self.ready = response.events.into_iter();
         }

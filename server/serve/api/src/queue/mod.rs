@@ -145,9 +145,9 @@ pub(super) async fn wait_for_turn(
             return Ok(());
         };
         probe!(LockWaits);
-        // The permission to read the range includes that to watch one of its keys.
+        // The caller gets no event, and the next read checks its permission again.
         let before = KeyRange::Key(before.key);
-        let mut events = Events::of(context, before, read.revision + 1);
+        let mut events = Events::of(context, None, before, read.revision + 1);
         events.deleted().await?;
     }
 }

@@ -7,8 +7,9 @@ import { encode, typed } from "./bytes.js";
 /** @typedef {import("../values/tree.js").Tree} Tree */
 /** @typedef {{name: Bytes, value: Bytes, isLeased?: boolean}} Entry */
 
-/** The fields of an entry of `consul kv export` or of `?recurse`. */
-const CONSUL_FIELD = /^(?:key|value|flags|session|(?:lock|create|modify)index|namespace|partition)$/;
+/** The sorted fields that `consul kv export` and `?recurse` write for each key, and those that only some keys have. */
+const CONSUL_FIELDS = ["flags,key,value", "CreateIndex,Flags,Key,LockIndex,ModifyIndex,Value"];
+const OPTIONAL_FIELD = /^(?:session|namespace|partition)$/i;
 
 /**
  * Returns the names and values, without those that had a lease. `ignores` tells the names that must not be pruned.
@@ -80,9 +81,13 @@ function ofExport([written, value]) {
 /** @param {Tree} item */
 function ofConsul(item) {
   const fields = Object.fromEntries(membersOf(item).map(([name, value]) => [name.toLowerCase(), value]));
-  const known = Object.keys(fields).filter((it) => CONSUL_FIELD.test(it));
-  if (typeof fields.key !== "string" || known.length < membersOf(item).length)
-    throw new Error("expected an entry of consul kv export, or of Consul's ?recurse");
+  const names = membersOf(item).map(([name]) => name);
+  const needed = names.filter((it) => !OPTIONAL_FIELD.test(it)).sort();
+  if (typeof fields.key !== "string" || !CONSUL_FIELDS.includes(needed.join()))
+    throw new Error(
+      "a list must come from consul kv export, with key, flags and value in each entry, or from Consul's ?recurse; " +
+        'write other keys as a map, as in {"KEY": "VALUE"}',
+    );
   if (isSet(fields.flags)) throw new Error("the key has flags; use quorate kv import --drop-flags");
   return { name: encode(whole(fields.key)), value: ofBase64(fields.value), isLeased: isSet(fields.session) };
 }

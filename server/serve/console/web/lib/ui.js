@@ -207,11 +207,6 @@ export function explain(error) {
   }
   if (reason.includes("space exceeded"))
     return ["The store is full", `See the overview. ${KEEP_HISTORY} Export that state first.`];
-  if (reason.includes("CommonName of client"))
-    return [
-      "This port needs a client certificate",
-      "Run quorate console with --endpoints, --cacert, --cert and --key.",
-    ];
   if (error instanceof CallError && error.needsLogin) return ["Your login has ended", "Log in again."];
   return ["That did not work", reason];
 }

@@ -22,14 +22,14 @@ use quorate_core::members::Member;
 use quorate_dns::Prefix;
 use quorate_net::{PortSignals, url::Url};
 use quorate_node::Node;
-use quorate_runtime::{Signal, clock, task::Workers};
+use quorate_runtime::{Signal, Switch, clock, task::Workers};
 
 use self::mirror::Mirror;
 use super::{
     freshness::{CONFIRMATION_INTERVAL, Freshness},
     rights::Rights,
 };
-use quorate_pages::{redirect::clean_location, refuse_host};
+use quorate_pages::{hang_up, redirect::clean_location, refuse_host};
 
 const USER_FLAG: &str = "--consul-user";
 
@@ -41,6 +41,7 @@ pub struct ConsulServer {
     access: AccessConfig,
     freshness: Freshness,
     mirror: Mirror,
+    away: Switch,
     stop: Signal,
     responses: Mutex<BTreeMap<StatusCode, u64>>,
 }
@@ -67,7 +68,7 @@ impl ConsulServer {
         config: &ConsulConfig,
         node: &Arc<Node>,
         thread: &Workers,
-        PortSignals { ready, stop, .. }: &PortSignals,
+        PortSignals { ready, away, stop }: &PortSignals,
     ) -> Arc<Self> {
         let server = Arc::new(Self {
             node: node.clone(),
@@ -76,6 +77,7 @@ impl ConsulServer {
             access: member.access.clone(),
             freshness: Freshness::new(node, ready),
             mirror: Mirror::new(node, config),
+            away: away.clone(),
             stop: stop.clone(),
             responses: Mutex::default(),
         });
@@ -88,7 +90,10 @@ impl ConsulServer {
         let server = self.clone();
         Router::new().fallback(move |request: axum::extract::Request| {
             // The headers are dropped here, because a query may wait for long.
-            let refusal = refuse_host(&server.access, &request);
+            let refusal = match server.away.is_on() {
+                true => Some(hang_up()),
+                false => refuse_host(&server.access, &request),
+            };
             let clean = clean_location(request.uri());
             let parsed = server.parse(request.method(), request.uri());
             async move {

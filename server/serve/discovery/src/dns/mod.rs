@@ -21,6 +21,7 @@ use quorate_net::{
 };
 use quorate_node::Node;
 use quorate_runtime::{
+    Switch,
     clock::{self, Instant},
     task::{self, Workers},
 };
@@ -41,6 +42,8 @@ pub struct NameServer {
     node: Arc<Node>,
     config: DnsConfig,
     freshness: Freshness,
+    /// On while the disk is full, and other members serve. Resolvers ask another server after a failure.
+    away: Switch,
     state: Mutex<State>,
 }
 
@@ -98,7 +101,7 @@ impl NameServer {
         node: &Arc<Node>,
         ports: Vec<Port>,
         connections: &ConnectionLimit,
-        PortSignals { ready, stop, .. }: &PortSignals,
+        PortSignals { ready, away, stop }: &PortSignals,
     ) -> io::Result<Arc<Self>> {
         let state = State {
             catalog: Catalog::new(config.settings.clone()),
@@ -112,6 +115,7 @@ impl NameServer {
             node: node.clone(),
             config: config.clone(),
             freshness: Freshness::new(node, ready),
+            away: away.clone(),
             state: Mutex::new(state),
         });
         let serving = join_all(ports.into_iter().map(|port| {
@@ -182,7 +186,7 @@ impl NameServer {
         let may_read = |key: &[u8]| rights.as_ref().is_ok_and(|it| it.allow(key));
         let state = &mut *self.state();
         let access = match &rights {
-            _ if !state.is_complete || is_too_old => Access::NotReady,
+            _ if !state.is_complete || is_too_old || self.away.is_on() => Access::NotReady,
             Ok(_) => Access::Keys(&may_read),
             Err(reason) => {
                 if state.refusals.allow() {

@@ -13,18 +13,23 @@ use super::{
     Imported, NESTED, NO_BASE64, NO_MAP, NO_VALUE, Source, from_base64, insert, insert_named,
 };
 
-/// The fields of an entry of `consul kv export` or of `?recurse`, in lower case.
-const CONSUL_FIELDS: [&str; 9] = [
-    "key",
-    "value",
-    "flags",
-    "session",
-    "lockindex",
-    "createindex",
-    "modifyindex",
-    "namespace",
-    "partition",
+/// The fields that `consul kv export` writes for each key, and those that `?recurse` writes.
+const EXPORT_FIELDS: [&str; 3] = ["key", "flags", "value"];
+const RECURSE_FIELDS: [&str; 6] = [
+    "Key",
+    "Flags",
+    "Value",
+    "LockIndex",
+    "CreateIndex",
+    "ModifyIndex",
 ];
+
+/// The fields that only some of their entries have, in lower case.
+const OPTIONAL_FIELDS: [&str; 3] = ["session", "namespace", "partition"];
+
+/// Only Consul's own fields prove that the values are in Base64, because many words, such as `prod`, are valid Base64.
+const NOT_OF_CONSUL: &str = "a list must come from consul kv export, with key, flags and value in each entry, or from \
+                             Consul's ?recurse; write other keys as a map, as in {\"KEY\": \"VALUE\"}";
 
 /// A part of the file, and what is wrong with it.
 type Mistake<'a> = (&'a RawValue, &'static str);
@@ -77,24 +82,17 @@ fn of_consul(list: Vec<&RawValue>, drops_flags: bool) -> Result<Imported, Mistak
     let mut read = Imported::new(Source::Consul);
     for part in list {
         let mut entry = parse::<Members<'_>>(part).unwrap_or_default();
-        if entry.get("Key").is_some() {
+        if entry.is_of_consul(&RECURSE_FIELDS) {
             read.source = Source::Dump;
+        } else if !entry.is_of_consul(&EXPORT_FIELDS) {
+            return Err((part, NOT_OF_CONSUL));
         }
         entry
             .0
             .iter_mut()
             .for_each(|(name, _)| name.make_ascii_lowercase());
-        let known = CONSUL_FIELDS
-            .iter()
-            .filter(|field| entry.0.iter().any(|(name, _)| name == *field));
-        let key = entry
-            .get("key")
-            .and_then(parse::<String>)
-            .filter(|_| known.count() == entry.0.len());
-        let key = key.ok_or((
-            part,
-            "expected an entry of consul kv export, or of Consul's ?recurse",
-        ))?;
+        let key = entry.get("key").and_then(parse::<String>);
+        let key = key.ok_or((part, NOT_OF_CONSUL))?;
         if entry.get("flags").is_some() && !drops_flags {
             return Err((
                 part,
@@ -160,6 +158,14 @@ impl<'a> Members<'a> {
             _ => ["null", "0", "0.0", "false", r#""""#, r#""0""#].contains(&part.get()),
         };
         (!is_none).then_some(part)
+    }
+
+    /// Whether the object has each of these fields once, and otherwise only [`OPTIONAL_FIELDS`].
+    fn is_of_consul(&self, fields: &[&str]) -> bool {
+        let names = self.0.iter().map(|(name, _)| name.as_str());
+        let names = names.filter(|it| !OPTIONAL_FIELDS.contains(&&*it.to_ascii_lowercase()));
+        let names: Vec<&str> = names.collect();
+        names.len() == fields.len() && fields.iter().all(|it| names.contains(it))
     }
 
     fn is_answer_of_etcd(&self) -> bool {

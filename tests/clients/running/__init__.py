@@ -1,0 +1,1 @@
+"""Client programs that keep running while something happens to the cluster."""
