@@ -57,7 +57,8 @@ fn text(bytes: &[u8]) -> String {
 fn compare(expected: &str, session: impl AsyncFn(&Client, &mut Transcript)) {
     for (name, program) in programs() {
         run(async |directory| {
-            let flags = [FAST, &["--log-level=error"], version_flags(name)].concat();
+            let own = ["--log-level=error", "--cors=*"];
+            let flags = [FAST, &own, version_flags(name)].concat();
             let cluster = Cluster::start_program(&program, &directory, 1, &flags).await;
             let mut transcript = Transcript::default();
             session(cluster.members[0].client(), &mut transcript).await;

@@ -156,12 +156,14 @@ fn a_snapshot_that_skips_a_revocation_ends_the_stream() {
             .await
             .expect("allowed");
         follower.freeze().await;
-        // The leader sends a frozen member only a limited number of bytes.
-        for _ in 0..40 {
-            root.put("filler", "x".repeat(1 << 20))
-                .await
-                .expect("written");
-        }
+        // The leader sends a frozen member only a limited number of bytes, and purges only whole segments.
+        let fill = async || {
+            for _ in 0..24 {
+                let put = root.put("filler", "x".repeat(1 << 20));
+                put.await.expect("written");
+            }
+        };
+        fill().await;
         send(
             &root,
             "user revoke-role al r\nput a/1 secret\nuser grant-role al r",
@@ -169,7 +171,7 @@ fn a_snapshot_that_skips_a_revocation_ends_the_stream() {
         .await
         .expect("allowed");
         let index = root.status().await.expect("it answers").raft_applied_index;
-        root.put("filler", "").await.expect("written");
+        fill().await;
         root.call(quorate_proto::etcdserverpb::DefragmentRequest {})
             .await
             .expect("a checkpoint");

@@ -12,7 +12,6 @@ use quorate_proto::{
         ReportRequest, ReportResponse, finding::Severity,
     },
 };
-use quorate_runtime::clock;
 use tonic::{Code, Status};
 
 use super::{connection::Connection, health_page};
@@ -30,8 +29,8 @@ pub(super) const SPLIT: &str = "follow different leaders, and list different mem
 pub(super) const DISK_FULL: &str =
     "its disk is full, so it sends gRPC clients to the other members";
 
-/// A member that has not answered a call within this time is also asked for its health page.
-const PAGE_DELAY: Duration = Duration::from_secs(1);
+/// How long a member that answers no call has for its health page.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Examines the members of the cluster. `credentials` replace those of the connection.
 ///
@@ -220,23 +219,20 @@ impl Examination<'_> {
         }
     }
 
-    /// Waits for a call, unless the member says over HTTP/1.1 that its disk is full. Such a member leaves gRPC
-    /// connections unanswered.
+    /// Waits for a call. A member whose disk is full closes gRPC connections, and gives the reason only over HTTP/1.1.
     async fn unless_full<T>(
         &self,
         url: &str,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        let is_full = async {
-            clock::sleep(PAGE_DELAY).await;
-            let reason = health_page::reason(self.connection, url, None).await.ok()?;
-            (reason == "DISK ERROR:the disk is full").then_some(())
-        };
-        tokio::select! {
-            biased;
-            answer = call => answer,
-            Some(()) = is_full => Err(Status::unavailable(DISK_FULL)),
+        let answer = call.await;
+        if matches!(&answer, Err(status) if is_silence(status) && status.code() != Code::DeadlineExceeded)
+            && let Ok(reason) = health_page::reason(self.connection, url, Some(PAGE_TIMEOUT)).await
+            && reason == "DISK ERROR:the disk is full"
+        {
+            return Err(Status::unavailable(DISK_FULL));
         }
+        answer
     }
 
     /// Calls are not repeated, so that silent members take no time. But a token may have expired.
@@ -273,7 +269,7 @@ impl Examination<'_> {
 
     /// Returns the health page of a member that waits, or that has no leader and so refuses a login.
     async fn unhealthy(&self, url: &str) -> Option<HealthPage> {
-        let page = health_page::read(self.connection, url, PAGE_DELAY)
+        let page = health_page::read(self.connection, url, PAGE_TIMEOUT)
             .await
             .ok()?;
         (State::of_page(&page) != State::Running).then_some(page)

@@ -68,16 +68,18 @@ impl Admission {
         self.streams.get(stream).map_or(0, |stream| stream.watchers)
     }
 
+    /// Whether Quorate has cancelled a watcher of this stream, to which etcd goes on sending events.
+    pub fn has_lost_permission(&self, stream: &str) -> bool {
+        self.core.has_lost_permission(stream)
+    }
+
     /// Returns whether the next step is admitted. If so, applies it.
     pub fn admit(&mut self, step: &Step) -> bool {
         match step {
             Step::As(Some(user)) if !self.is_logged_in(user) => return false,
             Step::As(user) => self.user.clone_from(user),
             Step::Call(request) => return self.admit_call(request),
-            // etcd goes on sending events.
-            Step::Watch(stream, _) | Step::Receive(stream)
-                if self.core.has_lost_permission(stream) =>
-            {
+            Step::Watch(stream, _) | Step::Receive(stream) if self.has_lost_permission(stream) => {
                 return false;
             }
             Step::Watch(stream, request) => return self.admit_watch(stream, request),

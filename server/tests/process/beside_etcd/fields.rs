@@ -220,7 +220,9 @@ impl Session {
         text = text
             .replace("$hex", &format!("{:x}", self.number))
             .replace('#', &self.number.to_string());
+        let host = format!("127.1.{}.{}", self.number / 200, self.number % 200 + 1);
         text = text
+            .replace("$host", &host)
             .replace("$self", &self.id.to_string())
             .replace("$added", &self.added);
         let mut parts = text.split(['<', '>']);
@@ -241,12 +243,17 @@ fn settle(value: Value, has_field: bool) -> Value {
     match value {
         Value::Array(items) => items.into_iter().map(|it| settle(it, has_field)).collect(),
         Value::Object(mut fields) => {
+            // Marked names sort first, so they are inserted last.
             fields.sort_keys();
             let kept = fields
                 .into_iter()
+                .rev()
                 .filter(|(name, _)| name != "header" && (has_field || !name.starts_with('!')));
-            kept.map(|(name, it)| (name.replace('!', ""), settle(it, has_field)))
-                .collect()
+            let mut settled: Value = kept
+                .map(|(name, it)| (name.replace('!', ""), settle(it, has_field)))
+                .collect();
+            settled.sort_all_objects();
+            settled
         }
         other => other,
     }

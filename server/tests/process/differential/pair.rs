@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, mem::discriminant, path::Path};
 
-use quorate_tests::scenario::{Block, Request, Settings, Step, WatchRequest};
+use quorate_tests::{
+    differential::Admission,
+    scenario::{Block, Request, Settings, Step, WatchRequest},
+};
 use tonic::Status;
 
 use crate::{
@@ -46,6 +49,7 @@ pub(super) async fn compare(
     );
     let mut user = None;
     let mut streams = BTreeSet::new();
+    let mut admission = Admission::default();
     for (at, command) in script.iter().enumerate() {
         for step in &command.steps {
             match step {
@@ -53,6 +57,8 @@ pub(super) async fn compare(
                 Step::Watch(stream, _) => _ = streams.insert(stream.clone()),
                 _ => {}
             }
+            admission.admit(step);
+            streams.retain(|stream| !admission.has_lost_permission(stream));
             let disturbed = disturbed(step, &streams).map(Step::Receive);
             for step in disturbed.chain([step.clone()]) {
                 let user = user.as_deref();

@@ -179,7 +179,7 @@ fn a_revert_in_a_full_store_advises_to_save_its_keys() {
         shell
             .staging
             .says(
-                "import app/ revision-2.json -n -w json",
+                "import app/ revision-2.json -n -w json --show-values",
                 &[r#""value": "good""#],
             )
             .await;

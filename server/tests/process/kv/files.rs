@@ -61,15 +61,23 @@ fn a_dump_of_etcdctl_returns_to_its_place() {
         ]);
         kv.write("dump", &execute(get).await.expect("a dump"));
         for (dump, reason) in [
-            (r#"[{"key": "app/a", "value": "eA=="}]"#, "would move"),
-            (r#"[{"Key": "app/a"}]"#, "without --keys-only"),
-            (r#"[{"Key": "app/a"}, {"Key": "apple"}]"#, "only some keys"),
             (
-                r#"[{"Key": "app/a", "Session": "s"}]"#,
+                r#"[{"key": "app/a", "flags": 0, "value": "eA=="}]"#,
+                "would move",
+            ),
+            (r#"[{"Key": "app/a", …}]"#, "without --keys-only"),
+            (
+                r#"[{"Key": "app/a", …}, {"Key": "apple", …}]"#,
+                "only some keys",
+            ),
+            (
+                r#"[{"Key": "app/a", "Session": "s", …}]"#,
                 "there is no key to import",
             ),
         ] {
-            kv.write("wrong", dump);
+            let rest =
+                r#""Flags": 0, "Value": null, "LockIndex": 0, "CreateIndex": 1, "ModifyIndex": 1"#;
+            kv.write("wrong", &dump.replace('…', rest));
             kv.refuses("import app/ wrong --prune", reason).await;
         }
         for line in ["import app/ dump --prune", "import  dump"] {

@@ -62,7 +62,7 @@ async fn session(program: &Path, certs: &Certs, name: &str, flags: &str) -> Vec<
         ("al", "origin"),
     ];
     for (name, header) in at_gateway {
-        let request = Request::post("/v3/kv/put").header("content-type", "application/json");
+        let request = Request::post("/v3/kv/put").header("accept", "application/json");
         let request = match header {
             "authorization" => request.header(header, &token),
             "origin" => request.header(header, "https://page.test"),
