@@ -29,6 +29,7 @@ const REMEDIES: &[(&str, &str, &str)] = &[
     ("restore that with `--backup", "--backup-to", "set the generation to \"NEXT backup\", or give another backup.to"),
     ("to use a copy as a separate", "new generation", "to use a copy, follow docs/start/helm.md#use-a-copy-of-the-namespace"),
     ("make a snapshot with `quorate", "--salvage`", "SAVE"),
+    ("write root's current password", "this member again", "write root's current password to the Secret of auth.secret, and delete this pod"),
     ("give this member a --root-password-file", "current password", "set auth.secret to a Secret with root's current password"),
     ("docs/recover/emergency.md#a-member-was", "-removed", "HELM"),
     ("docs/recover/emergency.md#a-member-has-the", "-directory", "HELM"),

@@ -62,17 +62,15 @@ pub(crate) fn deadline_exceeded() -> Status {
     Status::deadline_exceeded("context deadline exceeded")
 }
 
-/// Returns the error of a call from those of its last two attempts. The deadline usually passes in the middle of an
-/// attempt, and then only the earlier error names the cause, such as a refused certificate.
-fn last_error(last: &Status, earlier: Option<&Status>, was_sent: bool) -> Status {
-    let text = match earlier.filter(|_| last.code() == Code::DeadlineExceeded) {
-        Some(cause) => format!(
-            "{}; the last error was: {}",
-            last.message(),
-            cause.message()
-        ),
-        None => last.message().to_owned(),
-    };
+/// Returns the error of a call whose `last` attempt has failed. If that attempt got no answer, the cause is often in an
+/// `earlier` error, such as a certificate that the only running member refuses.
+fn last_error(last: &Status, earlier: &[String], was_sent: bool) -> Status {
+    let mut text = last.message().to_owned();
+    if last.code() == Code::DeadlineExceeded || NotSent::is_source_of(last) {
+        for error in earlier.iter().filter(|it| *it != last.message()) {
+            text += &format!("; an earlier attempt: {error}");
+        }
+    }
     let status = Status::with_metadata(last.code(), text, last.metadata().clone());
     match was_sent {
         true => status,
@@ -118,7 +116,7 @@ impl Client {
             None => self.endpoints.count(),
             Some(_) => 1,
         };
-        let (mut attempts, mut was_sent, mut earlier) = (0, false, None);
+        let (mut attempts, mut was_sent, mut earlier) = (0, false, Vec::new());
         loop {
             let (route, result) = self.attempt(request, deadline).await;
             let status = match result {
@@ -134,9 +132,11 @@ impl Client {
             };
             was_sent |= !NotSent::is_source_of(&status);
             if !(self.options.retries && repeats) || clock::now() + pause >= deadline {
-                return Err(last_error(&status, earlier.as_ref(), was_sent));
+                return Err(last_error(&status, &earlier, was_sent));
             }
-            earlier = Some(status);
+            earlier.retain(|it| it != status.message());
+            earlier.insert(0, status.message().to_owned());
+            earlier.truncate(endpoints);
             clock::sleep(pause).await;
         }
     }

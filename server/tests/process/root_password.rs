@@ -176,7 +176,8 @@ fn a_new_member_needs_the_password_of_root_or_must_have_been_added() {
                 new.add_flags(&[&format!("--root-password-file={}", file.display())]);
                 let refused = new.fails_to_start().await;
                 assert!(
-                    refused.contains("--root-password-file is wrong"),
+                    refused.contains("--root-password-file is wrong")
+                        && !refused.contains("member add"),
                     "{refused}"
                 );
                 assert_eq!(root.member_list().await.expect("listed").len(), 1);

@@ -44,7 +44,7 @@ fn only_own_and_listed_pages_may_use_a_member_and_only_by_a_known_name() {
             "https://page.test",
             r#"add "https://page.test:443" to --cors"#,
         ),
-        ("localhost:1", "null", "403 Forbidden"),
+        ("localhost:1", "null", "serve the page over http"),
     ];
     let for_all = [
         (

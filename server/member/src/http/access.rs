@@ -92,10 +92,11 @@ fn refusal(config: &AccessConfig, request: &Request) -> Option<(StatusCode, Stri
     } else if config.allows_origin(&page) {
         return None;
     } else {
-        let flag = as_flag(&page);
-        format!(
-            "web pages of the origin {page:?} may not use this member; to allow them, add {flag:?} to --cors"
-        )
+        let remedy = match as_flag(&page) {
+            Some(flag) => format!("to allow them, add {flag:?} to --cors"),
+            None => "serve the page over http or https, and add that origin to --cors".to_owned(),
+        };
+        format!("web pages of the origin {page:?} may not use this member; {remedy}")
     };
     Some((StatusCode::FORBIDDEN, reason))
 }
@@ -110,13 +111,13 @@ fn is_own(page: &str, request: &Request, connection: Origin) -> bool {
         || address.is_some_and(|it| it.eq_ignore_ascii_case(authority(request)))
 }
 
-/// Returns an origin as `--cors` needs it, with its port.
-fn as_flag(page: &str) -> String {
+/// Returns an origin as `--cors` needs it, with its port. A page from a file has no origin that the flag could name.
+fn as_flag(page: &str) -> Option<String> {
     let uri: Uri = page.parse().unwrap_or_default();
     match (uri.scheme_str(), uri.port()) {
-        (Some("http"), None) => format!("{page}:80"),
-        (Some("https"), None) => format!("{page}:443"),
-        (Some("http" | "https"), Some(_)) => page.to_owned(),
-        _ => "*".to_owned(),
+        (Some("http"), None) => Some(format!("{page}:80")),
+        (Some("https"), None) => Some(format!("{page}:443")),
+        (Some("http" | "https"), Some(_)) => Some(page.to_owned()),
+        _ => None,
     }
 }

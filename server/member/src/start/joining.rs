@@ -297,9 +297,11 @@ impl Leader<'_> {
                         return Err(NodeError::NotSupported.into());
                     }
                     Ok(Err(status)) if Refusal::of(&status) == Some(Refusal::NeedsRoot) => {
-                        return Err(JoinError::NeedsRoot {
-                            is_wrong: request.root_password.is_some(),
-                            steps: String::new(),
+                        return Err(match request.root_password {
+                            Some(_) => JoinError::WrongRootPassword,
+                            None => JoinError::NeedsRoot {
+                                steps: String::new(),
+                            },
                         });
                     }
                     // Other members do not lead, or are down.

@@ -86,9 +86,6 @@ impl Gateway {
         if request.method() != Method::POST {
             return error::response(&Status::unimplemented("Method Not Allowed"));
         }
-        if let Err(status) = request::check_origin(request.headers()) {
-            return error::response(&status);
-        }
         let origin = request.extensions().get::<Origin>().copied();
         match request::to_grpc(request, method, self.json_bytes_max).await {
             Ok(call) => {

@@ -19,39 +19,6 @@ use super::message;
 /// Headers with this prefix become metadata of the call, without the prefix.
 const METADATA_PREFIX: &str = "grpc-metadata-";
 
-/// Content types that a web page can send to other sites without a preflight request.
-const CROSS_SITE_CONTENT_TYPES: [&str; 3] = [
-    "application/x-www-form-urlencoded",
-    "multipart/form-data",
-    "text/plain",
-];
-
-/// Rejects requests that a web page has sent without a preflight request. Browsers send `Origin`
-/// with them; other clients may use any content type.
-///
-/// # Errors
-/// `PERMISSION_DENIED`.
-pub(crate) fn check_origin(headers: &HeaderMap) -> Result<(), Status> {
-    if !headers.contains_key(header::ORIGIN) {
-        return Ok(());
-    }
-    let kind = headers
-        .get(header::CONTENT_TYPE)
-        .map_or(&b""[..], HeaderValue::as_bytes);
-    let kind = kind
-        .split(|byte| *byte == b';')
-        .next()
-        .unwrap_or_default()
-        .trim_ascii();
-    let is_kind = |known: &&str| kind.eq_ignore_ascii_case(known.as_bytes());
-    match kind.is_empty() || CROSS_SITE_CONTENT_TYPES.iter().any(is_kind) {
-        true => Err(Status::permission_denied(
-            "requests of web pages need the header Content-Type: application/json",
-        )),
-        false => Ok(()),
-    }
-}
-
 /// Converts a request to a call of `method`.
 ///
 /// # Errors
@@ -196,40 +163,5 @@ impl Messages {
             let next = messages.next().await?;
             Some((next, messages))
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rejects_requests_that_browsers_send_without_asking() {
-        let is_allowed = |headers: &[(HeaderName, &'static str)]| {
-            let headers = headers
-                .iter()
-                .map(|(name, value)| (name.clone(), HeaderValue::from_static(value)));
-            check_origin(&headers.collect()).is_ok()
-        };
-        let origin = (header::ORIGIN, "http://example.com");
-        assert!(is_allowed(&[]));
-        assert!(is_allowed(&[(
-            header::CONTENT_TYPE,
-            "application/x-www-form-urlencoded"
-        )]));
-        assert!(is_allowed(&[
-            origin.clone(),
-            (header::CONTENT_TYPE, "application/json")
-        ]));
-        assert!(!is_allowed(std::slice::from_ref(&origin)));
-        for kind in [
-            "text/plain;charset=UTF-8",
-            "Multipart/Form-Data; boundary=x",
-        ] {
-            assert!(
-                !is_allowed(&[origin.clone(), (header::CONTENT_TYPE, kind)]),
-                "{kind}"
-            );
-        }
     }
 }

@@ -177,12 +177,12 @@ fn a_command_names_the_refusal_of_its_certificate() {
         let mut member = single_member(QUORATE.as_ref(), &certs.directory, "one", FLAGS);
         member.start();
         member.wait_for_log("ready to serve client requests").await;
-        // Whether the deadline passes during an attempt, or between two, is a matter of chance.
+        // The second endpoint is down. At which attempt the deadline passes is a matter of chance.
         for _ in 0..5 {
             let mut get = std::process::Command::new(QUORATE);
             get.args(["kv", "get", "a", "--command-timeout=2s"]);
             get.arg(format!(
-                "--endpoints=https://127.0.0.1:{}",
+                "--endpoints=https://127.0.0.1:{},https://127.0.0.1:1",
                 member.client_port()
             ));
             get.arg("--cacert").arg(certs.path("ca.pem"));

@@ -8,8 +8,16 @@ pub(super) fn shown(flag: &str, value: &str) -> String {
     match (flag, value.split_once(':')) {
         ("discovery-password", _) if !value.is_empty() => HIDDEN.to_owned(),
         ("discovery-user", Some((name, _))) => format!("{name}:{HIDDEN}"),
-        _ => value.to_owned(),
+        _ => without_user(value).unwrap_or_else(|| value.to_owned()),
     }
+}
+
+/// Hides the user and the password in a URL, such as that of a proxy. A key of S3 may contain slashes.
+fn without_user(url: &str) -> Option<String> {
+    let (scheme, rest) = url.split_once("://")?;
+    let (user, rest) = rest.rsplit_once('@')?;
+    user.contains(':')
+        .then(|| format!("{scheme}://{HIDDEN}@{rest}"))
 }
 
 /// Returns a command line as it may be shown. A value follows its flag after `=`, or as the next argument.
@@ -42,6 +50,14 @@ mod tests {
                 "-discovery-password (hidden) --name a",
             ),
             ("--discovery-user u:p", "--discovery-user u:(hidden)"),
+            (
+                "--discovery-proxy=http://u:p@h:1",
+                "--discovery-proxy=http://(hidden)@h:1",
+            ),
+            (
+                "--backup-to s3://k:s/t@b/c",
+                "--backup-to s3://(hidden)@b/c",
+            ),
             ("-discovery-user=u:p", "-discovery-user=u:(hidden)"),
             (
                 "--discovery-user=u --name=a:b",

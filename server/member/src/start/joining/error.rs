@@ -86,15 +86,19 @@ pub enum JoinError {
         /// Name or ID of the member.
         name: String,
     },
+    /// The cluster has authentication, and has refused the password of this member. Adding the member by hand would be
+    /// no remedy, because the member would then give root that password.
+    #[error(
+        "the cluster has authentication, and the password in --root-password-file is wrong; write root's current password \
+         to that file, and start this member again"
+    )]
+    WrongRootPassword,
     /// The cluster has authentication, and its peer port has no certificates.
     #[error(
-        "the cluster has authentication, so only root may add a member{}; give this member a --root-password-file with \
-         root's current password, or first run {steps} as root",
-        if *.is_wrong { ", and the password in --root-password-file is wrong" } else { "" }
+        "the cluster has authentication, so only root may add a member; give this member a --root-password-file with \
+         root's current password, or first run {steps} as root"
     )]
     NeedsRoot {
-        /// Whether this member has sent a password.
-        is_wrong: bool,
         /// The commands that add this member.
         steps: String,
     },
