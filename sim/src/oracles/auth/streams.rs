@@ -22,6 +22,8 @@ struct Asked {
     record: usize,
     /// The login that returned the client's token.
     login: Option<u64>,
+    /// Whether the client has created another watch with this token at this member, which may be on the same gRPC stream.
+    may_share_stream: bool,
     /// The stages at which the member may have created it; `None` until the client has heard of that.
     created: Option<Stages>,
 }
@@ -106,12 +108,13 @@ impl Judge<'_> {
     }
 
     /// For each stage at which the member may have created a watch, returns the first later stage without its
-    /// permission, or `usize::MAX`. A token that was ignored names no user, and a deleted user never comes back.
+    /// permission, or `usize::MAX`. A deleted user never comes back. While authentication is disabled, the token is
+    /// ignored, so the watch has a user only if its gRPC stream has shown that user before.
     fn losses(&self, asked: &Asked) -> Vec<usize> {
         let (token, needed) = (self.token_of(asked), Needed::to_read(&asked.keys));
-        let loss = |created: usize| {
+        let loss = |created: usize, is_known: bool| {
             let is_enabled = self.timeline.get(created).rights.enabled();
-            let mut user = token.filter(|_| is_enabled).map(|it| it.user);
+            let mut user = token.filter(|_| is_enabled || is_known).map(|it| it.user);
             let mut later = self.timeline.after(created);
             let lost = later.find(|(_, stage)| {
                 user.take_if(|it| stage.deletes(it));
@@ -122,7 +125,7 @@ impl Judge<'_> {
         let stages = asked.created.clone().into_iter().flatten();
         stages
             .filter(|it| self.passes(*it, token, &needed))
-            .map(loss)
+            .flat_map(|it| [loss(it, false), loss(it, asked.may_share_stream)])
             .collect()
     }
 
@@ -213,13 +216,17 @@ impl Streams {
                 None => _ = self.logins.remove(client),
             },
             What::WatchOpen(watch) => {
+                let login = self.logins.get(&watch.client).copied();
+                let mut created = self.watches.values().filter(|it| it.created.is_some());
                 let asked = Asked {
                     what: format!("watch{}", watch.watch),
                     keys: watch.keys.clone(),
                     member: watch.member,
                     at_ns,
                     record,
-                    login: self.logins.get(&watch.client).copied(),
+                    login,
+                    may_share_stream: created
+                        .any(|it| (it.login, it.member) == (login, watch.member)),
                     created: None,
                 };
                 self.watches.insert(watch.watch, asked);
@@ -239,6 +246,7 @@ impl Streams {
                     at_ns,
                     record,
                     login: self.logins.get(&client).copied(),
+                    may_share_stream: false,
                     created: None,
                 };
                 self.observing.insert(client, asked);
