@@ -47,15 +47,16 @@ class OtherSites(unittest.TestCase):
             url = store.url.replace("127.0.0.1", host)
             self.page.goto(page or f"{url}/version")
             answered = self.page.evaluate(ATTEMPTS, [url, {way: b64(way) for way in WAYS}])
-            self.assertEqual([way for way in WAYS if store.pair(way)], answered)
-            return answered
+            written = [way for way in WAYS if store.pair(way)]
+            self.assertLessEqual(set(answered), set(written))
+            return written
 
     def test_a_page_on_another_port_needs_the_flag(self):
         self.assertEqual(self.written((), "127.0.0.1", self.site), [])
-        self.assertEqual(self.written((f"--cors={self.site}",), "127.0.0.1", self.site), ["json", "socket"])
+        self.assertEqual(self.written((f"--cors={self.site}",), "127.0.0.1", self.site), WAYS)
 
     def test_a_page_whose_name_resolves_to_the_member_needs_the_flag(self):
         self.assertEqual(self.written((), "rebound.test"), [])
         self.assertEqual(self.written(("--cors=*",), "rebound.test"), [])
-        self.assertEqual(self.written(("--host-whitelist=rebound.test,127.0.0.1",), "rebound.test"), ["json", "socket"])
-        self.assertEqual(self.written((), "localhost"), ["json", "socket"])
+        self.assertEqual(self.written(("--host-whitelist=rebound.test,127.0.0.1",), "rebound.test"), WAYS)
+        self.assertEqual(self.written((), "localhost"), WAYS)
