@@ -1,7 +1,8 @@
 # A test for promtool. Simulated members have no certificates, so these series are written by hand. Time begins at 0.
 rule_files: [../../docs/monitoring/alerts.yml]
 tests:
-  - input_series:
+  - interval: 1m
+    input_series:
       - series: quorate_certificate_expiry_time_seconds{job="etcd",file="31-days"}
         values: 2678400x10
       - series: quorate_certificate_expiry_time_seconds{job="etcd",file="29-days"}
