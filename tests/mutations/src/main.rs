@@ -52,6 +52,10 @@ const SUITES: &[(&str, &str)] = &[
     ("ports", "--workspace --lib a_port_that_stops"),
     ("frozen members", "--workspace --test process frozen::"),
     (
+        "revocations",
+        "--workspace --test process revocations::a_watcher_gets",
+    ),
+    (
         "late members",
         "--workspace --test process -- has_started_alone before_its_first_start still_sends_its_snapshot",
     ),
