@@ -48,7 +48,8 @@ class OtherSites(unittest.TestCase):
             self.page.goto(page or f"{url}/version")
             answered = self.page.evaluate(ATTEMPTS, [url, {way: b64(way) for way in WAYS}])
             written = [way for way in WAYS if store.pair(way)]
-            self.assertLessEqual(set(answered), set(written))
+            # A browser hides the answer to a blind request from a page of another origin.
+            self.assertEqual(answered, [way for way in written if way != "blind" or not page])
             return written
 
     def test_a_page_on_another_port_needs_the_flag(self):
