@@ -105,15 +105,21 @@ fn a_running_copy_does_not_take_the_backups_over() {
         let (mut original, mut copy) = (alone(&directory, "original"), alone(&directory, "copy"));
         let (original, copy) = (&mut original.members[0], &mut copy.members[0]);
         backups.add_to(original);
-        backups.add_to(copy);
         original.start();
         backups.write(original, 2).await;
         original.stop().await;
         copy_directory(&original.data_dir(), &copy.data_dir());
+        // The copy gets ahead before it writes backups, so that no revision has a backup of both clusters.
+        copy.start();
+        for _ in 0..20 {
+            eventually("a put", LIMIT, async || copy.client().put("k", "v").await).await;
+        }
+        copy.stop().await;
         original.start();
         backups.write(original, 1).await;
+        backups.add_to(copy);
         copy.start();
-        let of_copy = backups.write(copy, 20).await;
+        let of_copy = backups.write(copy, 1).await;
         assert_warns(original, "different histories").await;
         copy.kill();
 
