@@ -79,13 +79,6 @@ serviceMonitor:
   enabled: false
   labels: {}
 
-# The recovery of chart 0.2.0; prefer `generation`. It runs only the pod with this number, as a cluster of its own. Delete
-# that pod, for a restore with its claim. When its data is right, delete the other claims, and remove these values.
-recovery:
-  member: null
-  restoreFrom: "" # it begins with the newest backup at this location, not with its own data
-# If that restore asks for --backup, use generation: "2 backup from=LOCATION id=BACKUP" instead.
-
 # Keeps the names, the data directory and the user of Bitnami's chart for etcd: true for its version 9 or later, or 8.
 # docs/move/kubernetes.md lists the values of that chart that work here.
 bitnami: false

@@ -14,14 +14,16 @@ DNS_SECONDS = 30
 
 
 def life(kubernetes: Kubernetes) -> None:
-    """A release of chart 0.2.0 with the default values is upgraded, restarted, repaired, grown and shrunk."""
+    """A release of the previous chart with the default values is upgraded, restarted, repaired, grown and shrunk."""
     with namespace(kubernetes, "life") as space:
         members = Members(space, NAME)
-        members.upgrade(chart=kubernetes.earlier_chart)
+        members.upgrade(chart=kubernetes.previous_chart)
         members.wait(3)
         first = members.ids()
         with members.writing("helm upgrade"):
-            members.upgrade("founding=false", "extraArgs={--auto-compaction-retention=1h}", reuse="--reuse-values")
+            # A StatefulSet without a storage class cannot get one, so the chart must ignore the global class.
+            changes = ["founding=false", "extraArgs={--auto-compaction-retention=1h}", "global.storageClass=other"]
+            members.upgrade(*changes, reuse="--reuse-values")
             members.wait(3)
         with members.writing("rolling restart"):
             took = members.restart()
@@ -66,8 +68,30 @@ def life(kubernetes: Kubernetes) -> None:
         members.has_all_writes(0, 1, 2)
 
 
+def old_recovery(kubernetes: Kubernetes) -> None:
+    """An upgrade is refused until the previous chart has finished a recovery with its value `recovery`."""
+    with namespace(kubernetes, "old-recovery") as space:
+        members = Members(space, NAME)
+        members.upgrade(chart=kubernetes.previous_chart)
+        members.wait(3)
+        with members.writing("writes"):
+            pass
+        members.upgrade("recovery.member=0", chart=kubernetes.previous_chart)
+        members.delete_pods(0)
+        members.wait(1)
+        refused(members.upgrade, f"a recovery from {members.pod(0)} is in progress")
+        refused(lambda: members.upgrade("recovery=null"), "helm get notes store")
+        expect("claims of the other pods" in space.helm("get", "notes", "store"), "the notes lack the next step")
+        members.delete_claims(1, 2)
+        members.upgrade("recovery.member=null", chart=kubernetes.previous_chart)
+        members.wait(3)
+        with members.writing("upgrade after the recovery"):
+            members.upgrade()
+            members.wait(3)
+
+
 def losses(kubernetes: Kubernetes) -> None:
-    """A cluster with TLS, users, backups and DNS loses two volumes, and then all. It recovers as with chart 0.2.0."""
+    """A cluster with TLS, users, backups and DNS loses all volumes, and after the restore two of them."""
     with namespace(kubernetes, "losses") as space:
         space.create("Secret", "root", stringData={"root-password": "secret"})
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
@@ -84,34 +108,32 @@ def losses(kubernetes: Kubernetes) -> None:
         other = f"--endpoints=https://{members.pod(1)}.{NAME}-headless.{space.name}.svc.cluster.local:2379"
         until(lambda: members.inside(0, other, "get", "a", "--write-out=json"), "the certificate lacks the name of a pod")
 
-        with members.writing("two lost volumes"):
-            members.delete_claims(0, 1)
-            members.delete_pods(0, 1)
-            members.waits_for(0, "has no leader")
-            # With the wrong number, the way back must not cost the last volume.
-            members.upgrade("recovery.member=0")
-            members.upgrade("recovery.member=null")
-            members.upgrade("recovery.member=2")
-            space.kubectl("delete", "pod", members.pod(2), "--ignore-not-found")
-            members.wait(1)
-            refused(lambda: members.upgrade("recovery.member=null"), "kubectl delete pvc")
-            members.delete_claims(0, 1)
-            members.upgrade("recovery.member=null")
-            members.wait(3)
-
+        with members.writing("writes"):
+            pass
         revision = json.loads(members.inside(0, "get", "a", "--write-out=json"))["header"]["revision"]
         listing = ["exec", members.pod(0), "--", "quorate", "backup", "list", "/backups/first"]
         until(lambda: re.search(rf"\b{revision}\b", space.kubectl(*listing)), "no backup has the last write")
         members.delete_claims(0, 1, 2)
         members.delete_pods(0, 1, 2)
         members.waits_for(0, "/backups/first has backups")
-        members.upgrade("recovery.member=0", "recovery.restoreFrom=/backups/first", "backup.to=/backups/second")
-        members.delete_pods(0)
-        members.wait(1)
-        members.delete_pods(0)
-        members.wait(1)
-        members.delete_claims(1, 2)
-        members.upgrade("recovery.member=null", "recovery.restoreFrom=")
+        members.upgrade("generation=2 backup from=/backups/first", "backup.to=/backups/second")
+        members.delete_pods(0, 1, 2)
         members.wait(3)
         members.has_all_writes(0, 1, 2)
         print("  all volumes lost: no founding, and the backup has every write", flush=True)
+
+        with members.writing("a restart, which must not repeat the restore"):
+            members.delete_pods(0, 1, 2)
+            members.wait(3)
+
+        with members.writing("two lost volumes"):
+            members.delete_claims(0, 1)
+            members.delete_pods(0, 1)
+            members.waits_for(0, "has no leader")
+            # With the wrong survivor, the way back must not cost the last volume.
+            members.upgrade(f"generation=3 survivor={members.pod(0)}")
+            members.waits_for(2, "name another survivor")
+            members.roll_back()
+            members.upgrade(f"generation=3 survivor={members.pod(2)}")
+            members.delete_pods(0, 1, 2)
+            members.wait(3)

@@ -33,8 +33,7 @@ class Kubernetes:
     etcd: str
     # The image with a shell and tar.
     busybox: str
-    # Versions 0.2.0 and 0.3.0 of the chart.
-    earlier_chart: Path
+    # The chart of the previous release.
     previous_chart: Path
     # The directory of the private node; `None` in another cluster.
     node: Path | None
@@ -110,7 +109,7 @@ class Members:
         """Installs Quorate's chart, or changes values."""
         own = self.space.kubernetes
         image = "image.repository={},image.tag={}".format(*own.quorate.split(":"))
-        # Earlier charts do not know this value.
+        # Chart 0.4.0 does not know this value.
         access = () if chart else ("auth.allowOpen=true",)
         sets = (f"--set={value}" for value in (image, "resources.requests.cpu=10m", *access, *values))
         others = reuse if self.is_ours() else "--reset-values"

@@ -48,13 +48,13 @@ def member_list(members: Members) -> list[dict[str, object]]:
 
 
 def copied_namespace(kubernetes: Kubernetes) -> None:
-    """A release of chart 0.3.0 is upgraded, and then copied with its volumes and without them."""
+    """A release of the previous chart is upgraded, and then copied with its volumes and without them."""
     with namespace(kubernetes, "original") as space, namespace(kubernetes, "drill") as drill:
         members, copied = Members(space, NAME), Members(drill, NAME)
         members.upgrade(chart=kubernetes.previous_chart)
         members.wait(3)
         first = member_list(members)
-        with members.writing("upgrade from chart 0.3.0"):
+        with members.writing("upgrade from the previous chart"):
             members.upgrade("founding=false")
             members.wait(3)
         expect(member_list(members) == first, "the upgrade has changed the members or their URLs")

@@ -26,8 +26,6 @@ def address(number: int, namespace: str) -> str:
 @dataclass
 class Pod:
     template: dict
-    # The containers that have not completed, beginning with the init containers.
-    containers: list[dict]
     process: subprocess.Popen | None = None
     started: float = 0
 
@@ -57,13 +55,12 @@ class StatefulSet:
         self.delete(*self.pods.keys() - set(self.numbers()))
 
     def numbers(self) -> range:
-        first = self.spec.get("ordinals", {}).get("start", 0)
-        return range(first, first + self.spec["replicas"])
+        return range(self.spec["replicas"])
 
     def reconcile(self) -> None:
         template = self.spec["template"]
         for number in self.numbers():
-            pod = self.pods.setdefault(number, Pod(template, template["spec"].get("initContainers", []) + template["spec"]["containers"]))
+            pod = self.pods.setdefault(number, Pod(template))
             if (not pod.process or pod.process.poll() is not None) and time.monotonic() > pod.started + RESTART_SECONDS:
                 self.start(number, pod)
         # A rolling update goes down from the last pod, and stops at one that is not ready.
@@ -74,9 +71,7 @@ class StatefulSet:
                 break
 
     def start(self, number: int, pod: Pod) -> None:
-        if pod.process and pod.process.returncode == 0 and len(pod.containers) > 1:
-            pod.containers.pop(0)
-        container = pod.containers[0]
+        (container,) = pod.template["spec"]["containers"]
         variables = self.variables | {it["name"]: it["value"] for it in container["env"] if "value" in it}
         command = [self.server, *(self.localize(number, it) for it in container["command"][1:] + container["args"])]
         self.volume(number).mkdir(exist_ok=True)

@@ -8,8 +8,8 @@ from .tools import run
 
 TREE = Path(__file__).resolve().parents[3]
 
-# A commit with each earlier version of the chart.
-EARLIER_COMMITS = {"0.2.0": "6aed1524", "0.3.0": "37a762a"}
+# The commit of the previous release, 0.4.0.
+PREVIOUS_COMMIT = "4f314b10"
 
 # Python has no parser for YAML, so Helm converts it.
 TO_JSON = '{"all": [{{ range splitList "\\n---\\n" (.Files.Get "input") }}{{ fromYaml . | toJson }},{{ end }}{}]}'
@@ -28,8 +28,8 @@ def render(helm: Path, chart: Path, values: dict, namespace: str = "default") ->
     return {it["kind"]: it for it in reversed(objects) if it}
 
 
-def earlier_chart(directory: Path, version: str = "0.2.0") -> Path:
-    """Takes a chart from the history."""
-    archive, commit = directory / f"chart-{version}.tgz", EARLIER_COMMITS[version]
-    run("git", "-C", TREE, "archive", "--prefix=quorate/", f"--output={archive}", f"{commit}:server/packaging/chart")
+def previous_chart(directory: Path) -> Path:
+    """Takes the chart of the previous release from the history."""
+    archive = directory / "previous-chart.tgz"
+    run("git", "-C", TREE, "archive", "--prefix=quorate/", f"--output={archive}", f"{PREVIOUS_COMMIT}:server/packaging/chart")
     return archive

@@ -234,21 +234,22 @@ class Release:
         for step in [self.check, self.copy_the_namespace, self.check, self.drill, self.check]:
             step()
 
-    def reverted_recovery(self) -> None:
-        """Restores with the values of chart 0.2.0, and reverts them before the other claims are deleted."""
+    def reverted_restore(self) -> None:
+        """Restores with a new location for backups, and reverts the values while two volumes still have the old data."""
         self.upgrade(replicas=3)
         self.check()
         revision, earlier = self.backed_up(), self.writes[-1].cluster
-        backup = FIRST_VALUES["backup"] | {"to": "/backups/second"}
-        self.apply(self.values | {"recovery": {"member": 0, "restoreFrom": "/backups/main"}, "backup": backup})
+        restore = {"generation": "2 backup from=/backups/main", "backup": FIRST_VALUES["backup"] | {"to": "/backups/second"}}
+        self.apply(self.values | restore)
         self.pods.lose_volumes(0)
+        self.pods.delete(1, 2)
         self.settle()
         self.upgrade()
         self.watch()
         self.pods.delete(0, 1, 2)
         self.watch()
-        self.pods.lose_volumes(1, 2)
-        self.upgrade(backup=backup)
+        self.upgrade(**restore)
+        self.pods.delete(*self.pods.outdated())
         self.writes = [it for it in self.writes if it.revision <= revision or it.cluster != earlier]
         self.check()
 

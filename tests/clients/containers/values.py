@@ -16,7 +16,6 @@ REFUSED = [
     ({"tls": {"issuer": {"name": "ca"}}}, "set tls.enabled=true"),
     ({"backup": {"to": "/var/backups"}}, "no location of backups"),
     ({"replicas": 5, "shrinkTo": 3}, "set shrinkTo=0"),
-    ({"recovery": {"member": 3}}, "below replicas"),
     ({"dns": {"enabled": True}, "auth": {"secret": "s"}}, "set dns.user"),
     ({"generation": "1 backup"}, "is no generation"),
     ({"generation": "2 backup accept-loss"}, "is no generation"),
@@ -24,7 +23,9 @@ REFUSED = [
     ({"extraArgs": ["-force-new-cluster=1"], "generation": "4 empty"}, 'generation="5 survivor=POD"'),
     ({"extraEnv": [{"name": "ETCD_FORCE_NEW_CLUSTER", "value": "True"}]}, "a cluster of its own"),
     ({"extraEnvVars": [{"name": "ETCD_FORCE_NEW_CLUSTER", "valueFrom": {"secretKeyRef": {"name": "a", "key": "b"}}}]}, "of its own"),
-    ({"generation": 2, "recovery": {"member": 0}}, "only in generation 1"),
+    ({"recovery": {"member": 0}}, "generation has replaced"),
+    ({"recovery": {"member": 1}, "generation": 2}, "generation has replaced"),
+    ({"recovery": {"restoreFrom": "s3://a/b"}, "backup": {"secret": "s3"}}, "generation has replaced"),
     ({"image": {"repository": "bitnamilegacy/etcd"}}, "that of etcd"),
     ({"bitnami": True, "persistence": {"enabled": False}}, "members need volumes"),
     ({"auth": {"rbac": {"create": True}}}, "generates no password"),
@@ -48,7 +49,7 @@ HONOURED = [
     ({"extraArgs": ["--force-new-cluster=false"]}, "StatefulSet", "--force-new-cluster=false"),
     ({"extraEnv": [{"name": "ETCD_FORCE_NEW_CLUSTER", "value": "false"}]}, "StatefulSet", "ETCD_FORCE_NEW_CLUSTER"),
     ({"extraArgs": ["--force-new-cluster"], "replicas": 1}, "StatefulSet", "--force-new-cluster"),
-    ({"recovery": {"member": 1}}, "StatefulSet", "--force-new-cluster"),
+    ({}, "StatefulSet", '"--generation=1"'),
     ({"extraEnv": [{"name": "POD_NAMESPACE", "value": "other"}]}, "StatefulSet", "$(OWN_POD_NAMESPACE).svc"),
     ({"generation": "2 survivor=a of=1 accept-loss"}, "StatefulSet", "of=1 accept-loss"),
     ({"bitnami": 8, "replicaCount": 0}, "StatefulSet", '"replicas": 0'),
@@ -65,6 +66,15 @@ HONOURED = [
     ({"serviceMonitor": {"enabled": True}}, "ServiceMonitor", '"port": "metrics"'),
 ]
 
+# With --reuse-values, a release keeps the defaults of its first chart through all upgrades, and never gets newer ones.
+# These values must change nothing. `None` removes a default.
+REUSED = [
+    {"recovery": {"member": None, "restoreFrom": ""}},
+    {"recovery": None},
+    dict.fromkeys(["generation", "service", "networkPolicy", "extraVolumes", "extraVolumeMounts", "podSecurityContext", "commonAnnotations"]),
+    {"image": {"registry": None}, "tls": {"issuer": None}},
+]
+
 
 def check(kubernetes: Kubernetes) -> None:
     run(kubernetes.helm, "lint", "--strict", "--set=auth.allowOpen=true", kubernetes.chart)
@@ -76,6 +86,9 @@ def check(kubernetes: Kubernetes) -> None:
         refused(partial(objects, values), advice)
     for values, kind, part in HONOURED:
         expect(part in json.dumps(objects(values).get(kind)), f"with {values}, the {kind} lacks {part}")
+    plain = objects({"peerTls": {"enabled": False}})
+    for values in REUSED:
+        expect(objects({"peerTls": {"enabled": False}} | values) == plain, f"{values} changes the objects")
     for source in [{"issuer": {"name": "ca"}}, {"secret": "own"}]:
         values = {"peerTls": source, "tls": {"enabled": True, **source}}
         expect(objects(values) == objects(values), f"two renders with {source} differ")

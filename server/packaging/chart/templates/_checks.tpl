@@ -1,7 +1,17 @@
+{{/* Refuses the removed value `recovery`, and an upgrade while an earlier chart still runs only the pod that it names. */}}
+{{- define "quorate.checkRecovery" -}}
+{{- $name := include "quorate.fullname" . }}
+{{- with dig "metadata" "annotations" "quorate/survivor" "" (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+  {{- fail (printf "a recovery from %s-%s is in progress, and this chart cannot finish it; finish it with the chart that began it, as `helm get notes %s` describes, and then repeat this upgrade" $name . $.Release.Name) }}
+{{- end }}
+{{- if or (not (kindIs "invalid" (.Values.recovery).member)) (.Values.recovery).restoreFrom }}
+  {{- fail "generation has replaced the value recovery; finish a recovery that is in progress with the chart that began it; otherwise remove recovery from the values; to restore, set the next generation, as in generation=\"2 survivor=POD\" or generation=\"2 backup from=LOCATION\"; see docs/start/helm.md#restore" }}
+{{- end }}
+{{- end }}
+
 {{/* Refuses values that contradict each other. */}}
 {{- define "quorate.checkValues" -}}
 {{- $values := .Values }}
-{{- $survivor := include "quorate.survivor" . }}
 {{- $replicas := int (include "quorate.replicas" .) }}
 {{- $generation := include "quorate.generation" . }}
 {{- if gt (len (include "quorate.fullname" .)) 52 }}
@@ -10,22 +20,14 @@
   {{- fail "tls.clientCertAuth needs tls.enabled, and a tls.secret or tls.issuer whose CA signs the certificates of clients" }}
 {{- else if and $values.dns.enabled (include "quorate.auth" . | fromJson).secret (not $values.dns.user) }}
   {{- fail "with authentication, DNS serves only what a user may read; set dns.user" }}
-{{- else if and (or $values.backup.secret $values.backup.claim) (not (or $values.backup.to $values.recovery.restoreFrom (ne $generation "1"))) }}
+{{- else if and (or $values.backup.secret $values.backup.claim) (not (or $values.backup.to (ne $generation "1"))) }}
   {{- fail "no backups would be written; set backup.to" }}
-{{- else if and $values.recovery.restoreFrom (not $survivor) }}
-  {{- fail "recovery.restoreFrom needs recovery.member, the number of the pod that restores the backup" }}
-{{- else if and $values.recovery.restoreFrom (eq $values.recovery.restoreFrom $values.backup.to) }}
-  {{- fail "a restored cluster needs a location of its own; change backup.to" }}
 {{- else if and $values.shrinkTo $replicas (ne (int $values.shrinkTo) $replicas) }}
   {{- fail "shrinkTo differs from replicas; unless you have just removed members, set shrinkTo=0" }}
-{{- else if and $survivor (ge (int $survivor) $replicas) }}
-  {{- fail "recovery.member must be the number of a pod, which is below replicas" }}
-{{- else if and $survivor (ne $generation "1") }}
-  {{- fail "recovery works only in generation 1; remove it, and set the next generation with survivor=POD or backup" }}
 {{- else if not (regexMatch "^(1|([2-9]|[1-9][0-9]{1,2})( (empty|survivor=[^ ]+( of=[0-9]+)?( accept-loss)?|snapshot=/[^ ]+|backup( (from|of|id|time|revision)=[^ ]+)*))?)$" $generation) }}
   {{- fail (printf "%q is no generation; give 1, or a higher number and one of: empty, survivor=POD [of=GENERATION] [accept-loss], snapshot=/FILE, backup [from=LOCATION] [of=GENERATION] [id=BACKUP] [time=TIME | revision=REVISION]" $generation) }}
 {{- end }}
-{{- if and (gt $replicas 1) (not $survivor) (include "quorate.forces" .) }}
+{{- if and (gt $replicas 1) (include "quorate.forces" .) }}
   {{- fail (printf "--force-new-cluster would make each pod a cluster of its own; remove it from extraArgs, extraEnv and extraEnvVars; to go on with the data of one pod, set generation=\"%d survivor=POD\"" (add1 (first (splitList " " $generation)))) }}
 {{- end }}
 {{- range $key, $port := pick $values "tls" "peerTls" }}
@@ -33,7 +35,7 @@
     {{- fail (printf "%s.secret and %s.issuer have no effect; set %s.enabled=true" $key $key $key) }}
   {{- end }}
 {{- end }}
-{{- range compact (list $values.backup.to $values.recovery.restoreFrom) }}
+{{- with $values.backup.to }}
   {{- if not (or (hasPrefix "s3://" .) (and $values.backup.claim (hasPrefix "/backups/" .))) }}
     {{- fail (printf "%q is no location of backups; give s3://BUCKET/PREFIX, or /backups/NAME with backup.claim" .) }}
   {{- end }}
@@ -77,7 +79,7 @@
 {{- end }}
 {{- $replicas := int (include "quorate.replicas" .) }}
 {{- if and $replicas (not (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members"))) }}
-  {{- with include "quorate.claims" (list . $replicas -1 "") }}
+  {{- with include "quorate.claims" (list . $replicas) }}
     {{- fail (printf "an earlier cluster had more pods; install with its number of replicas, or, if their data is not wanted, run `kubectl delete pvc %s`" .) }}
   {{- end }}
 {{- end }}
@@ -88,8 +90,6 @@
 {{- $running := last . }}
 {{- $name := $running.metadata.name }}
 {{- $replicas := int (include "quorate.replicas" $) }}
-{{- $survivor := include "quorate.survivor" $ }}
-{{- $survived := dig "metadata" "annotations" "quorate/survivor" "" $running }}
 {{- $list := dig "data" "ETCD_INITIAL_CLUSTER" "" (lookup "v1" "ConfigMap" $.Release.Namespace (print $name "-members")) }}
 {{- $before := ternary (len (splitList "," $list)) (int $running.spec.replicas) (ne $list "") }}
 {{- $containers := toJson $running.spec.template.spec.containers }}
@@ -105,13 +105,6 @@
   {{- fail (printf "the cluster would keep counting on the pods from %s-%d on; to keep them, set replicas=%d; otherwise remove their members with `etcdctl member remove`, and set shrinkTo=%d" $name $replicas $before $replicas) }}
 {{- end }}
 {{- include "quorate.checkFixedFields" . }}
-{{- /* Unless the recovery has succeeded, the other claims may have the only copy of the data. */}}
-{{- $hasRecovered := and $survived $running.status.readyReplicas $running.status.updatedReplicas }}
-{{- if and $hasRecovered (not $survivor) }}
-  {{- with include "quorate.claims" (list $ 0 $replicas $survived) }}
-    {{- fail (printf "the other pods must begin empty, or they would continue the old cluster; if %s-%s serves the right data, run `kubectl delete pvc %s`" $name $survived .) }}
-  {{- end }}
-{{- end }}
 {{- if not (contains "--auto-join" $containers) }}
   {{- include "quorate.checkSwitch" . }}
 {{- end }}
@@ -141,17 +134,15 @@
 {{- end }}
 {{- end }}
 
-{{/* Lists the claims of the pods from one number up to another one (-1 for all), without that of a spared pod. */}}
+{{/* Lists the claims of the pods from this number on. */}}
 {{- define "quorate.claims" -}}
 {{- $ := first . }}
-{{- $from := int (index . 1) }}
-{{- $end := int (index . 2) }}
-{{- $spared := last . }}
+{{- $from := int (last .) }}
 {{- $prefix := printf "data-%s-" (include "quorate.fullname" $) }}
 {{- $found := list }}
 {{- range (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace "").items }}
   {{- $number := trimPrefix $prefix .metadata.name }}
-  {{- if and (hasPrefix $prefix .metadata.name) (regexMatch "^[0-9]+$" $number) (ne $number $spared) (ge (int $number) $from) (or (lt $end 0) (lt (int $number) $end)) }}
+  {{- if and (hasPrefix $prefix .metadata.name) (regexMatch "^[0-9]+$" $number) (ge (int $number) $from) }}
     {{- $found = append $found .metadata.name }}
   {{- end }}
 {{- end }}

@@ -70,17 +70,10 @@ another namespace then has other URLs than --initial-cluster, which makes it wai
 {{ ternary "https" "http" .Values.peerTls.enabled }}
 {{- end }}
 
-{{/* The number of the only pod during a recovery; otherwise empty. */}}
-{{- define "quorate.survivor" -}}
-{{ if not (kindIs "invalid" .Values.recovery.member) }}{{ int .Values.recovery.member }}{{ end }}
-{{- end }}
-
 {{/* The value of --initial-cluster-state: "new" allows a founding. */}}
 {{- define "quorate.state" -}}
 {{- $running := lookup "v1" "ConfigMap" .Release.Namespace (print (include "quorate.fullname" .) "-members") -}}
-{{- if include "quorate.survivor" . -}}
-existing
-{{- else if kindIs "bool" .Values.founding -}}
+{{- if kindIs "bool" .Values.founding -}}
 {{ ternary "new" "existing" .Values.founding }}
 {{- else -}}
 {{ dig "data" "ETCD_INITIAL_CLUSTER_STATE" (ternary "new" "existing" (not .Values.bitnami)) $running }}

@@ -43,7 +43,7 @@ lacks the defaults that are newer than itself, so templates must not rely on tho
 {{- $persistence := .Values.persistence | default dict }}
 {{- $global := .Values.global | default dict }}
 {{- $class := coalesce .Values.storage.className $global.storageClass $persistence.storageClass $global.defaultStorageClass }}
-{{- /* Chart 0.2.0 ignores the global classes, and a StatefulSet cannot get one later. */}}
+{{- /* A StatefulSet cannot get a class later. One that chart 0.2.0 has created lacks the global class for good. */}}
 {{- range ((lookup "apps/v1" "StatefulSet" .Release.Namespace (include "quorate.fullname" .)).spec).volumeClaimTemplates }}
   {{- if not (or (hasKey .spec "storageClassName") $.Values.storage.className $persistence.storageClass) }}
     {{- $class = "" }}

@@ -1,16 +1,15 @@
+{{- include "quorate.checkRecovery" . }}
 {{- include "quorate.checkValues" . }}
 {{- include "quorate.checkBitnamiValues" . }}
 {{- include "quorate.checkUpgrade" . }}
 {{- include "quorate.checkAccess" . }}
 {{- $name := include "quorate.fullname" . }}
-{{- $survivor := include "quorate.survivor" . }}
 {{- $client := include "quorate.clientScheme" . }}
 {{- $peer := include "quorate.peerScheme" . }}
 {{- $host := print "$(POD_NAME)." (include "quorate.ownDomain" .) }}
 {{- $volume := ternary "/var/lib/etcd" "/bitnami/etcd" (not .Values.bitnami) }}
 {{- $user := ternary 65532 1001 (not .Values.bitnami) }}
 {{- $auth := include "quorate.auth" . | fromJson }}
-{{- $generation := include "quorate.generation" . }}
 
 {{- /* A probe with this key and path, and with defaults that the value with that key overrides. */}}
 {{- define "quorate.probe" -}}
@@ -19,66 +18,13 @@
 {{ index . 1 }}: {{ merge (dict "httpGet" (dict "path" (index . 2) "port" "metrics")) (omit $given "enabled") (last .) | toJson }}
 {{- end }}
 {{- end }}
-
-{{- /* What the member and the restore have in common. */}}
-{{- define "quorate.container" -}}
-{{- $ := first . -}}
-image: {{ include "quorate.image" $ | quote }}
-imagePullPolicy: {{ $.Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: { drop: [ALL] }
-resources: {{ toJson $.Values.resources }}
-terminationMessagePolicy: FallbackToLogsOnError
-env:
-  - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-  - { name: {{ include "quorate.namespaceVariable" $ }}, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-  - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-  {{- /* An image of 0.2.0 ignores this variable. It refuses the flag, which later generations get. */}}
-  {{- if eq (include "quorate.generation" $) "1" }}
-  - { name: ETCD_GENERATION, value: "1" }
-  {{- end }}
-  {{- range include "quorate.extraEnv" $ | fromJsonArray }}
-  - {{ toJson . }}
-  {{- end }}
-envFrom:
-  - configMapRef: { name: {{ include "quorate.fullname" $ }}-members }
-  {{- with $.Values.backup.secret }}
-  - secretRef: { name: {{ quote . }} }
-  {{- end }}
-volumeMounts:
-  - { name: data, mountPath: {{ last . }} }
-  - { name: tmp, mountPath: /tmp }
-  {{- if $.Values.peerTls.enabled }}
-  - { name: peer-tls, mountPath: /etc/quorate/peer-tls, readOnly: true }
-  {{- end }}
-  {{- if $.Values.tls.enabled }}
-  - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
-  {{- end }}
-  {{- if (include "quorate.auth" $ | fromJson).secret }}
-  - { name: auth, mountPath: /etc/quorate/auth, readOnly: true }
-  {{- end }}
-  {{- if $.Values.backup.claim }}
-  - { name: backups, mountPath: /backups }
-  {{- end }}
-  {{- range $.Values.extraVolumeMounts }}
-  - {{ toJson . }}
-  {{- end }}
-{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
-  labels: {{- include "quorate.labels" . | nindent 4 }}
-  annotations: {{ merge (ternary dict (dict "quorate/survivor" $survivor) (not $survivor)) (.Values.commonAnnotations | default dict) | toJson }}
+  {{- include "quorate.metadata" . | nindent 2 }}
 spec:
-  {{- if $survivor }}
-  replicas: 1
-  ordinals: { start: {{ $survivor }} }
-  {{- else }}
   replicas: {{ include "quorate.replicas" . }}
-  {{- end }}
   serviceName: {{ $name }}-headless
   # Members wait for each other.
   podManagementPolicy: Parallel
@@ -125,30 +71,50 @@ spec:
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $apart }} }]
           {{- end }}
-      {{- with .Values.recovery.restoreFrom }}
-      initContainers:
-        - name: restore
-          {{- include "quorate.container" (list $ $volume) | nindent 10 }}
-          command: [quorate, backup, restore]
-          args:
-            - {{ quote . }}
-            # The pod may be created again. The token tells this restore from earlier ones.
-            - --once
-            - --initial-cluster-token={{ print . " " $.Values.backup.to | sha256sum | trunc 16 }}
-            - --name=$(POD_NAME)
-            - --data-dir={{ $volume }}/data
-            - --initial-advertise-peer-urls={{ $peer }}://{{ $host }}:2380
-            - --initial-cluster=$(POD_NAME)={{ $peer }}://{{ $host }}:2380
-      {{- end }}
       containers:
         - name: etcd
-          {{- include "quorate.container" (list . $volume) | nindent 10 }}
+          image: {{ include "quorate.image" . | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          resources: {{ toJson .Values.resources }}
+          terminationMessagePolicy: FallbackToLogsOnError
+          env:
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: {{ include "quorate.namespaceVariable" . }}, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+            {{- range include "quorate.extraEnv" . | fromJsonArray }}
+            - {{ toJson . }}
+            {{- end }}
+          envFrom:
+            - configMapRef: { name: {{ include "quorate.fullname" . }}-members }
+            {{- with .Values.backup.secret }}
+            - secretRef: { name: {{ quote . }} }
+            {{- end }}
+          volumeMounts:
+            - { name: data, mountPath: {{ $volume }} }
+            - { name: tmp, mountPath: /tmp }
+            {{- if .Values.peerTls.enabled }}
+            - { name: peer-tls, mountPath: /etc/quorate/peer-tls, readOnly: true }
+            {{- end }}
+            {{- if .Values.tls.enabled }}
+            - { name: tls, mountPath: /etc/quorate/tls, readOnly: true }
+            {{- end }}
+            {{- if $auth.secret }}
+            - { name: auth, mountPath: /etc/quorate/auth, readOnly: true }
+            {{- end }}
+            {{- if .Values.backup.claim }}
+            - { name: backups, mountPath: /backups }
+            {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
           command: [quorate]
           args:
             - --auto-join
-            {{- if ne $generation "1" }}
-            - {{ print "--generation=" $generation | quote }}
-            {{- end }}
+            - {{ print "--generation=" (include "quorate.generation" .) | quote }}
             - --name=$(POD_NAME)
             - --data-dir={{ $volume }}/data
             - --listen-client-urls={{ $client }}://0.0.0.0:2379
@@ -191,9 +157,6 @@ spec:
             {{- with .Values.dns.user }}
             - {{ print "--dns-user=" . | quote }}
             {{- end }}
-            {{- end }}
-            {{- if and $survivor (not .Values.recovery.restoreFrom) }}
-            - --force-new-cluster
             {{- end }}
             {{- with .Values.autoCompactionMode }}
             - --auto-compaction-mode={{ . }}
