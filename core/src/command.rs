@@ -121,14 +121,15 @@ pub enum Command {
 }
 
 impl Command {
-    /// The version from which on members can apply this command. `None` means all versions. An older
+    /// The version from which on members can apply this command. `None` means all supported releases. An older
     /// member would stop, so the command must not be proposed before the cluster has this version.
     pub fn since(&self) -> Option<Version> {
         match self {
-            Self::Members(_) | Self::Downgrade { .. } => Some(Version::MEMBER_CHANGES),
-            Self::BoundedTxn { .. } => Some(Version::BOUNDED_TXN),
             Self::Quota(_) => Some(Version::QUOTAS),
-            Self::Put(_)
+            Self::Members(_)
+            | Self::Downgrade { .. }
+            | Self::BoundedTxn { .. }
+            | Self::Put(_)
             | Self::DeleteRange(_)
             | Self::Txn(_)
             | Self::Compact { .. }

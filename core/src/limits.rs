@@ -6,13 +6,6 @@ pub const LEASE_TTL_MAX_S: i64 = 9_000_000_000;
 /// Maximum number of leases in one replicated batch of renewals or expiries.
 pub const LEASE_BATCH_MAX: usize = 500;
 
-/// Maximum size in bytes of the keys and values that a batch of
-/// [`View::expiry_batches`](crate::View::expiry_batches) deletes, unless it has a single lease.
-pub const LEASE_BATCH_BYTES_MAX: usize = 1 << 20;
-
-/// What each key adds to that size: about as much as the numbers of its event.
-pub const LEASE_BATCH_KEY_BYTES: usize = 64;
-
 /// How long after its deadline a lease is expired, in milliseconds. Clients count the time to live
 /// from when they receive a response, slightly later than the leader does.
 pub const LEASE_GRACE_MS: u64 = 300;

@@ -365,8 +365,7 @@ impl StateMachine {
     fn change_members(&mut self, change: &MemberChange) -> Result<Response, Error> {
         let state = &mut self.0;
         state.members = state.members.with(change)?;
-        // The members that form the cluster can apply this command.
-        state.cluster_version.get_or_insert(Version::MEMBER_CHANGES);
+        state.cluster_version.get_or_insert(Version::INITIAL);
         Ok(Response::Members)
     }
 

@@ -68,7 +68,7 @@ pub enum RevisionAt {
 
 impl View {
     /// Returns the stamp of a revision that is readable, or is that of a readable version of a key. Revisions
-    /// that were imported, or written before [`Version::STAMPS`](crate::Version::STAMPS), have none.
+    /// that were imported, or written before release 0.2.0, have none.
     pub fn stamp(&self, revision: i64) -> Option<Stamp<'_>> {
         self.store.stamps.get(revision)
     }

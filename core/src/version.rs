@@ -22,36 +22,22 @@ pub struct Version {
 pub struct NotAVersion;
 
 impl Version {
-    /// The version before changes of the members.
-    pub const FIRST: Self = Self::new(3, 5, 0);
+    /// The version of a cluster's initial state. Each founder computes that state alone, so it cannot change.
+    pub const INITIAL: Self = Self::new(3, 5, 1);
 
-    /// Adds [`Command::Members`](crate::Command::Members) and
-    /// [`Command::Downgrade`](crate::Command::Downgrade).
-    pub const MEMBER_CHANGES: Self = Self::new(3, 5, 1);
-
-    /// Adds [`Command::BoundedTxn`](crate::Command::BoundedTxn).
-    pub const BOUNDED_TXN: Self = Self::new(3, 5, 2);
-
-    /// Adds [`View::origin_nonce`](crate::View::origin_nonce).
+    /// The entry that first sets this version, or a later one, fixes
+    /// [`View::origin_nonce`](crate::View::origin_nonce).
     pub const ORIGINS: Self = Self::new(3, 5, 3);
 
-    /// Members keep their files below `member/` in the data directory.
-    pub const MEMBER_DIRECTORY: Self = Self::new(3, 5, 4);
-
-    /// Checkpoints refer to large values, which members store in files of their own.
-    pub const VALUE_FILES: Self = Self::new(3, 5, 5);
-
-    /// Members store their vote twice, and the URLs of their peers, so that they can repair their logs.
-    pub const LOG_REPAIR: Self = Self::new(3, 5, 6);
-
-    /// Checkpoints have a hash of all applied entries and their outcomes, which members compare.
+    /// The entry that first sets this version, or a later one, begins the hash of all applied entries, which members
+    /// compare.
     pub const RUNNING_HASH: Self = Self::new(3, 5, 7);
-
-    /// Proposals have the wall clock of the leader, and checkpoints have [stamps](crate::stamp).
-    pub const STAMPS: Self = Self::new(3, 5, 8);
 
     /// Adds [`Command::Quota`](crate::Command::Quota), and checkpoints have [quotas](crate::quota).
     pub const QUOTAS: Self = Self::new(3, 5, 9);
+
+    /// The version of the previous release, which every member supports. A cluster gets it without asking its members.
+    pub const BASE: Self = Self::QUOTAS;
 
     /// The newest version that this code supports.
     ///
@@ -65,11 +51,6 @@ impl Version {
             minor,
             patch,
         }
-    }
-
-    /// The version without the additions.
-    pub fn of_api(self) -> Self {
-        Self { patch: 0, ..self }
     }
 
     /// Whether a cluster of this version can be downgraded to `target`: by one minor version.
@@ -125,8 +106,7 @@ mod tests {
 
     #[test]
     fn only_the_displayed_text_is_parsed() {
-        assert_eq!("3.5.0".parse(), Ok(Version::FIRST));
-        assert!(Version::FIRST < Version::LATEST);
+        assert_eq!("3.5.1".parse(), Ok(Version::INITIAL));
         for text in [
             "", "3", "3.5", "3.5.0.0", "3.5.x", "03.5.0", "+3.5.0", " 3.5.0",
         ] {

@@ -15,7 +15,7 @@ use crate::{
     error::Error,
     kv::{Event, KeyRange, LeaseId},
     lease::table::LeaseTable,
-    limits::{self, LEASE_BATCH_BYTES_MAX, LEASE_BATCH_KEY_BYTES},
+    limits,
     members::Members,
     quota::{Quota, Usage},
     request::{PageRequest, RangeRequest, TxnRequest},
@@ -164,38 +164,6 @@ impl View {
     /// Returns a lease with its keys.
     pub fn lease(&self, id: LeaseId) -> Option<LeaseInfo> {
         self.leases.info(id)
-    }
-
-    /// Divides leases that are due into batches, each of which deletes at most
-    /// [`LEASE_BATCH_BYTES_MAX`] of keys and values, or has a single lease. The server does not use this: it
-    /// gives each lease a revision of its own, because clients limit the size of a revision.
-    pub fn expiry_batches(&self, ids: &[LeaseId]) -> Vec<Vec<LeaseId>> {
-        let (mut batches, mut room_bytes) = (Vec::<Vec<LeaseId>>::new(), 0);
-        for &id in ids {
-            let bytes = self.expiry_bytes(id);
-            match batches.last_mut() {
-                Some(batch) if bytes <= room_bytes => batch.push(id),
-                _ => {
-                    batches.push(vec![id]);
-                    room_bytes = LEASE_BATCH_BYTES_MAX;
-                }
-            }
-            room_bytes = room_bytes.saturating_sub(bytes);
-        }
-        batches
-    }
-
-    /// The size of the keys and values of a lease. Stops counting when it exceeds that of a batch.
-    fn expiry_bytes(&self, id: LeaseId) -> usize {
-        let mut bytes = 0;
-        for key in self.leases.get(id).into_iter().flat_map(|it| &it.keys) {
-            let value_bytes = self.store.get(key).map_or(0, |it| it.value_bytes());
-            bytes += LEASE_BATCH_KEY_BYTES + key.len() + value_bytes;
-            if bytes > LEASE_BATCH_BYTES_MAX {
-                break;
-            }
-        }
-        bytes
     }
 
     /// Whether a lease exists.
@@ -352,13 +320,6 @@ impl View {
     /// effect.
     pub fn hash_compactions(&self) {
         self.store.compaction_hashes.iter().for_each(drop);
-    }
-
-    /// Computes a checksum of the data that clients have stored, which is equal on members with the
-    /// same data. Unlike [`Self::state_hash`] it does not depend on the log: changes of the leader,
-    /// restarts and renewals of leases do not affect it. Reads the whole state.
-    pub fn content_hash(&self) -> u32 {
-        without_loading(|load| self.content_hash_with(load))
     }
 
     /// Number of keys at the current revision.

@@ -167,13 +167,17 @@ fn checkpoints_do_not_depend_on_physical_compaction() {
     assert_eq!(restored.size_bytes(), machine.size_bytes());
 }
 
+fn content_hash(machine: &StateMachine) -> u32 {
+    crate::values::without_loading(|load| machine.content_hash_with(load))
+}
+
 #[test]
 fn the_content_hash_does_not_depend_on_the_log() {
     let id = LeaseId::new(1).unwrap();
     let mut machine = StateMachine::new();
     apply(&mut machine, Command::LeaseGrant { id, ttl_s: 60 });
     put(&mut machine, "a".into(), b"1".to_vec(), None);
-    let hash = machine.content_hash();
+    let hash = content_hash(&machine);
 
     // Another leader, with a log index and a time that have longer encodings.
     machine.skip(1000, 300);
@@ -188,15 +192,15 @@ fn the_content_hash_does_not_depend_on_the_log() {
         },
     });
     assert!(!applied.lease_changes.is_empty());
-    assert_eq!(machine.content_hash(), hash);
+    assert_eq!(content_hash(&machine), hash);
     let restored = StateMachine::from_checkpoint(machine.checkpoint()).unwrap();
-    assert_eq!(restored.content_hash(), hash);
+    assert_eq!(content_hash(&restored), hash);
 
     // Different states with encodings of equal length.
     let with = |value: &[u8]| {
         let mut machine = StateMachine::new();
         put(&mut machine, "a".into(), value.to_vec(), None);
-        machine.content_hash()
+        content_hash(&machine)
     };
     assert_ne!(with(b"1"), with(b"2"));
 }

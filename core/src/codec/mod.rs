@@ -94,8 +94,7 @@ impl Proposal {
         self.encode_at(None)
     }
 
-    /// Encodes a log entry, with the wall clock of the leader in milliseconds since 1970. That needs
-    /// [`Version::STAMPS`].
+    /// Encodes a log entry, with the wall clock of the leader in milliseconds since 1970.
     pub fn encode_at(&self, wall_ms: Option<u64>) -> Bytes {
         let (version, header_bytes) = match wall_ms {
             None => (PROPOSAL_VERSION, COMMAND_OFFSET),

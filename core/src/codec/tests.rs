@@ -12,7 +12,6 @@ use crate::{
         SortOrder, SortTarget, TxnRequest,
     },
     validate::Valid,
-    version::Version,
 };
 
 /// Encodes a command whose author is a member.
@@ -100,7 +99,7 @@ fn commands() -> Vec<Command> {
             instance: 128,
         }),
         Command::ClusterVersion {
-            version: Version::FIRST,
+            version: "3.5.0".parse().unwrap(),
         },
         Command::Authenticate {
             user: "al".into(),
@@ -142,7 +141,7 @@ fn commands() -> Vec<Command> {
             peer_urls: Vec::new(),
         }),
         Command::Downgrade {
-            target: Some(Version::FIRST),
+            target: Some("3.5.0".parse().unwrap()),
         },
         Command::Downgrade { target: None },
         Command::BoundedTxn {

@@ -115,7 +115,9 @@ impl View {
         Ok(hash)
     }
 
-    /// Like [`Self::content_hash`].
+    /// Computes a checksum of the data that clients have stored, which is equal on members with the
+    /// same data. Unlike [`Self::state_hash`] it does not depend on the log: changes of the leader,
+    /// restarts and renewals of leases do not affect it. Reads the whole state.
     ///
     /// # Errors
     ///

@@ -257,19 +257,3 @@ fn a_member_keeps_the_data_directory_that_it_was_first_known_with() {
     assert_eq!(tell("other", 2), ("first".to_owned(), 1));
     assert_eq!(tell("renamed", 1), ("renamed".to_owned(), 1));
 }
-
-#[test]
-fn expiries_are_divided_by_the_size_of_their_keys_and_values() {
-    let mut log = Log::new();
-    for (lease, kib) in (1..).zip([400, 400, 400, 2_000, 0, 1_000]) {
-        log.grant(lease, 5);
-        let request = PutRequest {
-            lease: Some(id(lease)),
-            ..PutRequest::new(format!("k{lease}"), vec![0; kib << 10])
-        };
-        log.apply(Command::Put(Valid::<PutRequest>::check(request).unwrap()));
-    }
-    let due: Vec<LeaseId> = (1..=7).map(id).collect();
-    let batches = log.machine.expiry_batches(&due);
-    assert_eq!(batches, [&due[..2], &due[2..3], &due[3..4], &due[4..]]);
-}

@@ -87,7 +87,8 @@ fn a_stamp_lasts_as_long_as_its_revision_or_a_key() {
 fn stamps_change_no_answer_of_etcd() {
     let (with, without) = (written_at(&[1, 2]), written_at(&[0, 0]));
     assert_eq!(with.hash_kv(0), without.hash_kv(0));
-    assert_eq!(with.content_hash(), without.content_hash());
+    let hash = |it: &StateMachine| it.content_hash_with(&mut |_| unreachable!("no threshold"));
+    assert_eq!(hash(&with), hash(&without));
     assert_eq!(with.size_bytes(), without.size_bytes());
     assert_ne!(with.state_hash(), without.state_hash());
 }

@@ -9,17 +9,18 @@ use std::{
 
 use futures_util::Stream;
 use quorate_admission::Admission;
-use quorate_core::{Version, kv::LeaseId, probe};
+use quorate_core::{Version, kv::LeaseId};
 use quorate_founding::{InitialData, OriginState, lineage::Relation};
 use quorate_ids::{ClusterId, MemberId};
 use quorate_node::PeerCalls;
+use quorate_probe::probe;
 use quorate_proto::{
     insight::{ReportRequest, ReportResponse},
     peer::{self, peer_server},
     refusal::Refusal,
 };
 use quorate_replication::{
-    peers::{Claim, PEER_MESSAGE_BYTES_MAX},
+    peers::{Claim, PEER_MESSAGE_BYTES_MAX, TOO_OLD_REMEDY},
     raft::TracedService,
     values,
 };
@@ -50,11 +51,9 @@ const ORIGIN_MISMATCH: Mismatch = Mismatch {
               the cluster that is no longer wanted, and move their data directories away before they \
               are added again",
 };
-const EARLIER_RELEASE: Mismatch = Mismatch {
-    code: "origin-mismatch",
-    message: "request origin mismatch: the caller runs an earlier release, which cannot take part \
-              in this cluster; upgrade it, or stop it if it belongs to a cluster that is no longer \
-              wanted",
+const EARLY_BUILD: Mismatch = Mismatch {
+    code: "peer-too-old",
+    message: TOO_OLD_REMEDY,
 };
 const CALLEE_MISMATCH: Mismatch = Mismatch {
     code: "call-misdirected",
@@ -115,9 +114,7 @@ impl PeerService {
             Relation::Same | Relation::Newcomer(_) => Ok(relation),
             Relation::Elder => Err(Refusal::NotJoined.into()),
             Relation::Predecessor | Relation::Stranger => {
-                let warning = claim
-                    .origin_state
-                    .map_or(EARLIER_RELEASE, |_| ORIGIN_MISMATCH);
+                let warning = claim.origin_state.map_or(EARLY_BUILD, |_| ORIGIN_MISMATCH);
                 self.warn_of_mismatch(claim, warning);
                 Err(Refusal::OtherOrigin.into())
             }

@@ -1,6 +1,7 @@
 //! Reads sample data directories of earlier versions, because their formats stay supported.
 //!
-//! The samples have segments of 4 KiB; `format/v5.txt` describes the content of `format/v5`.
+//! The samples have segments of 4 KiB; `format/v5.txt` describes the content of `format/v5`. Release 0.4.0
+//! has written `format/v13`.
 //!
 //! After a change of a format, increment [`NEWEST`], add it to [`SUPPORTED`], and create a new sample
 //! with `cargo test --test basics format:: -- --ignored`. Never change a committed sample.
@@ -27,14 +28,14 @@ use quorate_runtime::clock;
 
 use crate::{
     LIMIT,
-    harness::{Observed as _, copy_directory, eventually, refusal, with_member},
+    harness::{Observed as _, copy_directory, eventually, with_member},
 };
 
 /// The sample in the current formats.
-const NEWEST: &str = "v12";
+const NEWEST: &str = "v13";
 
 const SUPPORTED: &[&str] = &[
-    "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12",
+    "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12", "v13",
 ];
 
 fn sample(version: &str) -> PathBuf {
@@ -141,8 +142,7 @@ fn samples_of_supported_versions_are_read() {
                 node.read_barrier().await.expect("the member is the leader");
                 let found = describe(node);
                 node.defragment().await.expect("write a checkpoint");
-                let is_moved = async || refusal(fs::metadata(scratch.join("identity")));
-                eventually("the files are moved", LIMIT, is_moved).await;
+                assert!(!scratch.join("identity").exists(), "the files are moved");
                 found
             });
             let found = found.expect("start the server");

@@ -57,7 +57,7 @@ fn value_file_bytes(member: &Member) -> usize {
     sizes.map(|it| it.len() as usize).sum()
 }
 
-/// Writes checkpoints until one refers to files, which needs the cluster version.
+/// Writes checkpoints until one refers to files with all values.
 async fn store_values(member: &Member) {
     eventually("value files", LIMIT, async || {
         member.client().call(DefragmentRequest {}).await?;

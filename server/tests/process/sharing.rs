@@ -27,7 +27,7 @@ pub(crate) async fn quota(member: &Member, arguments: &str) -> Result<String, St
     execute(command).await
 }
 
-/// Waits until the cluster has its version, and sets a quota.
+/// Sets a quota, as soon as the member serves.
 pub(crate) async fn set_quota(member: &Member, arguments: &str) -> String {
     let set = async || quota(member, &format!("set {arguments}")).await;
     eventually("the quota is set", LIMIT, set).await

@@ -1,157 +1,143 @@
-//! Members of older versions are replaced one by one by this version. `ci/upgrade` builds them.
+//! Members of the previous release are replaced one by one by this version. `ci/upgrade` builds that release.
 
 use std::{
     env, fs,
     path::{Path, PathBuf},
-    time::Duration,
 };
 
-use quorate_proto::etcdserverpb::MemberAddRequest;
-use tonic::{Code, Status};
-
 use crate::{
-    doctor,
-    harness::{Cluster, FAST, Member, QUORATE, Writers, assert_kept, eventually, run},
-    second_founding::assert_second_founding_is_refused,
+    harness::{Cluster, FAST, QUORATE, Writers, assert_kept, creating, execute, run},
+    levels::assert_has_all_features,
     sharing::{fill, quota, set_quota},
     snapshots::{
         doubts::{Backups, alone},
-        mistakes::assert_restored_founder_stays_alone,
+        text,
     },
+    takeover::Etcd,
 };
-
-/// Environment variable with the path of the newest release.
-pub(crate) const NEWEST: &str = "QUORATE_NEWEST";
-
-/// Environment variable with the path of the release before generations.
-pub(crate) const BEFORE_GENERATIONS: &str = "QUORATE_BEFORE_GENERATIONS";
-
-/// Environment variable with the path of the release before quotas of prefixes.
-pub(crate) const BEFORE_QUOTAS: &str = "QUORATE_BEFORE_QUOTAS";
-
-/// Environment variable with the path of the release before origins.
-const PREVIOUS: &str = "QUORATE_PREVIOUS";
-
-/// Environment variable with the path of a version that cannot change its members.
-const EARLIER: &str = "QUORATE_EARLIER";
 
 /// Number of writes between two steps.
 const WRITES: usize = 100;
 
-/// Time limit until the cluster has noticed the upgrade. Its members must have been connected for 5 s.
-const LIMIT: Duration = Duration::from_secs(30);
-
-pub(crate) fn program(variable: &str) -> PathBuf {
-    env::var_os(variable).expect("ci/upgrade sets it").into()
+/// The server of the previous release.
+pub(crate) fn previous() -> PathBuf {
+    let path = env::var_os("QUORATE_PREVIOUS");
+    path.expect("ci/upgrade sets it").into()
 }
 
-/// Upgrades three members while clients write. `while_mixed` is called before each step while some have
-/// the old version.
-async fn upgrade(cluster: &mut Cluster, old: &Path, while_mixed: impl AsyncFn(&Cluster)) {
-    let writers = Writers::start(&cluster.clients(), 1, "w/");
-    writers.write(WRITES).await;
-    // The first member returns to the old version once.
-    for (member, program) in [
-        (0, QUORATE.as_ref()),
-        (0, old),
-        (0, QUORATE.as_ref()),
-        (1, QUORATE.as_ref()),
-        (2, QUORATE.as_ref()),
-    ] {
-        if program == old || member > 0 {
-            while_mixed(cluster).await;
-            assert!(cluster.members.iter().all(|it| !it.files().exists()));
-        }
-        let member = &mut cluster.members[member];
-        assert!(member.stop().await.success());
-        member.set_program(program);
-        member.start();
-        member.serves().await;
-        writers.write(WRITES).await;
-    }
-    let all_have_one = async || {
-        let origin_of =
-            |member: &Member| origin(member).ok_or(format!("{} has none", member.name()));
-        cluster.members.iter().map(origin_of).collect()
-    };
-    let origins: Vec<String> = eventually("all have an origin", LIMIT, all_have_one).await;
-    assert!(origins.iter().all(|it| *it == origins[0]), "{origins:?}");
-    for member in &mut cluster.members {
-        member.wait_for_log("the files were moved to member/").await;
-        writers.write(WRITES).await;
-        member.crash().await;
-    }
+async fn install(cluster: &mut Cluster, member: usize, program: &Path) {
+    let member = &mut cluster.members[member];
+    assert!(member.stop().await.success());
+    member.set_program(program);
+    member.start();
+    member.serves().await;
+}
+
+async fn assert_all_have(writers: Writers, cluster: &Cluster) {
     let acknowledged = writers.stop().await;
     cluster.wait_until_caught_up().await;
-    for member in &cluster.members {
+    for member in cluster.running() {
         assert_kept(&acknowledged, member).await;
     }
 }
 
-/// The line with the origin in the identity file of a member.
-pub(crate) fn origin(member: &Member) -> Option<String> {
-    let read = |directory: PathBuf| fs::read_to_string(directory.join("identity"));
-    let identity = read(member.data_dir()).or_else(|_| read(member.files()));
-    let identity = identity.expect("readable");
-    let line = identity.lines().find(|line| line.starts_with("origin "));
-    line.map(str::to_owned)
-}
-
 #[test]
 #[ignore = "needs an older server; ci/upgrade runs it"]
-fn leadership_moves_between_this_version_and_the_newest_release() {
-    move_leadership(&program(NEWEST), true);
-    move_leadership(&program(BEFORE_GENERATIONS), true);
-}
-
-#[test]
-#[ignore = "needs an older server; ci/upgrade runs it"]
-fn leadership_moves_between_this_version_and_the_release_before_quotas() {
-    move_leadership(&program(BEFORE_QUOTAS), false);
-}
-
-#[test]
-#[ignore = "needs an older server; ci/upgrade runs it"]
-fn backups_of_each_release_are_restored_and_continued() {
-    for release in [PREVIOUS, BEFORE_QUOTAS, BEFORE_GENERATIONS, NEWEST] {
-        run(async move |directory| {
-            let (backups, mut cluster) = (
-                Backups(directory.join("backups")),
-                alone(&directory, "member"),
-            );
-            let member = &mut cluster.members[0];
-            backups.add_to(member);
-            for program in [program(release), QUORATE.into()] {
-                member.set_program(&program);
-                member.start();
-                backups.write(member, 1).await;
-                let revision = backups.write(member, 2).await;
-                member.stop().await;
-                backups.ask(&["verify"]).await.expect("all are intact");
-                backups.assert_restores(revision).await;
-            }
-        });
-    }
-}
-
-fn move_leadership(old: &Path, knows_quotas: bool) {
+fn backups_of_the_previous_release_are_restored_and_continued() {
     run(async |directory| {
-        let mut cluster = Cluster::start_program(old, &directory, 3, FAST).await;
-        let writers = Writers::start(&cluster.clients(), 1, "w/");
-        // With such a timeout, only hand-overs and early elections find a leader in time.
-        for member in &mut cluster.members {
-            assert!(member.stop().await.success());
-            member.add_flags(&["--election-timeout=45000"]);
+        let backups = Backups(directory.join("backups"));
+        let member = &mut alone(&directory, "member").members[0];
+        backups.add_to(member);
+        for program in [previous(), QUORATE.into()] {
+            member.set_program(&program);
             member.start();
-            member.serves().await;
+            backups.write(member, 1).await;
+            let revision = backups.write(member, 2).await;
+            member.stop().await;
+            backups.ask(&["verify"]).await.expect("all are intact");
+            backups.assert_restores(revision).await;
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn a_restore_of_the_previous_release_into_a_directory_of_etcd_starts() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let member = &mut etcd.start(&directory, 1, &[]).await.members[0];
+        member.client().put("a", "imported").await.expect("put");
+        member.kill();
+        let (previous, data_dir) = (previous(), member.data_dir());
+        let import = creating(&[text(&previous), "restore", text(&data_dir)], member);
+        execute(import).await.expect("imported");
+        member.set_program(QUORATE.as_ref());
+        member.start();
+        member.serves().await;
+        assert!(member.client().get("a").await.expect("read").is_some());
+        assert_eq!(fs::read_dir(&data_dir).expect("readable").count(), 1);
+    });
+}
+
+/// Release 0.4.0 leaves a cluster at level 1 as long as one of its initial members has never answered.
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn a_cluster_at_level_1_is_upgraded_and_rolled_back_while_a_member_is_missing() {
+    run(async |directory| {
+        let (old, new) = (&previous(), Path::new(QUORATE));
+        let mut cluster = Cluster::stopped(&directory, 5, FAST);
+        for member in &mut cluster.members[..4] {
+            member.set_program(old);
+            member.start();
+        }
+        let writers = Writers::start(&cluster.clients()[..4], 1, "w/");
+        writers.write(WRITES).await;
+        let client = cluster.members[0].client().clone();
+        client.put("large", vec![7; 100_000]).await.expect("put");
+        let refused = quota(&cluster.members[0], "set q/ 1KiB").await;
+        assert!(refused.is_err(), "the cluster is at level 1");
+
+        // A follower writes the new formats before the level rises, and the previous release must read them.
+        let follower = (cluster.leader().await + 1) % 4;
+        install(&mut cluster, follower, new).await;
+        crate::inspect::value_file(&cluster.members[follower]).await;
+        install(&mut cluster, follower, old).await;
+        install(&mut cluster, follower, new).await;
+        hand_over(&cluster, follower).await;
+        set_quota(&cluster.members[(follower + 1) % 4], "q/ 1KiB").await;
+        for member in 0..4 {
+            writers.write(WRITES).await;
+            install(&mut cluster, member, new).await;
+        }
+        assert_has_all_features(&cluster.members[0], &directory).await;
+        cluster.members[4].set_program(old);
+        cluster.members[4].start();
+        cluster.members[4].serves().await;
+        for member in &cluster.members {
+            let large = member.client().get("large").await.expect("read");
+            assert_eq!(large.expect("it exists").value.len(), 100_000);
+            assert!(!member.log().contains("peer-too-old"), "{}", member.log());
+        }
+        assert_all_have(writers, &cluster).await;
+    });
+}
+
+#[test]
+#[ignore = "needs an older server; ci/upgrade runs it"]
+fn leadership_moves_between_this_version_and_the_previous_release() {
+    run(async |directory| {
+        let mut cluster = Cluster::start_program(&previous(), &directory, 3, FAST).await;
+        let writers = Writers::start(&cluster.clients(), 1, "w/");
+        // The first member returns to the previous release once.
+        install(&mut cluster, 0, QUORATE.as_ref()).await;
+        writers.write(WRITES).await;
+        for member in 0..cluster.members.len() {
+            // With such a timeout, only hand-overs and early elections find a leader in time.
+            cluster.members[member].add_flags(&["--election-timeout=45000"]);
+            install(&mut cluster, member, &previous()).await;
         }
         for upgraded in 0..cluster.members.len() {
-            if knows_quotas {
-                set_quota(&cluster.members[0], "q/ 1KiB").await;
-            } else {
-                let said = quota(&cluster.members[0], "set q/ 1KiB").await;
-                assert!(said.is_err(), "an old member would not know it");
-            }
+            set_quota(&cluster.members[0], "q/ 1KiB").await;
             cluster.members[upgraded].set_program(QUORATE.as_ref());
             kill_and_restart(&mut cluster, upgraded, &writers).await;
             for leader in 0..cluster.members.len() {
@@ -161,13 +147,8 @@ fn move_leadership(old: &Path, knows_quotas: bool) {
                 kill_and_restart(&mut cluster, leader, &writers).await;
             }
         }
-        set_quota(&cluster.members[0], "q/ 1KiB").await;
         fill(cluster.members[1].client(), "q/a").await;
-        let acknowledged = writers.stop().await;
-        cluster.wait_until_caught_up().await;
-        for member in &cluster.members {
-            assert_kept(&acknowledged, member).await;
-        }
+        assert_all_have(writers, &cluster).await;
     });
 }
 
@@ -186,56 +167,4 @@ async fn hand_over(cluster: &Cluster, to: usize) {
     let moved = cluster.members[from].client().move_leader(id).await;
     moved.expect("the leader hands over");
     assert_eq!(cluster.leader().await, to);
-}
-
-#[test]
-#[ignore = "needs an older server; ci/upgrade runs it"]
-fn members_of_the_previous_release_are_upgraded_one_by_one() {
-    let previous = program(PREVIOUS);
-    run(async |directory| {
-        let mut cluster = Cluster::grow(&previous, &directory, 3, FAST).await;
-        upgrade(&mut cluster, &previous, async |cluster| {
-            assert_eq!(cluster.members.iter().find_map(origin), None);
-            doctor::finds(&cluster.members[2], "warning different-versions").await;
-        })
-        .await;
-        doctor::loses(&cluster.members[2], "different-versions").await;
-        assert_second_founding_is_refused(&mut cluster).await;
-    });
-}
-
-#[test]
-#[ignore = "needs an older server; ci/upgrade runs it"]
-fn a_member_that_the_previous_release_restored_refuses_the_old_members() {
-    let previous = program(PREVIOUS);
-    run(async |directory| assert_restored_founder_stays_alone(&previous, &directory).await);
-}
-
-#[test]
-#[ignore = "needs an older server; ci/upgrade runs it"]
-fn new_commands_are_refused_until_all_members_are_upgraded() {
-    let earlier = program(EARLIER);
-    run(async |directory| {
-        let mut cluster = Cluster::start_program(&earlier, &directory, 3, FAST).await;
-        upgrade(&mut cluster, &earlier, async |cluster| {
-            let refused = add_member(cluster).await.expect_err("an old member");
-            let text = "not supported before all members are upgraded";
-            assert_eq!(refused.code(), Code::FailedPrecondition, "{refused}");
-            assert_eq!(refused.message(), text);
-        })
-        .await;
-        eventually("a new kind of command is supported", LIMIT, async || {
-            add_member(&cluster).await
-        })
-        .await;
-    });
-}
-
-/// Adds a learner, which needs a command that the earlier version does not know.
-async fn add_member(cluster: &Cluster) -> Result<(), Status> {
-    let request = MemberAddRequest {
-        peer_ur_ls: vec!["http://127.0.0.1:1".to_owned()],
-        is_learner: true,
-    };
-    cluster.members[0].client().call(request).await.map(drop)
 }

@@ -20,16 +20,17 @@ use quorate_storage::{
 
 use super::{Result, at, cli::NewMemberFlags, new_member, progress::Step, say};
 
-/// Directory in the data directory for files while they are written.
+/// Directory for files while they are written.
 const PARTIAL: &str = ".restoring";
 
 /// The file that says which backup was restored.
 const SOURCE_FILE: &str = "restored-from";
 
-/// What an empty data directory may contain: the lock of an earlier release, an interrupted attempt,
+/// What an empty data directory may contain: the lock of an early build, an interrupted attempt,
 /// the data of etcd, automatic certificates, and what the root of a file system has.
-const IGNORED: [&str; 6] = [
+const IGNORED: [&str; 7] = [
     LOCK_FILE,
+    REPLACES_FILE,
     PARTIAL,
     SOURCE_FILE,
     MEMBER_DIRECTORY,
@@ -101,7 +102,9 @@ pub(super) fn record_source(directory: &Path, source: &str) -> Result {
 /// Writes the data of a member. After an error, no member can start with a part of it.
 pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result {
     let disk = RealDisk::open(directory)?;
-    let partial = directory.join(PARTIAL);
+    let files = directory.join(MEMBER_DIRECTORY);
+    // `member/` may be on another file system.
+    let partial = if files.is_dir() { &files } else { directory }.join(PARTIAL);
     let clean = || match partial.exists() {
         true => fs::remove_dir_all(&partial).map_err(at(&partial)),
         false => Ok(()),
@@ -112,30 +115,28 @@ pub(super) async fn create(directory: &Path, member: &RestoredMember) -> Result 
         let target = Arc::new(RealDisk::open(&partial)?);
         member.write(target, SEGMENT_BYTES).await?;
         drop(step);
-        let files = partial.join(MEMBER_DIRECTORY);
-        if ![FENCE_FILE, ETCD_WAL]
+        let has_etcd = [FENCE_FILE, ETCD_WAL]
             .iter()
-            .any(|it| directory.join(it).exists())
-        {
-            disk.create_dir(MEMBER_DIRECTORY)
-                .await
-                .map_err(at(directory))?;
-            disk.sync_dir().await.map_err(at(directory))?;
-            return Ok(publish(&files, &directory.join(MEMBER_DIRECTORY)).map_err(at(directory))?);
+            .any(|it| directory.join(it).exists());
+        if has_etcd {
+            // etcd may still run, or be needed again. The first start sets its files aside.
+            let replaced = fingerprint(&disk, &EtcdPaths::new(EtcdFiles::InPlace, None)).await;
+            let record = || {
+                fs::remove_file(partial.join(FENCE_FILE))?;
+                let mut file = File::create(directory.join(REPLACES_FILE))?;
+                file.write_all(replaced.unwrap_or_default().as_bytes())?;
+                file.sync_all()
+            };
+            record().map_err(at(directory))?;
         }
-        // etcd may still run, or be needed again. The first start sets its files aside.
-        let replaced = fingerprint(&disk, &EtcdPaths::new(EtcdFiles::InPlace, None)).await;
-        let beside_etcd = || {
-            fs::remove_file(partial.join(FENCE_FILE))?;
-            let mut record = File::create(files.join(REPLACES_FILE))?;
-            record.write_all(replaced.unwrap_or_default().as_bytes())?;
-            record.sync_all()?;
-            publish(&files, directory)
-        };
-        beside_etcd().map_err(at(directory))?;
-        say(
-            "From the first start on, member/ has the data of Quorate, and member/etcd that of etcd.",
-        );
+        disk.create_dir(MEMBER_DIRECTORY)
+            .await
+            .map_err(at(directory))?;
+        disk.sync_dir().await.map_err(at(directory))?;
+        publish(&partial.join(MEMBER_DIRECTORY), &files).map_err(at(directory))?;
+        if has_etcd {
+            say("The first start moves the files of etcd to member/etcd.");
+        }
         Ok(())
     };
     let created = created.await;

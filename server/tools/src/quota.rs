@@ -120,7 +120,7 @@ async fn call<R: Rpc>(connection: &Connection, request: R) -> Result<R::Response
         let next_step = match status.code() {
             // These name the next step themselves.
             _ if text.starts_with("quorate: ") => return connection.advice.complete(text).into(),
-            Code::Unimplemented => "this is etcd or an earlier release, which have no quotas",
+            Code::Unimplemented => "this is etcd, which has no quotas",
             Code::FailedPrecondition => "upgrade and start the members that `quorate doctor` names",
             Code::PermissionDenied | Code::InvalidArgument | Code::Unauthenticated => {
                 "give a --user that has the role root"

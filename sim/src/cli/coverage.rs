@@ -167,8 +167,7 @@ impl Coverage {
 
 /// Iterates over the names of the points that runs can reach.
 fn point_names() -> impl Iterator<Item = &'static str> {
-    let points = Point::all().filter(|point| !point.is_retired());
-    points.map(Point::name)
+    Point::all().map(Point::name)
 }
 
 #[cfg(test)]

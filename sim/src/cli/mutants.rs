@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::Args;
-use quorate_core::probe::Point;
+use quorate_probe::Point;
 
 use super::{
     Result, Settings, at_path,

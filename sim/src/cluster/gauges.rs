@@ -4,13 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use quorate_core::{Command, Entry, StateMachine, Version, auth::Author, quota::QuotaChange};
 
-use crate::{disk::SimDisk, history::Told, plan::Plan, recorder::Recorder};
-
-/// How the paths of files begin that need a cluster version (`server/data/storage/FORMAT.md`). Newest first.
-const FORMATS: [(&str, Version); 2] = [
-    ("member/vote", Version::LOG_REPAIR),
-    ("member/values-", Version::VALUE_FILES),
-];
+use crate::{history::Told, plan::Plan, recorder::Recorder};
 
 /// The size of a state is recorded again when it has grown by this fraction of the limit (1/16).
 const GROWTH_DIVISOR: u64 = 16;
@@ -41,7 +35,7 @@ impl Gauges {
     }
 
     /// Call this before the process opens its directory.
-    pub(super) fn starts(&self, supported: Version, disk: &SimDisk) {
+    pub(super) fn starts(&self, supported: Version) {
         if let Some(auth) = self.plan.auth.as_ref().filter(|it| !it.signed_tokens) {
             self.recorder
                 .told(self.member, Told::Expires(auth.token_ttl_s));
@@ -50,12 +44,8 @@ impl Gauges {
             let priority = self.plan.sharing.priority(self.member).into();
             self.recorder.told(self.member, Told::Prefers(priority));
         }
-        if self.plan.cluster.release.is_none() {
-            return;
-        }
-        self.recorder.told(self.member, Told::Supports(supported));
-        if let Some((_, needed)) = FORMATS.iter().find(|(path, _)| disk.has_file(path)) {
-            self.recorder.told(self.member, Told::Stores(*needed));
+        if self.plan.cluster.release.is_some() {
+            self.recorder.told(self.member, Told::Supports(supported));
         }
     }
 

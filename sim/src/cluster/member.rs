@@ -392,14 +392,15 @@ impl Life {
         self.disk.power_on();
         recorder.starts(self.number);
         let gauges = Arc::new(Gauges::new(self.number, &self.plan, recorder));
-        gauges.starts(release.0, &self.disk);
+        gauges.starts(release.0);
         if let Some(index) = self.disk.newest_checkpoint() {
             recorder.starts_from(self.number, index);
         }
         let disk = Arc::new(self.disk.clone());
         let hooks = self.hooks(start, &lineage, gauges.clone());
         let tuning = Tuning {
-            version: release.0,
+            // In a plan with releases, the members may not assume more than the previous one supports.
+            versions: self.plan.cluster.release.map_or(Version::BASE, |it| it.0)..=release.0,
             ..self.tuning.clone()
         };
         let server = match quorate_member::start(&config, disk, tuning, hooks).await {

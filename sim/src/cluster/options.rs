@@ -9,7 +9,6 @@ use std::{
 
 use quorate_config::Config;
 use quorate_core::{Version, limits::WatchLimits};
-use quorate_ids::Index;
 use quorate_member::{Hooks, Tuning};
 use quorate_net::ConnectionLimit;
 use quorate_storage::{LogOptions, ValueOptions};
@@ -292,8 +291,7 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
             scrub_interval: Duration::from_millis(knobs.scrub_interval_ms),
             ..ValueOptions::default()
         },
-        value_files_from_index: Index(knobs.value_files_from_index),
-        version: Version::LATEST,
+        versions: Version::BASE..=Version::LATEST,
         state_memory_bytes_max: Some(knobs.state_memory_bytes.unwrap_or(u64::MAX)),
         state_peak_bytes_max: Some(knobs.state_peak_bytes.unwrap_or(u64::MAX)),
         watch: WatchLimits {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use madsim::task::NodeId;
-use quorate_core::probe::{self, ProposalStep, Watcher};
+use quorate_probe::ProposalStep;
 use tokio::sync::oneshot;
 
 use super::{logging, proposals::Proposals};
@@ -25,7 +25,7 @@ pub struct Points(Arc<Mutex<Inner>>);
 
 #[derive(Default)]
 struct Inner {
-    passed: BTreeMap<Point, u64>,
+    passed: BTreeMap<&'static str, u64>,
     armed: Vec<Armed>,
 }
 
@@ -44,11 +44,13 @@ impl Points {
     /// Starts observing points and proposals, for the rest of the process.
     pub fn watch(recorder: &Recorder) -> Self {
         let points = Self::default();
-        probe::watch(Seen {
-            points: points.clone(),
+        let counted = points.clone();
+        quorate_core::probe::watch(move |name| counted.pass(name));
+        let seen = Seen {
             proposals: Mutex::default(),
             recorder: recorder.clone(),
-        });
+        };
+        quorate_probe::watch_proposals(move |request_id, step| seen.proposal(request_id, step));
         points
     }
 
@@ -82,13 +84,13 @@ impl Points {
     pub fn record(&self, recorder: &Recorder) {
         for (point, times) in &self.inner().passed {
             recorder.push(What::Passed {
-                point: point.name().to_owned(),
+                point: (*point).to_owned(),
                 times: *times,
             });
         }
     }
 
-    fn pass(&self, point: Point) {
+    fn pass(&self, point: &'static str) {
         let sprung = {
             let mut inner = self.inner();
             *inner.passed.entry(point).or_default() += 1;
@@ -105,23 +107,13 @@ impl Points {
     }
 }
 
-/// Receives the probe events of the product.
+/// Receives the events of proposals.
 struct Seen {
-    points: Points,
     proposals: Mutex<Proposals>,
     recorder: Recorder,
 }
 
-impl Watcher for Seen {
-    fn pass(&self, point: probe::Point) {
-        self.points.pass(Point::Core(point));
-    }
-
-    fn pass_named(&self, name: &'static str) {
-        let point = Point::named(name).expect("`Point::all` lists the points of every crate");
-        self.points.pass(point);
-    }
-
+impl Seen {
     fn proposal(&self, request_id: u64, step: ProposalStep) {
         if let (ProposalStep::Appending { term }, Some(member)) = (step, logging::running_member())
         {
@@ -140,8 +132,8 @@ impl Watcher for Seen {
 }
 
 impl Inner {
-    fn spring(&mut self, node: NodeId, point: Point) -> Option<Armed> {
-        let is_here = |armed: &Armed| armed.node == node && armed.point == point;
+    fn spring(&mut self, node: NodeId, point: &str) -> Option<Armed> {
+        let is_here = |armed: &Armed| armed.node == node && armed.point.name() == point;
         let at = self.armed.iter().position(is_here)?;
         let armed = &mut self.armed[at];
         if armed.passages > 0 {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_core::probe::ProposalStep;
+use quorate_probe::ProposalStep;
 
 use crate::history::Told;
 

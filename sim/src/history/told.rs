@@ -70,8 +70,6 @@ pub enum Told {
     Supports(Version),
     /// Its state has this cluster version.
     Adopts(Version),
-    /// Its directory has files that need this cluster version.
-    Stores(Version),
     /// As the leader, it appends an entry.
     Appends {
         /// Its term.

@@ -331,7 +331,7 @@ pub const ORACLES: [Oracle; 38] = [
                   with a newer one than its own.",
         check: Check::Each(|it, _| versions::check(it)),
         subjects: "reports",
-        count: |it| reports(it, |it| matches!(it, Told::Adopts(_) | Told::Stores(_))),
+        count: |it| reports(it, |it| matches!(it, Told::Adopts(_))),
         judged_percent_min: 95,
     },
     Oracle {

@@ -1,7 +1,6 @@
 //! Checks upgrades and rollbacks:
 //!
 //! * The cluster version rises only to one that every member has supported.
-//! * No file needs a newer version than the cluster has. So a rollback works until the version rises.
 //! * No member works with a state of a version that it does not support.
 //! * A member halts as too old only after a rollback.
 //! * In the end, the cluster has the newest version that all members support.
@@ -75,9 +74,6 @@ impl Cluster {
                 (own < version)
                     .then(|| format!("n{member} supports {own}, but works with {version}"))
             }
-            Told::Stores(needed) if self.version < Some(needed) => Some(format!(
-                "n{member} has files that need {needed} before the cluster has this version"
-            )),
             _ => None,
         }
     }

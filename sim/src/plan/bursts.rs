@@ -130,7 +130,6 @@ impl Plan {
         let knobs = &mut self.knobs;
         lower(&mut knobs.snapshot_entries, 10);
         lower(&mut knobs.snapshot_keep_entries, 2);
-        lower(&mut knobs.value_files_from_index, 10);
         for timed in &mut self.schedule.faults {
             if let Fault::Compact { keep } = &mut timed.fault {
                 lower(keep, 3);

@@ -1,6 +1,6 @@
 //! Power failures at given points in the server's code.
 
-use quorate_core::probe::Point;
+use quorate_probe::Point;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
 use super::{Stream, Target};
@@ -31,7 +31,7 @@ impl CrashAt {
     pub(super) fn generate(stream: &mut Stream, target: Target, down_ms: u64) -> Self {
         Self {
             target,
-            point: stream.pick(&CRASH_POINTS).into(),
+            point: super::Point(stream.pick(&CRASH_POINTS)),
             passages: stream.magnitude(1, 64) - 1,
             within_ms: 2_000,
             down_ms,
@@ -41,25 +41,25 @@ impl CrashAt {
 
 /// Points at which a member may crash: around every write that must survive a crash, and between a
 /// change and the report of it.
-const CRASH_POINTS: [Point; 18] = [
-    Point::BatchTaken,
-    Point::BatchDurable,
-    Point::SegmentRolled,
-    Point::SegmentFilled,
-    Point::SegmentRenamed,
-    Point::SegmentReused,
-    Point::LogTruncated,
-    Point::LogPurged,
-    Point::LogRecovered,
-    Point::CheckpointWritten,
-    Point::FileRenamed,
-    Point::CheckpointPublished,
-    Point::SnapshotContradictsLog,
-    Point::SnapshotInstalled,
-    Point::VoteCast,
-    Point::EntryApplied,
-    Point::CompactionUnfinished,
-    Point::LeasesTakenOver,
+const CRASH_POINTS: [&str; 18] = [
+    Point::BatchTaken.name(),
+    Point::BatchDurable.name(),
+    Point::SegmentRolled.name(),
+    Point::SegmentFilled.name(),
+    Point::SegmentRenamed.name(),
+    Point::SegmentReused.name(),
+    Point::LogTruncated.name(),
+    Point::LogPurged.name(),
+    Point::LogRecovered.name(),
+    Point::CheckpointWritten.name(),
+    Point::FileRenamed.name(),
+    Point::CheckpointPublished.name(),
+    Point::SnapshotContradictsLog.name(),
+    Point::SnapshotInstalled.name(),
+    Point::VoteCast.name(),
+    Point::EntryApplied.name(),
+    quorate_core::probe::Point::CompactionUnfinished.name(),
+    quorate_core::probe::Point::LeasesTakenOver.name(),
 ];
 
 /// Serializes a point as its name.

@@ -1,10 +1,9 @@
 //! An operator who raises `--generation` and rolls it back, as with Helm, while members crash between the steps.
 
-use quorate_core::probe;
-use quorate_founding::generation;
+use quorate_probe::Point;
 
 use super::{
-    CrashAt, Fault, Plan, Point, Stream, Target, generate::WARM_UP_MS, last_over_ms, mix,
+    CrashAt, Fault, Plan, Stream, Target, generate::WARM_UP_MS, last_over_ms, mix,
     scenario::no_clients,
 };
 
@@ -130,23 +129,21 @@ impl Plan {
         restorer: u64,
         (from_ms, to_ms): (u64, u64),
     ) {
-        use generation::Point::{GenerationPublished, GenerationRecorded, GenerationRestored};
-        let step = |point: generation::Point| Point::Server(point.name());
         for _ in 0..stream.between(0, 3) {
             let any = stream.between(1, self.cluster.members);
             let (member, point, passages_max) = stream.pick(&[
-                (restorer, step(GenerationRestored), 0),
-                (restorer, step(GenerationRecorded), 0),
-                (restorer, step(GenerationPublished), 0),
-                (any, step(GenerationRecorded), 0),
+                (restorer, Point::GenerationRestored, 0),
+                (restorer, Point::GenerationRecorded, 0),
+                (restorer, Point::GenerationPublished, 0),
+                (any, Point::GenerationRecorded, 0),
                 // These interrupt the restore itself, the first start, and the joins.
-                (any, probe::Point::FileRenamed.into(), 8),
-                (restorer, probe::Point::EntryApplied.into(), 8),
+                (any, Point::FileRenamed, 8),
+                (restorer, Point::EntryApplied, 8),
             ]);
             let at_ms = if passages_max > 0 { to_ms } else { from_ms };
             let crash = CrashAt {
                 target: Target::Member(member),
-                point,
+                point: point.into(),
                 passages: stream.between(0, passages_max),
                 within_ms: to_ms - at_ms + 4 * RESTORE_MS,
                 down_ms: stream.magnitude(10, 4_000),

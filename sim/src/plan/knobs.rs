@@ -63,7 +63,8 @@ pub struct Limits {
     pub value_file_bytes: u64,
     /// Pause after all value files were verified, in milliseconds.
     pub scrub_interval_ms: u64,
-    /// Log index before which the cluster keeps the format without value files, as during an upgrade.
+    /// Has no effect. The plans that users have saved with release 0.4.0 contain this key.
+    #[serde(skip_serializing)]
     pub value_files_from_index: u64,
     /// Memory for the state and for responses, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -174,7 +175,7 @@ impl Limits {
             value_threshold: stream.pick(&[0, 0, 16, 64, 512]),
             value_file_bytes: stream.magnitude(1 << 10, 1 << 20),
             scrub_interval_ms: stream.magnitude(500, 60_000),
-            value_files_from_index: stream.pick(&[0, 0, 1]) * stream.magnitude(10, 1_000),
+            value_files_from_index: 0,
             audit_queue_bytes: stream.pick(&[None, Some(500), Some(1 << 20), Some(1 << 20)]),
             state_peak_bytes: stream.pick(&[None, Some(0)]),
             watch_progress_ms: Some(stream.magnitude(100, 5_000)),

@@ -1,22 +1,16 @@
-//! The probe points of all crates.
+//! The probe points of the state machine and of the server.
 
-use quorate_core::probe;
-
-/// A point in the server's code.
+/// A point in the product's code, by its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Point {
-    /// One that `core` declares.
-    Core(probe::Point),
-    /// One that a crate of the server declares, by its name.
-    Server(&'static str),
-}
+pub struct Point(pub(super) &'static str);
 
 impl Point {
-    /// All points. Each crate that declares some must be listed here.
+    /// All points.
     pub fn all() -> impl Iterator<Item = Self> {
-        let core = probe::Point::ALL.iter().copied().map(Self::Core);
-        let generations = quorate_founding::generation::Point::ALL.iter();
-        core.chain(generations.map(|it| Self::Server(it.name())))
+        let core = quorate_core::probe::Point::ALL
+            .iter()
+            .map(|it| Self(it.name()));
+        core.chain(quorate_probe::Point::ALL.iter().copied().map(Self::from))
     }
 
     /// Returns the point with this name.
@@ -26,38 +20,25 @@ impl Point {
 
     /// The name in plans and tables.
     pub const fn name(self) -> &'static str {
-        match self {
-            Self::Core(point) => point.name(),
-            Self::Server(name) => name,
-        }
-    }
-
-    /// Whether no code has this point any more. Plans may still name it.
-    pub const fn is_retired(self) -> bool {
-        matches!(self, Self::Core(point) if point.is_retired())
+        self.0
     }
 }
 
-impl From<probe::Point> for Point {
-    fn from(point: probe::Point) -> Self {
-        Self::Core(point)
-    }
-}
-
-impl PartialEq<probe::Point> for Point {
-    fn eq(&self, other: &probe::Point) -> bool {
-        *self == Self::Core(*other)
+impl From<quorate_probe::Point> for Point {
+    fn from(point: quorate_probe::Point) -> Self {
+        Self(point.name())
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::Point;
 
     #[test]
     fn no_two_points_have_the_same_name() {
-        for point in Point::all() {
-            assert_eq!(Point::named(point.name()), Some(point));
-        }
+        let distinct: BTreeSet<Point> = Point::all().collect();
+        assert_eq!(distinct.len(), Point::all().count());
     }
 }

@@ -1,6 +1,6 @@
 //! Plans in which members must repair their logs and checkpoints without an operator.
 
-use quorate_core::probe::Point;
+use quorate_probe::Point;
 
 use super::{CrashAt, Fault, Focus, Plan, mix::target};
 

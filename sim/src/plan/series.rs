@@ -1,6 +1,6 @@
 //! Situations that occur again and again during a run.
 
-use quorate_core::probe::Point;
+use quorate_probe::Point;
 
 use super::{
     CrashAt, Fault, Plan, Span, Stream, Target, TimedFault, generate::WARM_UP_MS, last_over_ms, mix,

@@ -1,6 +1,6 @@
 //! An operator who replaces etcd by Quorate, one machine after the other.
 
-use quorate_core::probe::Point;
+use quorate_probe::Point;
 use serde::{Deserialize, Serialize};
 
 use super::{CrashAt, Fault, Stream, Target, lifecycle::MACHINES};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Fault, Focus, Plan, Target, generate::WARM_UP_MS};
 
-/// A release, by the newest cluster version that it supports. In TOML: `"3.5.4"`.
+/// A release, by the newest cluster version that it supports. In TOML: `"3.5.9"`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Release(pub Version);
@@ -14,8 +14,11 @@ impl Release {
     /// This code.
     pub const NEWEST: Self = Self(Version::LATEST);
 
-    /// Each cluster that this code founds has at least this version.
-    const OLDEST: Self = Self(Version::MEMBER_CHANGES);
+    /// A release with the level before that of this code.
+    pub const PREVIOUS: Self = Self(Version {
+        patch: Version::LATEST.patch - 1,
+        ..Version::LATEST
+    });
 }
 
 impl From<Release> for String {
@@ -28,7 +31,7 @@ impl TryFrom<String> for Release {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let (oldest, newest) = (Self::OLDEST.0, Self::NEWEST.0);
+        let (oldest, newest) = (Self::PREVIOUS.0, Self::NEWEST.0);
         let version = text
             .parse()
             .ok()
@@ -39,21 +42,13 @@ impl TryFrom<String> for Release {
 }
 
 impl Plan {
-    /// All members begin with an old release, and get the newest one in turn. In between and afterwards,
+    /// All members begin with the previous release, and get the newest one in turn. In between and afterwards,
     /// some return to the old one.
     pub(super) fn add_upgrades(&mut self) {
         self.add_mix(Focus::Upgrades);
         let (stream, members) = (&mut self.stream("upgrades"), self.cluster.members);
-        let oldest = Release::OLDEST.0.patch;
-        // Recent releases are the ones that people upgrade from.
-        let back = stream.magnitude(1, (Version::LATEST.patch - oldest).into());
-        let patch = Version::LATEST.patch - back as u32;
-        let old = Release(Version {
-            patch,
-            ..Version::LATEST
-        });
+        let old = Release::PREVIOUS;
         self.cluster.release = Some(old);
-        self.knobs.value_files_from_index = 0;
         let mut steps = Vec::new();
         let first = stream.between(0, members - 1);
         let in_turn = |turn: u64| Target::Member((first + turn) % members + 1);

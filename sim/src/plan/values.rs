@@ -1,6 +1,6 @@
 //! Plans in which most values are in files, which are written, freed and damaged all the time.
 
-use quorate_core::probe::Point;
+use quorate_probe::Point;
 use serde::{Deserialize, Serialize};
 
 use super::{CrashAt, Fault, Focus, Plan, Span, Stream, Target, mix::target};

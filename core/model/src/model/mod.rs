@@ -214,7 +214,7 @@ impl Model {
             Command::Members(change) => {
                 self.members.execute(change)?;
                 if self.cluster_version.is_none() {
-                    self.cluster_version = Some(Version::MEMBER_CHANGES);
+                    self.cluster_version = Some(Version::INITIAL);
                 }
                 Ok(Response::Members)
             }

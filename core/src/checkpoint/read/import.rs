@@ -230,7 +230,7 @@ impl Import {
         state.store = empty_store(self.revision, self.compact_revision)?;
         state.auth = self.auth.into_table()?;
         // As in a cluster that is founded without data.
-        state.cluster_version = (!members.is_empty()).then_some(Version::MEMBER_CHANGES);
+        state.cluster_version = (!members.is_empty()).then_some(Version::INITIAL);
         for member in members {
             state.members.list.insert(member.id, member);
         }

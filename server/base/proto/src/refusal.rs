@@ -42,8 +42,7 @@ pub enum Refusal {
     Other,
 }
 
-/// Each reason with its code, its gRPC code and its text. Release 0.3 sends no code, so the texts must stay until no
-/// supported release needs them.
+/// Each reason with its code, its gRPC code and its text.
 #[rustfmt::skip]
 const REFUSALS: [(Refusal, &str, Code, &str); 13] = [
     (Refusal::Removed, "removed", Code::PermissionDenied, MEMBER_REMOVED),
@@ -64,21 +63,9 @@ const REFUSALS: [(Refusal, &str, Code, &str); 13] = [
 impl Refusal {
     /// Returns the reason of a failed call; `None` if no member has given one, as when the connection has failed.
     pub fn of(status: &Status) -> Option<Self> {
-        let Some(code) = status.metadata().get(CODE_KEY) else {
-            return Self::of_earlier_release(status);
-        };
+        let code = status.metadata().get(CODE_KEY)?;
         let known = REFUSALS.iter().find(|row| code == row.1);
         Some(known.map_or(Self::Other, |row| row.0))
-    }
-
-    /// This is the only place that compares the texts.
-    fn of_earlier_release(status: &Status) -> Option<Self> {
-        let has_text = |refusal, text| match refusal {
-            Self::PrefixFull => status.message().starts_with(text),
-            _ => status.message() == text,
-        };
-        let row = REFUSALS.iter().find(|row| has_text(row.0, row.3));
-        row.map(|row| row.0)
     }
 
     /// The usual text.
@@ -115,23 +102,6 @@ mod tests {
         let code = MetadataValue::from_static("new");
         later.metadata_mut().insert(CODE_KEY, code);
         assert_eq!(Refusal::of(&later), Some(Refusal::Other));
-    }
-
-    #[test]
-    fn the_texts_of_the_previous_release_are_understood() {
-        for (text, expected) in [
-            ("origin mismatch", Some(Refusal::OtherOrigin)),
-            (
-                "another member answers at this address",
-                Some(Refusal::Misdirected),
-            ),
-            (
-                "quorate: a prefix has reached its quota: /a/; raise it",
-                Some(Refusal::PrefixFull),
-            ),
-            ("connection refused", None),
-        ] {
-            assert_eq!(Refusal::of(&Status::unavailable(text)), expected, "{text}");
-        }
+        assert_eq!(Refusal::of(&Status::unavailable(MEMBER_REMOVED)), None);
     }
 }

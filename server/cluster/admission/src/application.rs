@@ -145,8 +145,7 @@ impl Admission {
         {
             Ok(status) => {
                 let own = members.get(self.member_id.get())?;
-                status_from_wire(status.into_inner(), self.member_id)?
-                    .holding(self.cluster_id, &own.peer_urls)
+                status_from_wire(status.into_inner())?.holding(self.cluster_id, &own.peer_urls)
             }
             Err(error) if Refusal::of(&error) == Some(Refusal::ReadingEtcd) => {
                 Some(Holding::OtherData)

@@ -24,9 +24,9 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use quorate_core::{command::MemberAttributes, members::Members, probe};
+use quorate_core::{command::MemberAttributes, members::Members};
 use quorate_founding::{
-    InitialData, Origin, OriginState,
+    OriginState,
     introduction::Answer,
     lineage::{self, Relation},
     start::Bar,
@@ -34,6 +34,7 @@ use quorate_founding::{
 };
 use quorate_ids::{ClusterId, DirectoryId, MemberId, Term};
 use quorate_node::Node;
+use quorate_probe::probe;
 use quorate_proto::{peer, refusal::Refusal};
 use quorate_replication::peers::{Claim, Peers};
 use quorate_runtime::{Signal, clock, task};
@@ -63,9 +64,6 @@ pub use repair::{OpenError, Opening};
 pub use restart_check::PendingPeers;
 pub use status::{status_from_wire, status_to_wire};
 pub use waiting::{LastWarning, with_errors};
-
-/// How often a member without an origin checks whether its cluster has got one.
-const UPGRADE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Time limit for the answer to a member that waits for its admission, including the connection.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -168,7 +166,6 @@ impl Admission {
         self.takes_part.raise();
         task::spawn(self.clone().give_way(on_fatal.clone()));
         task::spawn(self.clone().stop_diverged(node.clone(), on_fatal.clone()));
-        task::spawn(self.clone().follow_upgrade(node.clone()));
         task::spawn(self.clone().keep_checking(unheard, node.clone(), on_fatal));
         task::spawn(self.clone().ask_while_leaderless(node.clone()));
         task::spawn(self.clone().explain_missing_state(node.clone()));
@@ -189,7 +186,8 @@ impl Admission {
     pub fn relation(&self, node: Option<&Arc<Node>>, claim: Claim) -> Relation {
         self.was_called.store(true, Relaxed);
         let is_listed = || Self::may_know(node, claim);
-        let relation = lineage::judge_call(self.origin_state(), claim.origin_state, is_listed);
+        let judge = |caller| lineage::judge_call(self.origin_state(), caller, is_listed);
+        let relation = claim.origin_state.map_or(Relation::Stranger, judge);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
         let is_callee = !claim.means_another_than(self.member_id);
         if is_callee && relation == Relation::Same {
@@ -227,23 +225,6 @@ impl Admission {
         directory.record_chosen(chosen).await?;
         self.stored().chosen = Some(chosen);
         Ok(())
-    }
-
-    /// Stores the origin that a cluster of an earlier release gets with its new cluster version.
-    async fn follow_upgrade(self: Arc<Self>, node: Arc<Node>) {
-        while self.origin_state() == OriginState::Missing && !node.is_stopping() {
-            clock::sleep(UPGRADE_INTERVAL).await;
-            let Some(nonce) = node.with_state(|state| state.origin_nonce()) else {
-                continue;
-            };
-            let data = InitialData::Upgraded;
-            let origin = OriginState::Known(Origin { data, nonce });
-            match self.record_origin_state(origin).await {
-                Ok(()) => tracing::info!(%origin, "origin of the cluster stored"),
-                // The log of the storage reports the problem with the disk.
-                Err(error) => tracing::debug!(%error, "cannot store the origin yet"),
-            }
-        }
     }
 
     /// Opens only the checkpoints and values of the data directory.

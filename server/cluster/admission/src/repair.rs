@@ -18,9 +18,10 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::future::{join_all, select_all};
-use quorate_core::{StateMachine, Version, probe};
+use quorate_core::StateMachine;
 use quorate_ids::{Index, MemberId};
 use quorate_node::Node;
+use quorate_probe::probe;
 use quorate_proto::peer;
 use quorate_replication::{
     peers::PeerClient,
@@ -207,9 +208,8 @@ impl Admission {
         let (mut index, mut helped_at) = (0, clock::now());
         let mut errors = BTreeMap::new();
         for (at, helper) in helpers.iter().enumerate().cycle() {
-            // Only peers that run an earlier release read `member`, and they require it.
-            let (member, mut rpc) = (Some(self.introduction.clone()), helper.rpc());
-            let prepared = rpc.prepare_repair(peer::RepairRequest { member, index });
+            let mut rpc = helper.rpc();
+            let prepared = rpc.prepare_repair(peer::RepairRequest { index });
             let prepared = clock::timeout(PREPARE_ELECTIONS * election_timeout, prepared).await;
             let silent = |_| Err(Status::deadline_exceeded("no answer in time"));
             match prepared.unwrap_or_else(silent) {
@@ -262,7 +262,7 @@ impl Admission {
         Ok(peer::RepairResponse { index: index.get() })
     }
 
-    /// Stores what a repair needs, as soon as no member can return to a release that would not update it.
+    /// Stores what a repair needs, and keeps it up to date.
     pub fn keep_repairable(self: &Arc<Self>, node: &Arc<Node>, log: &Log) {
         task::spawn(self.clone().store_peers(node.clone(), log.clone()));
     }
@@ -291,12 +291,12 @@ impl Admission {
     }
 }
 
-/// Returns the URLs of each other member, if the cluster version allows repairs.
+/// Returns the URLs of each other member, if this member has received the list. It then has a vote to copy.
 fn peer_urls(state: &StateMachine, own_id: MemberId) -> Option<BTreeMap<MemberId, Vec<String>>> {
     let others = state
         .members()
         .iter()
         .filter(|member| member.id != own_id.get());
     let urls = others.map(|member| (MemberId(member.id), member.peer_urls.clone()));
-    (state.cluster_version() >= Some(Version::LOG_REPAIR)).then(|| urls.collect())
+    (!state.members().is_empty()).then(|| urls.collect())
 }

@@ -57,9 +57,8 @@ pub(super) fn raft_state(node: Option<&Arc<Node>>) -> RaftState {
     }
 }
 
-/// Returns the message for the member with this ID.
-pub fn status_to_wire(status: &Status, caller_id: Option<MemberId>) -> StandingResponse {
-    let known = caller_id.and_then(|id| status.directories.get(&id).copied());
+/// Returns the message with this status.
+pub fn status_to_wire(status: &Status) -> StandingResponse {
     let directories = status
         .directories
         .iter()
@@ -68,7 +67,7 @@ pub fn status_to_wire(status: &Status, caller_id: Option<MemberId>) -> StandingR
             instance: directory_id.get(),
         });
     let raft = match status.raft {
-        RaftState::NotStarted | RaftState::Running => Raft::Untold,
+        RaftState::NotStarted => Raft::Untold,
         RaftState::Founding => Raft::Founding,
         RaftState::Leaderless => Raft::Leaderless,
         RaftState::Follows => Raft::Follows,
@@ -78,29 +77,25 @@ pub fn status_to_wire(status: &Status, caller_id: Option<MemberId>) -> StandingR
         cluster_id: status.cluster_id.get(),
         member_id: status.member_id.get(),
         origin: status.origin_state.to_string(),
-        known_instance: DirectoryId::or_zero(known),
         log: status.log.as_ref().map(log_to_wire),
         instance: DirectoryId::or_zero(status.directory_id),
         members: status.members().map(to_wire),
-        takes_part: status.raft != RaftState::NotStarted,
         known_instances: directories.collect(),
         chosen: status.chosen.map(mark_to_wire),
         raft: raft.into(),
     }
 }
 
-/// Reads the message for the member with `own_id`. Returns `None` if it is malformed.
-pub fn status_from_wire(wire: StandingResponse, own_id: MemberId) -> Option<Status> {
+/// Reads the message. Returns `None` if it is malformed.
+pub fn status_from_wire(wire: StandingResponse) -> Option<Status> {
     let known = wire
         .known_instances
         .iter()
         .map(|it| (MemberId(it.member_id), it.instance));
-    let known = known.chain([(own_id, wire.known_instance)]);
     let directories: BTreeMap<_, _> = known
         .filter_map(|(id, it)| Some((id, DirectoryId::unless_zero(it)?)))
         .collect();
     let raft = match wire.raft() {
-        Raft::Untold if wire.takes_part => RaftState::Running,
         Raft::Untold => RaftState::NotStarted,
         Raft::Founding => RaftState::Founding,
         Raft::Leaderless => RaftState::Leaderless,
@@ -143,7 +138,6 @@ fn mark_to_wire(
     }
 }
 
-/// Release `5e0573c` tells no revision, so its log may have any.
 fn mark_from_wire(
     peer::EtcdMark {
         term,
@@ -151,7 +145,6 @@ fn mark_from_wire(
         revision,
     }: peer::EtcdMark,
 ) -> Mark {
-    let revision = if revision == 0 { i64::MAX } else { revision };
     Mark {
         term,
         index,
@@ -169,18 +162,9 @@ fn log_to_wire(log: &EtcdLog) -> peer::EtcdLog {
 }
 
 fn log_from_wire(wire: peer::EtcdLog) -> Option<EtcdLog> {
-    let committed = |peer::EtcdMark {
-                         term,
-                         index,
-                         revision,
-                     }| Mark {
-        term,
-        index,
-        revision,
-    };
     Some(EtcdLog {
         last: mark_from_wire(wire.last?),
-        committed: wire.committed.map(committed).unwrap_or_default(),
+        committed: mark_from_wire(wire.committed?),
         before: from_wire(wire.before?)?,
         after: from_wire(wire.after?)?,
     })

@@ -20,8 +20,6 @@ pub type Answer = Result<ReportResponse, NoReport>;
 pub enum NoReport {
     /// The call has failed with this error.
     Failed(String),
-    /// The member runs, but does not know the call.
-    EarlierRelease,
     /// The member runs, but only its health page answers.
     Unhealthy(HealthPage),
 }
@@ -69,7 +67,6 @@ pub async fn examine<F: Future<Output = Answer>>(
                 member.report = Some(report);
             }
             Err(NoReport::Failed(error)) => member.error = error,
-            Err(NoReport::EarlierRelease) => member.is_earlier_release = true,
             Err(NoReport::Unhealthy(page)) => {
                 (member.error, member.health_page) = (page.reason.clone(), Some(page))
             }

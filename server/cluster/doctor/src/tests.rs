@@ -216,15 +216,6 @@ fn a_symptom_follows_only_from_a_cause_on_the_same_member() {
 }
 
 #[test]
-fn an_earlier_release_is_no_failure() {
-    let found = findings(|id, hash_revision| match id {
-        3 => Err(NoReport::EarlierRelease),
-        _ => Ok(healthy(id, hash_revision)),
-    });
-    assert_eq!(found, "WARNING different-versions");
-}
-
-#[test]
 fn quantities_have_fitting_units() {
     assert_eq!(
         [1023, 1536, 2 << 30].map(units::bytes),

@@ -168,6 +168,7 @@ impl Node {
         let upkeep = Upkeep::new(&setup, cluster_version.clone(), checkpoints.clone());
         task::spawn(upkeep.run(PrefixQuotas::new(&setup, log.clone())));
         ValueFiles::start(&setup);
+        task::spawn(upkeep::report_old_releases(setup.peers.clone()));
         task::spawn(compaction.clone().run());
         task::spawn(proposer.clone().run());
         task::spawn(space.clone().run());
@@ -297,8 +298,7 @@ impl Node {
     /// stream, before it has the users of its cluster.
     pub async fn ready(&self) {
         self.catch_up.ready().await;
-        // So the first writes of a new cluster have a time and an author.
-        let raised = self.cluster_version.update();
+        let raised = self.cluster_version.wait_for_first();
         self.stopping.unless_raised(raised).await;
     }
 

@@ -18,7 +18,6 @@ use quorate_proto::{
 };
 use quorate_runtime::{clock, task};
 use quorate_tls::Tls;
-use tonic::Code;
 
 use super::{Aspect, Node, Trouble, quotas_to_wire};
 
@@ -82,7 +81,7 @@ impl Node {
         let mut details = Details {
             version: self.options.reported.quorate.to_owned(),
             commit: self.options.reported.commit.unwrap_or_default().to_owned(),
-            cluster_version: self.options.version.to_string(),
+            cluster_version: self.options.versions.end().to_string(),
             now_s: i64::try_from(clock::wall().as_secs()).unwrap_or(i64::MAX),
             keys: view.live_keys() as u64,
             compact_revision: view.compact_revision(),
@@ -218,9 +217,6 @@ impl Node {
         };
         match clock::timeout(limit, rpc.report(ReportRequest { hash_revision })).await {
             Ok(Ok(report)) => Ok(report.into_inner()),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                Err(NoReport::EarlierRelease)
-            }
             Ok(Err(status)) => Err(failed(status.message())),
             Err(_) => Err(failed(&format!("no answer in {limit:?}"))),
         }

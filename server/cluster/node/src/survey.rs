@@ -10,7 +10,6 @@ use quorate_proto::{
 };
 use quorate_replication::{peers::Peers, raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
-use tonic::Code;
 
 use crate::Setup;
 
@@ -22,8 +21,7 @@ const PLENTY_BYTES_MIN: u64 = 128 << 20;
 /// With any amount of data, this much beside a checkpoint is plenty. Half of it may be reserved for cleaning.
 const PLENTY_BYTES_MAX: u64 = 512 << 20;
 
-/// How long a report may take, in election timeouts. That covers the longest round trip, and members of 0.3.0, which wait
-/// one election timeout for a whole survey, still get their answer.
+/// How long a report may take, in election timeouts. That covers the longest round trip.
 const REPORT_ELECTIONS: f64 = 0.85;
 
 #[derive(Clone)]
@@ -58,16 +56,8 @@ impl Survey {
     pub(crate) async fn report_of(&self, id: MemberId) -> Option<ReportResponse> {
         let mut rpc = self.peers.get(id)?.rpc();
         let answer = rpc.report(ReportRequest { hash_revision: 0 });
-        match clock::timeout(
-            self.consensus.election_timeout().mul_f64(REPORT_ELECTIONS),
-            answer,
-        )
-        .await
-        .ok()?
-        {
-            Ok(report) => Some(report.into_inner()),
-            Err(status) => (status.code() == Code::Unimplemented).then(ReportResponse::default),
-        }
+        let limit = self.consensus.election_timeout().mul_f64(REPORT_ELECTIONS);
+        Some(clock::timeout(limit, answer).await.ok()?.ok()?.into_inner())
     }
 
     /// Returns the other voters that answer this member.
@@ -80,10 +70,10 @@ impl Survey {
             .collect()
     }
 
-    /// The same for another member. `None` if its release cannot tell.
+    /// The same for another member. `None` if that member is unknown.
     pub(crate) async fn neighbours_of(&self, id: MemberId) -> Option<Vec<Neighbour>> {
         let peer = self.peers.get(id)?;
-        peer.neighbours(self.consensus.election_timeout()).await
+        Some(peer.neighbours(self.consensus.election_timeout()).await)
     }
 }
 

@@ -121,11 +121,8 @@ pub struct NodeOptions {
     /// Memory that the state may use for a while: with deletions that are not compacted yet, or together with
     /// the state of a snapshot, bytes.
     pub state_peak_bytes_max: u64,
-    /// The cluster version is not raised to [`Version::VALUE_FILES`](quorate_core::Version::VALUE_FILES)
-    /// before this log index.
-    pub value_files_from_index: Index,
-    /// The newest cluster version that this member supports.
-    pub version: quorate_core::Version,
+    /// From the cluster version that all members are taken to support, to the newest one that this member supports.
+    pub versions: std::ops::RangeInclusive<quorate_core::Version>,
     /// Maximum number of keys that one step of physical compaction examines.
     pub compact_step_keys: usize,
     /// Maximum number of leases in one replicated batch of renewals.

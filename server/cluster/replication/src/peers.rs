@@ -31,7 +31,7 @@ use quorate_proto::{
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::Addresses;
 use quorate_tls::Tls;
-use tonic::{Code, Status, service::interceptor::InterceptedService};
+use tonic::{Status, service::interceptor::InterceptedService};
 
 pub use self::{
     caller::{Caller, Claim},
@@ -48,6 +48,10 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Limit on the size of a message from a peer in bytes. Append requests contain up to 1 MiB of
 /// entries, or a single larger entry.
 pub const PEER_MESSAGE_BYTES_MAX: usize = 512 << 20;
+
+/// What the operator does about a member whose release is older than the previous one.
+pub const TOO_OLD_REMEDY: &str = "another member runs a release before 0.4.0, which cannot work together with this \
+                                  one; install 0.4.0 on that member first; see docs/operate/upgrade.md";
 
 /// Maximum number of members whose announced addresses are kept.
 const ADDRESSES_MAX: usize = 32;
@@ -455,14 +459,13 @@ impl PeerClient {
         self.channel.is_refused().await
     }
 
-    /// Asks which other voters answer the peer. Returns `None` if its release cannot tell. The answer takes two round
-    /// trips, each of which may take an election timeout.
-    pub async fn neighbours(&self, election_timeout: Duration) -> Option<Vec<Neighbour>> {
+    /// Asks which other voters answer the peer. The answer takes two round trips, each of which may take an election
+    /// timeout.
+    pub async fn neighbours(&self, election_timeout: Duration) -> Vec<Neighbour> {
         let mut rpc = self.rpc();
         match clock::timeout(2 * election_timeout, rpc.survey(SurveyRequest {})).await {
-            Ok(Ok(answer)) => Some(answer.into_inner().neighbours),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => None,
-            _ => Some(Vec::new()),
+            Ok(Ok(answer)) => answer.into_inner().neighbours,
+            _ => Vec::new(),
         }
     }
 

@@ -20,15 +20,6 @@ use quorate_ids::ClusterId;
 
 pub use self::survivor::{LogEnd, OldLog};
 
-quorate_core::points! {
-    /// The temporary directory of a generation is filled.
-    GenerationRestored = "generation-restored",
-    /// The record of a generation is durable, but no other member knows that.
-    GenerationRecorded = "generation-recorded",
-    /// The restored directory has its final name, but the volume is not synced.
-    GenerationPublished = "generation-published",
-}
-
 /// A value of the flag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Generation {

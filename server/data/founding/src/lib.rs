@@ -42,8 +42,6 @@ pub enum RaftState {
     Follows,
     /// This member leads.
     Leads,
-    /// It runs. The member has an earlier release, which tells no more.
-    Running,
 }
 
 impl RaftState {

@@ -19,8 +19,8 @@
 //!    * Members that take over a cluster of etcd choose the log of one of them
 //!      ([`takeover`](crate::takeover)). Only that member begins with a state; the others have an empty
 //!      log.
-//!    * A cluster that is older than origins derives one from its replicated state when its version
-//!      rises to [`Version::ORIGINS`](quorate_core::Version::ORIGINS).
+//!    * A member whose directory is older than origins takes one from its checkpoint ([`upgraded`]), at its first start
+//!      after the cluster has reached [`Version::ORIGINS`](quorate_core::Version::ORIGINS).
 //!
 //! # Why it suffices
 //!
@@ -33,7 +33,7 @@
 //!
 //! * Members without a lineage may introduce themselves to any cluster, to learn its origin.
 //! * A missing origin is accepted by members that have none, and by those that got theirs through an
-//!   upgrade if they list the caller, because a member that was down has not stored it yet. No other
+//!   upgrade if they list the caller, because a member stores it only at a start. No other
 //!   lineage accepts it. So two lineages that are older than origins and have the same members
 //!   cannot be told apart until both have one.
 //! * Members that `--force-new-cluster` has removed are told so, and stop.
@@ -81,20 +81,24 @@ pub fn judge(own: OriginState, caller: OriginState) -> Relation {
     }
 }
 
-/// Like [`judge`], for a call. A cluster of an earlier release gets its origin in an upgrade. A caller that
-/// has none yet is then accepted only if its release can store one, so that it sends an origin state, and if
-/// it `is_listed`: it is or was a member, or asks to be added.
+/// Like [`judge`], for a call. A member that has got its origin in an upgrade accepts a caller without one only if the
+/// caller `is_listed`: it is or was a member, or asks to be added.
 pub fn judge_call(
     own: OriginState,
-    caller: Option<OriginState>,
+    caller: OriginState,
     is_listed: impl FnOnce() -> bool,
 ) -> Relation {
     use OriginState::{Known, Missing};
-    match (judge(own, caller.unwrap_or(Missing)), own, caller) {
-        (Relation::Same, Known(_), None) => Relation::Stranger,
-        (Relation::Same, Known(_), Some(Missing)) if !is_listed() => Relation::Stranger,
+    match (judge(own, caller), own, caller) {
+        (Relation::Same, Known(_), Missing) if !is_listed() => Relation::Stranger,
         (relation, ..) => relation,
     }
+}
+
+/// Returns the origin that a member without one gets from a state with this `nonce`.
+pub fn upgraded(own: OriginState, nonce: Option<u64>) -> Option<OriginState> {
+    let (data, nonce) = (InitialData::Upgraded, nonce?);
+    (own == OriginState::Missing).then_some(OriginState::Known(Origin { data, nonce }))
 }
 
 /// Returns the origin that `--force-new-cluster` makes after `previous`. If the member was forced before and

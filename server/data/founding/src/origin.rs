@@ -22,7 +22,7 @@ pub enum InitialData {
     /// The log of a member that was started with `--force-new-cluster`. The number is the nonce of its
     /// previous origin, or 0 if it had none.
     Forced(u64),
-    /// Unknown: an earlier release founded the cluster, and an upgrade added the origin.
+    /// Unknown: a build before release 0.1.0 founded the cluster, and an upgrade added the origin.
     Upgraded,
     /// The data of a cluster of etcd. The nonce is the directory ID of the member whose log was chosen.
     Etcd,
@@ -35,7 +35,7 @@ pub enum OriginState {
     Undecided(InitialData),
     /// It has this origin.
     Known(Origin),
-    /// Its cluster was founded by a release without origins, and it has not stored one since.
+    /// Its cluster was founded by a build without origins, and it has not stored one since.
     Missing,
 }
 
@@ -101,13 +101,12 @@ impl fmt::Display for OriginState {
     }
 }
 
-/// Also accepts the empty text, which is what releases without origins send.
 impl FromStr for OriginState {
     type Err = NotAnOrigin;
 
     fn from_str(text: &str) -> Result<Self, NotAnOrigin> {
         match text.split_once('/') {
-            None if ["", "none"].contains(&text) => Ok(Self::Missing),
+            None if text == "none" => Ok(Self::Missing),
             None => text.parse().map(Self::Undecided),
             Some((data, nonce)) => Ok(Self::Known(Origin {
                 data: data.parse()?,

@@ -49,7 +49,7 @@
 //! * The argument needs what Raft needs: etcd must have synced its log, so not `--unsafe-no-fsync`.
 //! * An older copy is noticed only while a member with newer data answers, or when that is switched. It may
 //!   not know yet that its last entries are committed. And it needs the end of the chosen log from a
-//!   member that came from etcd, and did not have release `5e0573c` then.
+//!   member that came from etcd, and did not run release 0.1.0 then.
 //! * `--force-new-cluster` makes a second cluster if a majority of the others goes on. That is prevented
 //!   only if one of them [answers or calls this member](may_force), or if they run Quorate and reach it before
 //!   they have chosen a log.
@@ -310,8 +310,7 @@ impl<'a> Takeover<'a> {
         let votes = voters.contains(&self.member_id);
         let is_voter = |it: &&Status| voters.contains(&it.member_id);
         if peers().any(Status::has_leader) {
-            // Any member of an earlier release may be the leader.
-            let is_leader = |it: &&Status| matches!(it.raft, RaftState::Leads | RaftState::Running);
+            let is_leader = |it: &&Status| it.raft == RaftState::Leads;
             let is_enough =
                 !votes || peers().filter(is_voter).count() >= majority(voters.len() - 1);
             return match peers().find(is_leader).filter(|_| is_enough) {

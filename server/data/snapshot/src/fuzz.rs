@@ -44,9 +44,11 @@ pub fn bbolt(input: &[u8]) -> Option<StateMachine> {
         .expect("an export is readable")
         .data
         .finish(Vec::new());
+    let hash =
+        |view: quorate_core::View| view.content_hash_with(&mut |_| unreachable!("no threshold"));
     assert_eq!(
-        again.expect("an export is valid").view().content_hash(),
-        state.view().content_hash()
+        hash(again.expect("an export is valid").view()),
+        hash(state.view())
     );
     Some(state)
 }

@@ -6,7 +6,7 @@
 //! this member appended while it was separated from the majority. Everything in a checkpoint is
 //! committed, so conflicting entries in the log never were, whatever their terms.
 
-use quorate_core::probe;
+use quorate_probe::probe;
 
 use super::{
     Checkpoint, Log, LogPosition, Recovered, StorageError,

@@ -11,7 +11,7 @@
 use std::io;
 
 use bytes::Bytes;
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::{
     clock,
     disk::{Disk, DiskFile},

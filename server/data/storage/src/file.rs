@@ -1,7 +1,7 @@
 //! Small files that are replaced atomically.
 
 use bytes::Bytes;
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::disk::Disk;
 
 use super::error::{Context, StorageError, open_failure, read_failure};

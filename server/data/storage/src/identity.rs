@@ -21,12 +21,8 @@ pub const IDENTITY_FILE: &str = "identity";
 
 const TITLE: &str = "quorate data directory";
 
-/// The newest format. A file has the oldest one that allows its lines, so that earlier releases can use
-/// the directory until its cluster is upgraded.
+/// The format that is written. Each earlier one allows fewer kinds of lines.
 const FORMAT: u32 = 4;
-const FORMAT_WITHOUT_DIVERGENCE: u32 = 3;
-const FORMAT_WITHOUT_PEERS: u32 = 2;
-const FORMAT_WITHOUT_ORIGIN: u32 = 1;
 
 /// Values of the `standing` line.
 const IS_MEMBER: &str = "member";
@@ -222,7 +218,7 @@ impl Identity {
         let missing = || corrupt("a line is missing");
         let format = lines.field("format").and_then(|value| value.parse().ok());
         let format = format.ok_or_else(missing)?;
-        if !(FORMAT_WITHOUT_ORIGIN..FORMAT).contains(&format) {
+        if !(1..FORMAT).contains(&format) {
             check_format(path, format, FORMAT)?;
         }
         lines.identity().ok_or_else(missing)
@@ -301,17 +297,7 @@ impl<'a> Lines<'a> {
 impl fmt::Display for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{TITLE}")?;
-        let has_acceptor = self.acceptor != Acceptor::default();
-        let format = if self.record.divergence().is_some() {
-            FORMAT
-        } else if !self.peers.is_empty() || self.repair.is_some() {
-            FORMAT_WITHOUT_DIVERGENCE
-        } else if self.origin.is_some() || has_acceptor {
-            FORMAT_WITHOUT_PEERS
-        } else {
-            FORMAT_WITHOUT_ORIGIN
-        };
-        writeln!(out, "format {format}")?;
+        writeln!(out, "format {FORMAT}")?;
         writeln!(out, "member {:016x}", self.owner.member_id)?;
         writeln!(out, "cluster {:016x}", self.owner.cluster_id)?;
         // Escaping keeps the name on one line.
@@ -326,14 +312,13 @@ impl fmt::Display for Identity {
         if let Some(origin) = self.origin {
             writeln!(out, "origin {origin}")?;
         }
-        if has_acceptor {
+        if self.acceptor != Acceptor::default() {
             writeln!(out, "pledge {}", self.acceptor)?;
         }
         for (id, directory_id) in &self.founders {
             writeln!(out, "founder {id:016x} {directory_id:016x}")?;
         }
         for (id, urls) in &self.peers {
-            // Earlier releases keep only the last line, and dial only the first URL.
             urls.iter()
                 .rev()
                 .try_for_each(|url| writeln!(out, "peer {id:016x} {url}"))?;

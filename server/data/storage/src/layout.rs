@@ -1,8 +1,7 @@
 //! Where the files of a member are in its data directory (`FORMAT.md`).
 //!
-//! They are in `member/`, like those of etcd, because scripts treat that directory as the data. Earlier
-//! releases kept them in the data directory itself. Such a *flat* directory is used as it is, until
-//! [`Layout::move_files`] is called. `aside` replaces the files of etcd.
+//! They are in `member/`, like those of etcd, because scripts treat that directory as the data. `flat`
+//! moves the files of an old directory there, and `aside` replaces the files of etcd.
 
 use std::{
     io::{self, ErrorKind},
@@ -14,12 +13,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::{
     BoxFuture, clock,
     disk::{Disk, DiskFile, DiskFuture},
 };
-use tokio::sync::RwLock;
 
 use super::{
     IDENTITY_FILE, StorageError, checkpoint, error::Context as _, identity::Identity,
@@ -27,36 +25,31 @@ use super::{
 };
 
 mod aside;
-mod moving;
+mod flat;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod tests;
 
 pub use aside::{ETCD_WAL, EtcdFiles, REPLACES_FILE};
+pub use flat::LOCK_FILE;
 
 /// The directory with the data of a member, of Quorate or of etcd.
 pub const MEMBER_DIRECTORY: &str = "member";
 
 /// A file in the place of a directory that etcd needs, so that etcd refuses to start.
 pub const FENCE_FILE: &str = "member/snap";
-const FENCE_NAME: &str = "snap";
 
 const FENCE_TEXT: &str = "This directory has the data of Quorate. This file keeps etcd from starting with \
                           it. To go back to etcd, use `quorate export`.\n";
-
-/// The file that earlier releases lock.
-pub const LOCK_FILE: &str = "lock";
 
 /// How long to wait for the lock of a file. A killed process keeps it for a moment.
 const LOCK_PATIENCE: Duration = Duration::from_secs(3);
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A data directory. As a [`Disk`], it has the files of the member, wherever they are.
+/// A data directory. As a [`Disk`], it has the files in `member/`.
 pub struct Layout {
     root: Arc<dyn Disk>,
-    is_flat: AtomicBool,
-    /// Held for writing while the files move, and for reading by each operation on a name.
-    place: RwLock<()>,
+    is_beside_etcd: AtomicBool,
     has_fence: AtomicBool,
     /// On NFS, only the locks of files exclude other hosts.
     locks: Mutex<Vec<Arc<dyn DiskFile>>>,
@@ -71,8 +64,8 @@ enum Entry {
 }
 
 impl Layout {
-    /// Finds the files in the data directory `root`, and completes an interrupted change of their
-    /// places. Changes nothing in a directory that is empty, or has only the files of etcd.
+    /// Opens the data directory `root`. Converts a flat one, and completes an interrupted change of the
+    /// files' places. Changes nothing in a directory that is empty, or has only the files of etcd.
     ///
     /// # Errors
     /// The directory is in use, has the files of two members, or cannot be read.
@@ -87,8 +80,7 @@ impl Layout {
     fn new(root: Arc<dyn Disk>) -> Self {
         Self {
             root,
-            is_flat: AtomicBool::new(false),
-            place: RwLock::new(()),
+            is_beside_etcd: AtomicBool::new(false),
             has_fence: AtomicBool::new(false),
             locks: Mutex::default(),
         }
@@ -99,9 +91,10 @@ impl Layout {
         &self.root
     }
 
-    /// Whether the files are in the data directory itself.
-    pub fn is_flat(&self) -> bool {
-        self.is_flat.load(Relaxed)
+    /// Whether `member/` had files of Quorate when it was opened, although etcd could start with it. A restore
+    /// into a directory of etcd leaves it so.
+    pub fn is_beside_etcd(&self) -> bool {
+        self.is_beside_etcd.load(Relaxed)
     }
 
     /// Whether a member has joined its cluster with this directory, and has a checkpoint.
@@ -132,30 +125,15 @@ impl Layout {
         if self.look(FENCE_FILE).await? == Entry::File {
             self.fence().await?;
         }
-        self.resume_move().await?;
-        let find_own = |names: Vec<String>| {
-            let is_own = |name: &String| name == IDENTITY_FILE || super::is_data(name);
-            names.into_iter().rfind(is_own)
-        };
-        let flat = find_own(self.names("").await?);
-        let nested = find_own(self.names(MEMBER_DIRECTORY).await?);
-        self.is_flat.store(flat.is_some(), Relaxed);
-        if flat.is_some() {
-            self.lock(LOCK_FILE).await?;
-            // This may be `member/` of a running member.
-            if self.look(FENCE_NAME).await? == Entry::File {
-                self.lock(FENCE_NAME).await?;
-            }
-        }
+        self.convert_flat().await?;
         self.resume_setting_aside().await?;
-        match (flat, nested) {
-            (Some(_), Some(_)) => Err(self.ambiguity("", MEMBER_DIRECTORY)),
-            (None, Some(_)) if matches!(self.look(FENCE_FILE).await?, Entry::Directory(_)) => {
-                Err(self.ambiguity(&format!("{MEMBER_DIRECTORY}/{IDENTITY_FILE}"), FENCE_FILE))
+        if has_own_files(&self.names(MEMBER_DIRECTORY).await?) {
+            match self.find_etcd_files().await? {
+                Some(EtcdFiles::InPlace) => self.is_beside_etcd.store(true, Relaxed),
+                Some(EtcdFiles::Pending) | None => self.fence().await?,
             }
-            (None, Some(_)) => self.fence().await,
-            (_, None) => Ok(()),
         }
+        Ok(())
     }
 
     /// Creates `member/` with the file that keeps etcd out, unless both exist. Durable on return.
@@ -247,14 +225,16 @@ impl Layout {
         let renamed = self.root.rename(from, to).await;
         renamed.context("move", &self.root.path(from))
     }
+}
 
-    /// Returns the name that a file of the member has in the data directory.
-    fn resolve(&self, name: &str) -> String {
-        match self.is_flat() {
-            true => name.to_owned(),
-            false => format!("{MEMBER_DIRECTORY}/{name}"),
-        }
-    }
+/// Whether these files show that a member has used their directory.
+fn has_own_files(names: &[String]) -> bool {
+    (names.iter()).any(|name| name == IDENTITY_FILE || super::is_data(name))
+}
+
+/// Returns the name that a file of the member has in the data directory.
+fn resolve(name: &str) -> String {
+    format!("{MEMBER_DIRECTORY}/{name}")
 }
 
 /// Locks a file. Returns `false` if another process keeps its lock.
@@ -275,57 +255,39 @@ pub async fn lock_soon(file: &dyn DiskFile) -> io::Result<bool> {
 impl Disk for Layout {
     fn open<'a>(&'a self, name: &'a str, create: bool) -> DiskFuture<'a, Arc<dyn DiskFile>> {
         Box::pin(async move {
-            let _place = self.place.read().await;
             // `member/` appears with the first file.
-            if create && !self.is_flat() {
+            if create && !self.is_beside_etcd() {
                 self.fence().await?;
             }
-            self.root.open(&self.resolve(name), create).await
+            self.root.open(&resolve(name), create).await
         })
     }
 
     fn list_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, Vec<String>> {
-        Box::pin(async move {
-            let _place = self.place.read().await;
-            Ok(self.names(&self.resolve(directory)).await?)
-        })
+        Box::pin(async move { Ok(self.names(&resolve(directory)).await?) })
     }
 
     fn create_dir<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {
-        Box::pin(async move {
-            let _place = self.place.read().await;
-            self.root.create_dir(&self.resolve(name)).await
-        })
+        Box::pin(async move { self.root.create_dir(&resolve(name)).await })
     }
 
     fn rename<'a>(&'a self, from: &'a str, to: &'a str) -> DiskFuture<'a, ()> {
-        Box::pin(async move {
-            let _place = self.place.read().await;
-            self.root
-                .rename(&self.resolve(from), &self.resolve(to))
-                .await
-        })
+        Box::pin(async move { self.root.rename(&resolve(from), &resolve(to)).await })
     }
 
     fn remove<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {
-        Box::pin(async move {
-            let _place = self.place.read().await;
-            self.root.remove(&self.resolve(name)).await
-        })
+        Box::pin(async move { self.root.remove(&resolve(name)).await })
     }
 
     fn sync_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, ()> {
-        Box::pin(async move {
-            let _place = self.place.read().await;
-            self.root.sync_in(&self.resolve(directory)).await
-        })
+        Box::pin(async move { self.root.sync_in(&resolve(directory)).await })
     }
 
     fn free_bytes_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, u64> {
-        Box::pin(async move { self.root.free_bytes_in(&self.resolve(directory)).await })
+        Box::pin(async move { self.root.free_bytes_in(&resolve(directory)).await })
     }
 
     fn path(&self, name: &str) -> String {
-        self.root.path(&self.resolve(name))
+        self.root.path(&resolve(name))
     }
 }

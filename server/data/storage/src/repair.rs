@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_core::probe;
 use quorate_ids::MemberId;
+use quorate_probe::probe;
 use quorate_runtime::{BoxFuture, disk::Disk};
 
 use super::{

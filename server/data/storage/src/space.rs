@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::Changes;
 
 /// Delay before an operation that failed for lack of space is retried.

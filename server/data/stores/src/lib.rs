@@ -41,7 +41,7 @@ const GENERATION_PREFIX: &str = "generation-";
 
 struct Objects {
     store: Box<dyn ObjectStore>,
-    /// Where releases up to `921fd3b` have put the backups, if that is another place: they
+    /// Where builds before release 0.1.0 have put the backups, if that is another place: they
     /// percent-encoded the prefix. These are read and removed like the others.
     encoded: Option<Box<dyn ObjectStore>>,
     /// Whether the last listing has found backups there.

@@ -5,13 +5,13 @@ use std::{sync::Arc, time::Duration};
 use futures_util::future::join_all;
 use quorate_admission::{LastWarning, runs_etcd_with_data, status_from_wire, with_errors};
 use quorate_config::{InitialCluster, InitialMember, cli::ClusterState};
-use quorate_core::probe;
 use quorate_founding::{
     OriginState,
     auto_join::{Listed, Newcomer, Reply, Step, Waiting},
     takeover::Status,
 };
-use quorate_ids::{DirectoryId, MemberId};
+use quorate_ids::DirectoryId;
+use quorate_probe::probe;
 use quorate_proto::peer::StandingRequest;
 use quorate_replication::peers::{Dialer, Outgoing, PeerClient};
 use quorate_runtime::{backoff::with_jitter, clock};
@@ -57,7 +57,7 @@ pub(super) async fn find_cluster(
     let mut clients: Vec<PeerClient> = others.iter().map(dial).collect();
     let mut said = LastWarning::default();
     let joined = loop {
-        let answers = join_all(clients.iter().map(|it| ask(it, listed.member_id))).await;
+        let answers = join_all(clients.iter().map(ask)).await;
         let replies = answers.iter().map(|it| it.as_ref().map_err(String::as_str));
         let replies: Vec<Reply<'_>> = others.iter().zip(replies).collect();
         let (reason, pause) = match newcomer.step(&replies) {
@@ -113,10 +113,10 @@ pub(super) async fn wait(
 }
 
 /// Returns the status of a peer, or why there is none.
-async fn ask(peer: &PeerClient, own_id: MemberId) -> Result<Status, String> {
+async fn ask(peer: &PeerClient) -> Result<Status, String> {
     let mut rpc = peer.takeover_rpc();
     match clock::timeout(ANSWER_TIMEOUT, rpc.standing(StandingRequest {})).await {
-        Ok(Ok(answer)) => status_from_wire(answer.into_inner(), own_id)
+        Ok(Ok(answer)) => status_from_wire(answer.into_inner())
             .ok_or_else(|| "its status is malformed".to_owned()),
         Ok(Err(_)) if !peer.is_down() && runs_etcd_with_data(peer).await => {
             Err("it runs etcd; check --data-dir".to_owned())

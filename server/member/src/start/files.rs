@@ -1,4 +1,4 @@
-//! Changes of the data directory that have to wait for the cluster.
+//! Gives up the files of etcd when the member no longer needs them.
 
 use std::{
     path::{Path, PathBuf},
@@ -6,7 +6,6 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::Version;
 use quorate_node::Node;
 use quorate_offline::import::absolute_wal_dir;
 use quorate_runtime::clock;
@@ -15,16 +14,11 @@ use quorate_storage::{Layout, StorageError};
 /// How often the state is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Pause after a change has failed.
-const RETRY_INTERVAL: Duration = Duration::from_secs(60);
-
-/// Gives up the files of etcd when the member has a state, and moves the files of a flat directory when
-/// no member can return to an earlier release.
-pub(super) async fn keep_in_order(
+/// Gives up the files of etcd when the member has a state.
+pub(super) async fn retire_when_replaced(
     layout: Arc<Layout>,
     wal_dir: Option<PathBuf>,
     node: Arc<Node>,
-    on_fatal: Arc<dyn Fn(String) + Send + Sync>,
 ) {
     while node.members().is_empty() && !node.is_stopping() {
         clock::sleep(CHECK_INTERVAL).await;
@@ -32,25 +26,6 @@ pub(super) async fn keep_in_order(
     if let Err(error) = retire_etcd_files(&layout, wal_dir.as_deref()).await {
         // The next start tries again.
         tracing::debug!(%error, "cannot rename the files of etcd");
-    }
-    while layout.is_flat() && !node.is_stopping() {
-        clock::sleep(CHECK_INTERVAL).await;
-        let version = node.with_state(|state| state.cluster_version());
-        if version < Some(Version::MEMBER_DIRECTORY) {
-            continue;
-        }
-        match layout.move_files().await {
-            Ok(()) => tracing::info!("the files were moved to member/ in the data directory"),
-            Err(error) if layout.is_flat() => {
-                tracing::warn!(
-                    code = "files-not-moved",
-                    %error,
-                    "cannot move the files to member/ yet; they stay in use"
-                );
-                clock::sleep(RETRY_INTERVAL).await;
-            }
-            Err(error) => return on_fatal(error.to_string()),
-        }
     }
 }
 

@@ -18,7 +18,7 @@ use quorate_proto::{
 };
 use quorate_replication::peers::{Dialer, Outgoing};
 use quorate_runtime::clock;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::RootPassword;
 
@@ -293,9 +293,6 @@ impl Leader<'_> {
                         Err(NodeError::Refused(IS_RUNNING)) if clock::now() < deadline => {}
                         result => return Ok(result?),
                     },
-                    Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                        return Err(NodeError::NotSupported.into());
-                    }
                     Ok(Err(status)) if Refusal::of(&status) == Some(Refusal::NeedsRoot) => {
                         return Err(match request.root_password {
                             Some(_) => JoinError::WrongRootPassword,

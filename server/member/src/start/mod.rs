@@ -212,11 +212,10 @@ impl<'a> Starting<'a> {
             task::spawn(election.hold(node.clone()));
         }
         admission.keep_repairable(&node, &storage.log);
-        task::spawn(files::keep_in_order(
+        task::spawn(files::retire_when_replaced(
             opened.layout,
             config.wal_dir.clone(),
             node.clone(),
-            on_fatal.clone(),
         ));
         Ok(Participant {
             admission,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quorate_admission::{Admission, Opening};
 use quorate_config::Config;
 use quorate_core::StateMachine;
-use quorate_founding::start::Step;
+use quorate_founding::{lineage, start::Step};
 use quorate_replication::{
     peers::{Outgoing, Peers},
     raft::stored,
@@ -69,7 +69,7 @@ pub(super) async fn open(
     let peer_services = PeerServices {
         cluster_id: identity.owner.cluster_id,
         etcd_log: takeover.as_ref().and_then(Takeover::log),
-        version: tuning.version,
+        version: *tuning.versions.end(),
         trusts_applicants: config.trusts_applicants,
         admission: admission.clone(),
         notices: gates.notices.clone(),
@@ -90,6 +90,9 @@ pub(super) async fn open(
     let open = peer_services.at(Stage::Open(storage.values.clone()));
     gates.peers.serve_meanwhile(open);
     let (state, election) = first_state(&storage, founded).await?;
+    if let Some(origin) = lineage::upgraded(peers.origin_state(), state.origin_nonce()) {
+        admission.record_origin_state(origin).await?;
+    }
     peers.check_removal(state.members());
     let cluster = members::recover(config, &identity, &storage, &state, initial, outgoing);
     let cluster = cluster.await?;

@@ -1,6 +1,6 @@
 //! Settings of a member, from its flags and beyond.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use quorate_auth::audit::AuditLog;
 use quorate_config::Config;
@@ -12,7 +12,6 @@ use quorate_core::{
         WatchLimits,
     },
 };
-use quorate_ids::Index;
 use quorate_net::ConnectionLimit;
 use quorate_node::{NodeOptions, RequestLimits, Retention, Versions};
 use quorate_replication::{
@@ -69,10 +68,8 @@ pub struct Tuning {
     pub log: LogOptions,
     /// Options of the value files.
     pub values: ValueOptions,
-    /// See [`NodeOptions::value_files_from_index`].
-    pub value_files_from_index: Index,
-    /// See [`NodeOptions::version`]. With an older one, the member stands in for an older release.
-    pub version: Version,
+    /// See [`NodeOptions::versions`]. With older ones, the member stands in for an older release.
+    pub versions: RangeInclusive<Version>,
     /// See [`NodeOptions::state_memory_bytes_max`]. By default, it follows from `--memory-limit`.
     pub state_memory_bytes_max: Option<u64>,
     /// See [`NodeOptions::state_peak_bytes_max`]. By default, it follows from `--memory-limit`.
@@ -112,8 +109,7 @@ impl Tuning {
             leader_probation: LEADER_PROBATION,
             log: LogOptions::new(random_id()?),
             values: ValueOptions::default(),
-            value_files_from_index: Index(0),
-            version: Version::LATEST,
+            versions: Version::BASE..=Version::LATEST,
             state_memory_bytes_max: None,
             state_peak_bytes_max: None,
             watch: WatchLimits::default(),
@@ -150,8 +146,7 @@ pub(super) fn node_options(config: &Config, tuning: &Tuning, owner: &Owner) -> N
     NodeOptions {
         state_memory_bytes_max: tuning.state_memory_bytes_max.unwrap_or(state_bytes_max),
         state_peak_bytes_max: (tuning.state_peak_bytes_max).unwrap_or(state_bytes_max / 3 * 4),
-        value_files_from_index: tuning.value_files_from_index,
-        version: tuning.version,
+        versions: tuning.versions.clone(),
         reported: versions(config.reported_version),
         cluster_id: owner.cluster_id,
         member_id: owner.member_id,

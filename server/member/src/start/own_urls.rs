@@ -5,8 +5,9 @@ use std::{pin::pin, sync::Arc, time::Duration};
 
 use quorate_admission::{Admission, AdmissionError};
 use quorate_config::Config;
-use quorate_core::{members::Members, probe};
+use quorate_core::members::Members;
 use quorate_net::url::Url;
+use quorate_probe::probe;
 use quorate_runtime::clock;
 
 use super::serving::Gates;

@@ -82,7 +82,7 @@ pub(super) async fn start_node(
         checkpoint_chunk_bytes: tuning.checkpoint_chunk_bytes,
         founders: cluster.founders(peers.origin_state()),
         remove_others: cluster.source == Source::Forced,
-        version: tuning.version,
+        version: *tuning.versions.end(),
     };
     let tap = Tap::new(hooks.traffic.clone(), hooks.audit.clone());
     let consensus = Consensus::start(options, storage, replica.clone(), peers.clone(), tap).await?;

@@ -7,11 +7,11 @@ use quorate_auth::{SimpleToken, SimpleTokens, Tokens};
 use quorate_core::{
     Command, Error, Response as Outcome, View,
     auth::{AuthError, Author},
-    probe,
     values::{self, Load, ReadError},
 };
 use quorate_ids::Index;
 use quorate_node::{Node, NodeError};
+use quorate_probe::probe;
 use quorate_proto::etcdserverpb::ResponseHeader;
 use quorate_replication::replica::Reader;
 use quorate_runtime::{

@@ -5,10 +5,10 @@ mod observe;
 
 use quorate_core::{
     kv::{KeyRange, KeyValue},
-    probe,
     request::{Op, PutRequest, RangeRequest, TxnRequest},
     response::OpResponse,
 };
+use quorate_probe::probe;
 use quorate_proto::v3electionpb::{
     CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
     ProclaimResponse, ResignRequest, ResignResponse, election_server::Election,

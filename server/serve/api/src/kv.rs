@@ -7,7 +7,6 @@ use quorate_core::{
     kv::KeyRange,
     request::{Op, TxnRequest as CoreTxn},
     values::{self, Load, NotLoaded, ReadError},
-    version::Version,
 };
 use quorate_node::{NodeError, slow_requests::READING, within_value_limit};
 use quorate_proto::etcdserverpb::{
@@ -246,15 +245,11 @@ impl KvService {
         let may = |state: &View, author: &Author| Ok(state.authorize_txn(author, &request)?);
         self.0.permit(caller, may).await?;
         let view = self.0.node.view().await;
-        let is_known = view.cluster_version() >= Some(Version::BOUNDED_TXN);
         let keys_max = self.0.node.limits().max_txn_keys;
         let checked = request.clone();
         let check = move |load: Load<'_>| check_compares(&view, &checked, keys_max, load);
         self.0.with_values(check).await??;
-        Ok(match is_known {
-            true => Command::BoundedTxn { request, keys_max },
-            false => Command::Txn(request),
-        })
+        Ok(Command::BoundedTxn { request, keys_max })
     }
 }
 

@@ -4,10 +4,10 @@ use bytes::Bytes;
 use quorate_core::{
     Command, Response as Outcome,
     kv::KeyRange,
-    probe,
     request::{Op, PutRequest, RangeRequest, TxnRequest},
     response::{OpResponse, TxnResponse},
 };
+use quorate_probe::probe;
 use quorate_proto::{
     etcdserverpb::DeleteRangeRequest,
     v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse, lock_server::Lock},

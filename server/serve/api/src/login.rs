@@ -4,9 +4,9 @@ use quorate_auth::{SimpleTokens, Tokens};
 use quorate_core::{
     Command, Error, Response as Outcome,
     auth::{AuthError, Author},
-    probe,
 };
 use quorate_node::NodeError;
+use quorate_probe::probe;
 use quorate_runtime::{clock, stages};
 
 use super::{context::Context, errors::ApiError};

@@ -74,7 +74,7 @@ impl Kv {
         assert_has(&said, &[reason]);
     }
 
-    async fn json(&self, line: &str) -> Value {
+    pub(crate) async fn json(&self, line: &str) -> Value {
         let said = self.ok(&format!("{line} --output json")).await;
         let mut documents = serde_json::Deserializer::from_str(&said).into_iter();
         documents.next().and_then(Result::ok).expect(&said)

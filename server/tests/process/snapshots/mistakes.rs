@@ -17,7 +17,6 @@ use crate::{
         execute, run, save,
     },
     tokens::{PASSWORD, enable},
-    upgrade,
 };
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -36,18 +35,14 @@ async fn snapshot(client: &Client, directory: &Path) -> PathBuf {
 
 /// Replaces the data directory of a stopped member, and starts it.
 async fn restore(member: &mut Member, file: &Path, flags: &[&str]) {
-    restore_with(QUORATE.as_ref(), member, file, flags).await;
-}
-
-async fn restore_with(program: &Path, member: &mut Member, file: &Path, flags: &[&str]) {
     let _ = fs::remove_dir_all(member.data_dir());
-    let command = [&[text(program), "restore", text(file)], flags].concat();
+    let command = [&[QUORATE, "restore", text(file)], flags].concat();
     execute(creating(&command, member)).await.expect("restored");
     member.start();
 }
 
 /// Returns a cluster of three members, of which two are restored and run.
-async fn two_of_three(directory: &Path) -> Cluster {
+pub(crate) async fn two_of_three(directory: &Path) -> Cluster {
     let source = Cluster::start(&create(directory, "old"), 1, FAST_ALONE).await;
     let file = snapshot(source.members[0].client(), directory).await;
     let mut cluster = Cluster::stopped(&create(directory, "new"), 3, FAST);
@@ -103,34 +98,21 @@ async fn assert_apart(restored: &Member, old: &Member) {
     }
 }
 
-/// Grows a cluster and restores its founder with `program`. All members then run this version.
-pub(crate) async fn assert_restored_founder_stays_alone(program: &Path, directory: &Path) {
-    let mut cluster = Cluster::grow(program, directory, 3, FAST).await;
-    let file = snapshot(cluster.members[0].client(), directory).await;
-    let id = cluster.members[2].id().await;
-    let client = cluster.members[0].client().clone();
-    eventually("m3 votes", LIMIT, async || client.move_leader(id).await).await;
-    cluster.members.iter_mut().for_each(Member::kill);
-    for member in &mut cluster.members {
-        member.set_program(QUORATE.as_ref());
-    }
-    restore_with(program, &mut cluster.members[0], &file, &[]).await;
-    let restored = &cluster.members[0];
-    eventually("an origin", LIMIT, async || {
-        upgrade::origin(restored)
-            .ok_or("no origin")?
-            .containing("/")
-    })
-    .await;
-    restored.serves().await;
-    cluster.members[1..].iter_mut().for_each(Member::start);
-    assert_apart(&cluster.members[0], &cluster.members[1]).await;
-    assert_eq!(client.member_list().await.expect("it serves").len(), 1);
-}
-
 #[test]
 fn a_member_that_began_alone_keeps_serving_beside_the_old_ones() {
-    run(async |directory| assert_restored_founder_stays_alone(QUORATE.as_ref(), &directory).await);
+    run(async |directory| {
+        let mut cluster = Cluster::grow(QUORATE.as_ref(), &directory, 3, FAST).await;
+        let file = snapshot(cluster.members[0].client(), &directory).await;
+        let id = cluster.members[2].id().await;
+        let client = cluster.members[0].client().clone();
+        eventually("m3 votes", LIMIT, async || client.move_leader(id).await).await;
+        cluster.members.iter_mut().for_each(Member::kill);
+        restore(&mut cluster.members[0], &file, &[]).await;
+        cluster.members[0].serves().await;
+        cluster.members[1..].iter_mut().for_each(Member::start);
+        assert_apart(&cluster.members[0], &cluster.members[1]).await;
+        assert_eq!(client.member_list().await.expect("it serves").len(), 1);
+    });
 }
 
 #[test]

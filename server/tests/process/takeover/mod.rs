@@ -36,13 +36,13 @@ const LIMIT: Duration = Duration::from_secs(30);
 const WAITING: &str = "waiting until a majority of etcd's members runs Quorate";
 
 /// The programs of etcd.
-struct Etcd {
+pub(crate) struct Etcd {
     server: PathBuf,
     restorer: PathBuf,
 }
 
 impl Etcd {
-    fn find() -> Option<Self> {
+    pub(crate) fn find() -> Option<Self> {
         let directory = peers()?.etcd.parent()?.to_owned();
         let tools = ["etcdutl", "etcdctl"].map(|name| directory.join(name));
         Some(Self {
@@ -51,7 +51,7 @@ impl Etcd {
         })
     }
 
-    async fn start(&self, directory: &Path, count: usize, flags: &[&str]) -> Cluster {
+    pub(crate) async fn start(&self, directory: &Path, count: usize, flags: &[&str]) -> Cluster {
         Cluster::start_program(&self.server, directory, count, &[FAST, flags].concat()).await
     }
 

@@ -150,7 +150,7 @@ fn writes_to_etcd_after_an_import_in_place_are_not_dropped() {
         member.serves().await;
         member.client().put("b", "later").await.expect("put");
         let both = format!(
-            "{0} has the files of Quorate, and {0}/member has",
+            "{}/member has the files of Quorate, and also",
             data_dir.display()
         );
         assert_refused(&etcd, member, &[], &both).await;
@@ -161,6 +161,20 @@ fn writes_to_etcd_after_an_import_in_place_are_not_dropped() {
                 .expect_err("either may be newer")
                 .contains("move the outdated ones away")
         );
+        // The error's advice for keeping the data of etcd.
+        let unwanted = create(&directory, "unwanted");
+        for file in fs::read_dir(data_dir.join("member"))
+            .expect("readable")
+            .flatten()
+        {
+            if file.path().is_file() {
+                fs::rename(file.path(), unwanted.join(file.file_name())).expect("moved");
+            }
+        }
+        let member = &mut cluster.members[0];
+        switch(member);
+        member.serves().await;
+        assert!(member.client().get("b").await.expect("read").is_some());
     });
 }
 
@@ -179,12 +193,12 @@ fn the_imported_files_of_etcd_are_set_aside() {
             let import = creating(&[QUORATE, "restore", text(&data_dir)], member);
             execute(import).await.expect("imported");
             if !is_recorded {
-                // As an earlier release has left the directory.
+                // As an early build has left the directory.
                 fs::remove_file(data_dir.join("replaces")).expect("removed");
             }
             member.set_program(QUORATE.as_ref());
             member.start();
-            member.wait_for_log("the files were moved to member/").await;
+            member.serves().await;
             member.crash().await;
             assert!(member.client().get("a").await.expect("read").is_some());
             assert!(member.files().join("etcd/snap/db").exists());

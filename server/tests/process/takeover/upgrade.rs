@@ -1,30 +1,29 @@
-//! Members of the two newest releases take part. `ci/upgrade` builds them.
+//! Members of the previous release take part. `ci/upgrade` builds it.
 
 use std::path::Path;
 
 use super::{Etcd, assert_all_kept};
 use crate::{
     harness::{Cluster, FAST, QUORATE, Writers, run},
-    upgrade::{BEFORE_GENERATIONS, BEFORE_QUOTAS, NEWEST, program},
+    upgrade::previous,
 };
 
 /// Calls `test` with the programs of each mixture: `o` is the release, and `n` this version. The first two are a
 /// majority, and the third comes late.
 fn with_each(mixtures: &[&str], test: impl AsyncFn(&Path, Vec<&Path>)) {
-    for release in [NEWEST, BEFORE_GENERATIONS, BEFORE_QUOTAS].map(program) {
-        let program = |letter| match letter {
-            'o' => release.as_path(),
-            _ => Path::new(QUORATE),
-        };
-        for mixture in mixtures {
-            run(async |directory| test(&directory, mixture.chars().map(program).collect()).await);
-        }
+    let release = previous();
+    let program = |letter| match letter {
+        'o' => release.as_path(),
+        _ => Path::new(QUORATE),
+    };
+    for mixture in mixtures {
+        run(async |directory| test(&directory, mixture.chars().map(program).collect()).await);
     }
 }
 
 #[test]
 #[ignore = "needs an older server; ci/upgrade runs it"]
-fn etcd_is_taken_over_together_with_the_newest_releases() {
+fn etcd_is_taken_over_together_with_the_previous_release() {
     let Some(etcd) = Etcd::find() else { return };
     with_each(
         &["oon", "nno", "onn", "noo"],
@@ -44,24 +43,26 @@ fn etcd_is_taken_over_together_with_the_newest_releases() {
 
 #[test]
 #[ignore = "needs an older server; ci/upgrade runs it"]
-fn a_cluster_is_founded_and_joined_together_with_the_newest_releases() {
-    // Founders of this version raise the cluster version, so the release could not join them.
-    with_each(&["oon", "onn", "noo"], async |directory, programs| {
-        let mut cluster = Cluster::stopped(directory, 3, FAST);
-        let founders = cluster.members[..2].iter();
-        let list: Vec<String> = founders
-            .map(|it| format!("{}={}", it.name(), it.peer_url()))
-            .collect();
-        for (member, program) in cluster.members.iter_mut().zip(programs) {
-            member.set_program(program);
-            member.add_flags(&[&format!("--initial-cluster={}", list.join(","))]);
-        }
-        cluster.members[0].start();
-        cluster.members[1].start();
-        let writers = Writers::start(&cluster.clients()[..2], 1, "w/");
-        writers.write(20).await;
-        let url = cluster.members[0].peer_url();
-        cluster.members[2].join(&url).await;
-        assert_all_kept(&writers.stop().await, &cluster).await;
-    });
+fn a_cluster_is_founded_and_joined_together_with_the_previous_release() {
+    with_each(
+        &["oon", "nno", "onn", "noo"],
+        async |directory, programs| {
+            let mut cluster = Cluster::stopped(directory, 3, FAST);
+            let founders = cluster.members[..2].iter();
+            let list: Vec<String> = founders
+                .map(|it| format!("{}={}", it.name(), it.peer_url()))
+                .collect();
+            for (member, program) in cluster.members.iter_mut().zip(programs) {
+                member.set_program(program);
+                member.add_flags(&[&format!("--initial-cluster={}", list.join(","))]);
+            }
+            cluster.members[0].start();
+            cluster.members[1].start();
+            let writers = Writers::start(&cluster.clients()[..2], 1, "w/");
+            writers.write(20).await;
+            let url = cluster.members[0].peer_url();
+            cluster.members[2].join(&url).await;
+            assert_all_kept(&writers.stop().await, &cluster).await;
+        },
+    );
 }

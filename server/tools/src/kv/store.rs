@@ -229,4 +229,4 @@ impl Store {
 }
 
 pub(super) const NO_TIMES: &str =
-    "etcd and earlier releases keep no times and authors; give a revision of `quorate kv log`";
+    "etcd keeps no times and authors; give a revision of `quorate kv log`";

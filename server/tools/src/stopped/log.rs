@@ -16,10 +16,10 @@ use quorate_founding::{
 };
 use quorate_ids::{ClusterId, MemberId};
 use quorate_offline::stopped::{AnyValues, StoppedError, Survivor, is_same_lineage, stored_state};
-use quorate_runtime::disk::{DirectoryError, Overlay, RealDisk};
+use quorate_runtime::disk::{DirectoryError, Disk, Overlay, RealDisk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{
-    IDENTITY_FILE, MEMBER_DIRECTORY, SEGMENT_BYTES, Space, ValueOptions, Values,
+    EtcdFiles, IDENTITY_FILE, MEMBER_DIRECTORY, SEGMENT_BYTES, Space, ValueOptions, Values,
 };
 
 use super::{IN_USE, allow_open_files, etcd};
@@ -144,11 +144,16 @@ pub(super) async fn read(
         has_lost_end: false,
         has_diverged: false,
     };
-    let disk = Arc::new(lock(directory)?);
-    let has_etcd_files = etcd::locate(directory).is_some();
-    if has_etcd_files && directory.join(IDENTITY_FILE).exists() {
-        let both =
-            "has the files of Quorate, and others of etcd in member/; move the outdated ones away";
+    let mut disk: Arc<dyn Disk> = Arc::new(lock(directory)?);
+    if directory.join(IDENTITY_FILE).exists() {
+        // Only a start converts a flat directory.
+        disk = Arc::new(Overlay::new(disk));
+    }
+    let etcd_files = etcd::locate(directory);
+    let has_etcd_files = etcd_files.is_some();
+    if etcd_files == Some(EtcdFiles::InPlace) && super::StoppedDirectory(directory).has_identity() {
+        let both = "has the files of Quorate, and those of etcd in member/snap and member/wal; \
+                    move the outdated ones away";
         return Err(at(directory)(both).into());
     }
     match stored_state(directory.to_owned(), disk.clone(), &values.0, SEGMENT_BYTES).await {

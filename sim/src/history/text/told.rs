@@ -22,7 +22,6 @@ text_form!(Told {
     Expires(ttl_s) = "expires tokens ttl_s={}",
     Supports(version) = "supports {}",
     Adopts(version) = "adopts {}",
-    Stores(version) = "stores {}",
     Appends { term, wall_ms } = "appends term={} wall_ms={}",
     Stamps { revision, term, wall_ms, actor, sender } = "stamps {} term={} wall_ms={} actor={} sender={}",
     Unstamped { revision, term } = "leaves {} unstamped term={}",

@@ -28,6 +28,8 @@ enum Entry {
 }
 
 struct File {
+    /// Its name before any rename, so that errors name the real file.
+    first_name: String,
     base: Option<Arc<dyn DiskFile>>,
     content: Mutex<Content>,
 }
@@ -75,7 +77,11 @@ impl Overlay {
             base_bytes: bytes,
             writes: Vec::new(),
         });
-        let file = Arc::new(File { base, content });
+        let file = Arc::new(File {
+            first_name: name.to_owned(),
+            base,
+            content,
+        });
         let mut names = self.names();
         // Another thread may have opened it meanwhile.
         if let Some(Entry::File(other)) = names.get(name) {
@@ -151,7 +157,10 @@ impl Disk for Overlay {
     }
 
     fn path(&self, name: &str) -> String {
-        self.base.path(name)
+        match self.entry(name) {
+            Some(Entry::File(file)) => self.base.path(&file.first_name),
+            _ => self.base.path(name),
+        }
     }
 }
 

@@ -207,9 +207,7 @@ fn versions(cluster: &Cluster<'_>) -> Option<Finding> {
             ),
             None => (name, format!("a release with the API {}", report.version)),
         });
-    let earlier = cluster.members.iter().filter(|it| it.is_earlier_release);
-    let earlier = earlier.map(|member| (name(member), "an earlier release".to_owned()));
-    let versions: Vec<(String, String)> = versions.chain(earlier).collect();
+    let versions: Vec<(String, String)> = versions.collect();
     let differ = versions
         .iter()
         .any(|(_, version)| *version != versions[0].1);

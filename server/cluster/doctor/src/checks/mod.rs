@@ -71,7 +71,7 @@ pub(crate) fn findings(members: &[Member], compares_hashes: bool) -> Vec<Finding
 fn not_examined(cluster: &Cluster<'_>) -> Option<Finding> {
     const CHECK: Check = Check {
         name: "not-examined",
-        cause: "They run etcd or an earlier release, or this user does not have the role root.",
+        cause: "They run etcd, or this user does not have the role root.",
         next_step: "On Quorate, use a user with the role root. For etcd, see its metrics.",
     };
     let plain = cluster.reports().filter(|(_, it)| it.details.is_none());

@@ -33,7 +33,6 @@ impl State {
             (Some(report), _) if report.leader == 0 => Self::WithoutLeader,
             (Some(_), _) => Self::Running,
             (None, Some(page)) => Self::of_page(page),
-            (None, None) if member.is_earlier_release => Self::Running,
             (None, None) => Self::Unreachable,
         }
     }

@@ -5,8 +5,9 @@ mod upkeep;
 
 use std::{future::Future, sync::Arc, time::Duration};
 
-use quorate_core::{kv::LeaseId, probe};
+use quorate_core::kv::LeaseId;
 use quorate_ids::MemberId;
+use quorate_probe::probe;
 use quorate_proto::peer;
 use quorate_replication::{
     peers::Peers,

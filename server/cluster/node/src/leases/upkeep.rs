@@ -3,8 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_core::{Command, probe};
+use quorate_core::Command;
 use quorate_ids::Term;
+use quorate_probe::probe;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::clock;
 use tokio::sync::Semaphore;

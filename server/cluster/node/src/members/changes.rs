@@ -80,9 +80,6 @@ impl Node {
             Err(status) if status.code() == Code::FailedPrecondition => {
                 return Err(NodeError::NotLeader);
             }
-            Err(status) if status.code() == Code::Unimplemented => {
-                return Err(NodeError::NotSupported);
-            }
             Err(_) => return Err(NodeError::LeaderFailed),
         };
         result(answer)

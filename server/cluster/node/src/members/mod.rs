@@ -6,8 +6,9 @@ mod transfer;
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_core::{Command, auth::Author, command::MemberAttributes, members::Members, probe};
+use quorate_core::{Command, auth::Author, command::MemberAttributes, members::Members};
 use quorate_ids::{DirectoryId, MemberId};
+use quorate_probe::probe;
 use quorate_runtime::clock;
 
 pub use self::reconfiguration::Changed;

@@ -2,8 +2,8 @@
 
 use std::{mem, sync::Arc, time::Duration};
 
-use quorate_core::probe;
 use quorate_ids::MemberId;
+use quorate_probe::probe;
 use quorate_replication::leadership::{HandOver, Reason};
 use quorate_runtime::clock;
 

@@ -7,8 +7,8 @@ use std::{
 
 use futures_util::future::join;
 use quorate_auth::audit::Client;
-use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
+use quorate_probe::probe;
 use quorate_proto::peer;
 use quorate_replication::{
     leadership::Leadership,

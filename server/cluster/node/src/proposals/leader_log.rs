@@ -3,8 +3,9 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use quorate_core::{Command, auth::Author, codec::encode_command, command::Proposal, probe};
+use quorate_core::{Command, auth::Author, codec::encode_command, command::Proposal};
 use quorate_ids::Term;
+use quorate_probe::probe;
 use quorate_replication::{
     raft::{Consensus, NotAccepted},
     replica::{Lost, Replica, Requester},
@@ -87,8 +88,7 @@ impl LeaderLog {
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
         let proposal = self.stamped(request_id, term, command);
-        let wall_ms = self.replica.wall_ms();
-        (self.consensus.propose(&proposal, wall_ms, term, refused)).await;
+        self.consensus.propose(&proposal, term, refused).await;
     }
 
     /// Returns a proposal of the leader itself, which the caller appends.

@@ -14,10 +14,10 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use quorate_auth::audit::Client;
 use quorate_core::{
-    Command, Error, Response, auth::Author, codec::encode_command, probe, probe::ProposalStep,
-    quota::QuotaError,
+    Command, Error, Response, auth::Author, codec::encode_command, quota::QuotaError,
 };
 use quorate_ids::{MemberId, Term};
+use quorate_probe::{ProposalStep, probe};
 use quorate_proto::{insight::Flow, peer};
 use quorate_replication::{
     leadership::Leadership,
@@ -220,9 +220,9 @@ impl Proposer {
                 }
                 Ok(Err(Lost::NotProposed)) => {
                     probe!(ProposalOfferedAgain);
-                    if probe::ENABLED {
+                    if quorate_probe::ENABLED {
                         let applied_term = self.replica.with_state(|state| state.applied_term());
-                        probe::proposal(request_id, ProposalStep::Retried { applied_term });
+                        quorate_probe::proposal(request_id, ProposalStep::Retried { applied_term });
                     }
                     let pause = clock::sleep(pauses.advance());
                     Box::pin(self.consensus.leaders.while_led_by(leader, pause)).await;

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::probe;
 use quorate_ids::{Index, MemberId, Term};
+use quorate_probe::probe;
 use quorate_proto::peer::ReadIndexRequest;
 use quorate_replication::{
     peers::Peers,

@@ -26,9 +26,9 @@ use quorate_core::{
     Command, Error,
     alarm::{Alarm, AlarmAction, AlarmKind},
     auth::Author,
-    probe,
 };
 use quorate_ids::MemberId;
+use quorate_probe::probe;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{Changes, Signal, Switch, clock};
 use quorate_storage::Space;

@@ -3,7 +3,8 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use quorate_core::{Command, probe};
+use quorate_core::Command;
+use quorate_probe::probe;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{clock, task};
 

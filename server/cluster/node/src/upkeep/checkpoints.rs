@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use quorate_core::probe;
 use quorate_ids::Index;
+use quorate_probe::probe;
 use quorate_replication::{
     raft::{Consensus, LogBudget},
     replica::Replica,
@@ -179,12 +179,7 @@ impl Checkpoints {
     /// that it includes although they are in files now.
     fn holds_space(&self) -> bool {
         let values = &self.replica.values;
-        let Some(oldest) = self
-            .consensus
-            .checkpoints
-            .oldest()
-            .filter(|_| values.uses_files())
-        else {
+        let Some(oldest) = self.consensus.checkpoints.oldest() else {
             return false;
         };
         let stored_bytes = self.replica.with_state(|it| it.stored_value_bytes());

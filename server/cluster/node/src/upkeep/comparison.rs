@@ -6,8 +6,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt as _, stream::FuturesUnordered};
-use quorate_core::{members::majority, probe};
+use quorate_core::members::majority;
 use quorate_ids::MemberId;
+use quorate_probe::probe;
 use quorate_proto::peer;
 use quorate_replication::{
     peers::Peers,

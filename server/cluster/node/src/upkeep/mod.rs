@@ -7,6 +7,7 @@ mod cluster_version;
 mod compaction;
 mod comparison;
 mod corruption;
+mod old_releases;
 mod value_files;
 
 use std::{sync::Arc, time::Duration};
@@ -21,6 +22,7 @@ pub(super) use self::{
     compaction::Compaction,
     comparison::Comparison,
     corruption::CorruptionCheck,
+    old_releases::report_old_releases,
     value_files::ValueFiles,
 };
 use super::{Setup, space::PrefixQuotas};

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_replication::{raft::Consensus, replica::Replica};
 use quorate_runtime::{
     Signal,
@@ -127,7 +127,7 @@ impl ValueFiles {
                 && self.written_at.elapsed() >= WRITE_INTERVAL
             || values.usage().unsaved_repairs > 0
             || values.lacks_space();
-        if !is_due || !values.uses_files() {
+        if !is_due {
             return Ok(false);
         }
         values.write_next().await?;

@@ -11,7 +11,8 @@
 
 use std::time::Duration;
 
-use quorate_core::{members::majority, probe};
+use quorate_core::members::majority;
+use quorate_probe::probe;
 
 use super::{Action, DiskFacts, context::Context, notices::Notice, timers::Timer};
 

@@ -12,8 +12,8 @@
 
 use std::time::Duration;
 
-use quorate_core::probe;
 use quorate_ids::Term;
+use quorate_probe::probe;
 use quorate_runtime::{backoff::Backoff, clock::Instant};
 
 use super::{Action, Facts, context::Context, timers::Timer};

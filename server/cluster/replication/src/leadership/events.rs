@@ -158,8 +158,7 @@ pub(crate) struct Report {
     pub(crate) cannot_store: bool,
     /// It cannot call the peer port of its leader.
     pub(crate) is_cut_off: bool,
-    /// Older releases send none.
-    pub(crate) candidacy: Option<Candidacy>,
+    pub(crate) candidacy: Candidacy,
 }
 
 /// The state of Raft and of the disk at one moment.

@@ -15,8 +15,9 @@
 
 use std::time::Duration;
 
-use quorate_core::{members::majority, probe};
+use quorate_core::members::majority;
 use quorate_ids::Term;
+use quorate_probe::probe;
 use quorate_runtime::{backoff::Backoff, clock::Instant};
 
 use super::{

@@ -254,7 +254,7 @@ impl Machine {
             received_bytes: self.stalls.received_bytes,
             cannot_store: self.stalls.cannot_store,
             is_cut_off: self.leader_port.is_cut_off,
-            candidacy: Some(self.priorities.candidacy(&self.cx, now)),
+            candidacy: self.priorities.candidacy(&self.cx, now),
         }
     }
 

@@ -19,13 +19,6 @@ use super::{
     succession::{self, Succession},
 };
 
-/// What a follower of an older release stands for.
-const OLDER_RELEASE: Candidacy = Candidacy {
-    priority: 1,
-    is_fit: true,
-    rest_ms: 0,
-};
-
 /// The leader examines its followers at intervals of this many election timeouts. One has caught up if
 /// it has all entries that were committed at the previous examination.
 pub(super) const EXAMINATION_ELECTIONS: f64 = 0.5;
@@ -57,8 +50,7 @@ impl Priorities {
     }
 
     /// Records what a follower says of itself.
-    pub(super) fn reported(&mut self, cx: &mut Context, id: MemberId, sent: Option<Candidacy>) {
-        let sent = sent.unwrap_or(OLDER_RELEASE);
+    pub(super) fn reported(&mut self, cx: &mut Context, id: MemberId, sent: Candidacy) {
         cx.peer_mut(id)
             .candidate
             .reported(sent.priority, sent.is_fit);

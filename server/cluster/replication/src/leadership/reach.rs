@@ -10,8 +10,9 @@
 
 use std::time::Duration;
 
-use quorate_core::{members::majority, probe};
+use quorate_core::members::majority;
 use quorate_ids::Term;
+use quorate_probe::probe;
 use quorate_runtime::clock::Instant;
 
 use super::{Action, Leadership, Probe, context::Context, notices::Notice, timers::Timer};

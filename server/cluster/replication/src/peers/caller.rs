@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
-use quorate_founding::{InitialData, OriginState};
+use quorate_founding::OriginState;
 use quorate_ids::{ClusterId, MemberId};
 use quorate_net::MISDIRECTED_KEY;
 use tonic::{
@@ -14,8 +14,8 @@ use tonic::{
 /// Metadata key with the caller's cluster ID, in hexadecimal.
 const CLUSTER_ID_KEY: &str = "x-quorate-cluster-id";
 
-/// Follows the cluster ID of a caller that has an origin or restored data. Releases without origins
-/// compare the whole text, so they refuse the call, as they must.
+/// Follows the cluster ID. Builds without origins cannot tell lineages apart. They compare the whole text, and so
+/// refuse every call.
 const HAS_ORIGIN: &str = "+";
 
 /// Metadata key with the caller's member ID, in hexadecimal.
@@ -50,9 +50,9 @@ pub struct Claim {
     pub member_id: Option<MemberId>,
     /// Whether it has no ID yet, and asks to be added.
     pub is_applicant: bool,
-    /// The origin of its lineage. Releases without origins send none.
+    /// The origin of its lineage. Builds before release 0.1.0 send none.
     pub origin_state: Option<OriginState>,
-    /// The member that it means to call. Release 0.1 names none.
+    /// The member that it means to call. An applicant names none.
     pub callee_id: Option<MemberId>,
 }
 
@@ -97,12 +97,8 @@ impl Current {
     ) -> Self {
         let (cluster_id, member_id) =
             (ClusterId::or_zero(cluster_id), MemberId::or_zero(member_id));
-        let mark = match origin_state {
-            OriginState::Undecided(InitialData::Empty) | OriginState::Missing => "",
-            OriginState::Known(_) | OriginState::Undecided(_) => HAS_ORIGIN,
-        };
         let texts = [
-            (CLUSTER_ID_KEY, format!("{cluster_id:x}{mark}")),
+            (CLUSTER_ID_KEY, format!("{cluster_id:x}{HAS_ORIGIN}")),
             (MEMBER_ID_KEY, format!("{member_id:x}")),
             (ORIGIN_KEY, origin_state.to_string()),
         ];

@@ -7,8 +7,9 @@ use openraft::{
     LogIdOptionExt as _, OptionalSend,
     storage::{EntryResponder, RaftLogStorage as _, RaftStateMachine},
 };
-use quorate_core::{Command, Version, codec::DecodeError, limits::COMPACT_STEP_KEYS, probe};
+use quorate_core::{Command, Version, codec::DecodeError, limits::COMPACT_STEP_KEYS};
 use quorate_ids::{Index, MemberId};
+use quorate_probe::probe;
 use quorate_runtime::clock;
 use quorate_storage::{Checkpoints, Storage};
 

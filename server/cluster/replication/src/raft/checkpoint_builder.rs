@@ -87,33 +87,28 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
 
 impl CheckpointBuilder {
     async fn write(&self, view: &View) -> io::Result<(Checkpoint, CheckpointReader)> {
-        let values = self.replica.values.clone();
-        let large = match values.uses_files() {
-            true => LargeValues::InFiles,
-            false => LargeValues::Included,
-        };
-        if large == LargeValues::InFiles {
-            // On a full disk, this checkpoint may be what frees space. The upkeep tries again.
-            let _ = values.replace_removed().await;
-            values.write_up_to(view.revision()).await?;
-        }
+        let values = &self.replica.values;
+        // On a full disk, this checkpoint may be what frees space. The upkeep tries again.
+        let _ = values.replace_removed().await;
+        values.write_up_to(view.revision()).await?;
         let mut writer = {
             let mut membership = convert::stored_membership_to_wire(&self.meta.last_membership);
             membership.running_hash = self.running_hash;
             membership.manual_alarms.clone_from(&self.manual_alarms);
-            snapshot::begin(&self.checkpoints, self.meta.last_log_id, &membership, large).await?
+            snapshot::begin(
+                &self.checkpoints,
+                self.meta.last_log_id,
+                &membership,
+                LargeValues::InFiles,
+            )
+            .await?
         };
         let (view, chunk_bytes) = (view.clone(), self.chunk_bytes);
         // Encoding takes long. On a separate thread, it does not delay requests.
         let write = task::spawn_thread("checkpoint-encode", move || async move {
             task::lower_priority();
             let mut begun = clock::now();
-            let mut chunks = view.checkpoint_in_chunks(chunk_bytes);
-            let mut next = || match large {
-                LargeValues::InFiles => Ok(chunks.next()),
-                LargeValues::Included => chunks.next_with(&mut |it| values.read_blocking(it)),
-            };
-            while let Some(chunk) = next().map_err(io::Error::other)? {
+            for chunk in view.checkpoint_in_chunks(chunk_bytes) {
                 writer.write(chunk).await?;
                 let worked = begun.elapsed();
                 if worked >= ENCODE_BURST {

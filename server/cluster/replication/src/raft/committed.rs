@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use quorate_proto::peer::{CommittedRequest, CommittedResponse};
 use quorate_storage::CommittedEntry;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use super::{convert, divergence::contradicts};
 use crate::peers::PeerClient;
@@ -24,7 +24,6 @@ pub(super) async fn has_other_entries(
     let call = rpc.committed(CommittedRequest { index });
     match peer.meter().while_flowing(SILENCE_MAX, call).await {
         Ok(Ok(answer)) => Ok(is_contradicted(own, answer.into_inner())),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(false),
         Ok(Err(status)) => Err(status),
         Err(_) => Err(Status::deadline_exceeded("no answer in time")),
     }

@@ -3,8 +3,9 @@
 use std::{io, sync::Arc, time::Duration};
 
 use openraft::{errors::ClientWriteError, raft::ClientWriteResult};
-use quorate_core::{command::Proposal, probe, probe::ProposalStep};
+use quorate_core::command::Proposal;
 use quorate_ids::{MemberId, Term};
+use quorate_probe::ProposalStep;
 use quorate_runtime::{BoxFuture, task};
 use quorate_storage::Storage;
 
@@ -185,11 +186,10 @@ impl Consensus {
 
     /// Appends a proposal to the log if this member leads in `term`. There is no notification of
     /// success; the entry is applied like any other. `refused` is called if the entry will not, or
-    /// may not, be committed. `wall_ms` is from [`Replica::wall_ms`].
+    /// may not, be committed.
     pub async fn propose(
         &self,
         proposal: &Proposal,
-        wall_ms: Option<u64>,
         term: Term,
         refused: impl FnOnce(NotAccepted) + Send + 'static,
     ) {
@@ -197,18 +197,20 @@ impl Consensus {
             return refused(NotAccepted::NotLeader);
         }
         let request_id = proposal.request_id;
-        probe::proposal(request_id, ProposalStep::Appending { term: term.get() });
+        quorate_probe::proposal(request_id, ProposalStep::Appending { term: term.get() });
         let responder = Callback::new(move |result: ClientWriteResult<TypeConfig>| match result {
             Ok(_) => {}
             Err(ClientWriteError::ForwardToLeader(_)) => {
-                probe::proposal(request_id, ProposalStep::NotAppended { term: term.get() });
+                quorate_probe::proposal(request_id, ProposalStep::NotAppended { term: term.get() });
                 refused(NotAccepted::NotLeader);
             }
             Err(_) => refused(NotAccepted::UnknownOutcome),
         });
         let write = self
             .raft
-            .write(EncodedProposal(proposal.encode_at(wall_ms)))
+            .write(EncodedProposal(
+                proposal.encode_at(Some(quorate_runtime::clock::wall_ms())),
+            ))
             .responder(responder)
             .with_leader(convert::log_id(term, 0).leader_id);
         // An error means that Raft has stopped. The responder is dropped, and the request ends when

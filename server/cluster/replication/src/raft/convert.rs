@@ -322,7 +322,6 @@ pub(super) fn appended_from_wire(
         .into_iter()
         .map(log_id_from_wire)
         .collect();
-    // Older releases send no hint.
     let is_hint = !hinted.is_empty() && hinted.is_sorted_by(|one, next| one.index < next.index);
     Ok(
         match wire.result.ok_or(Malformed("empty append response"))? {

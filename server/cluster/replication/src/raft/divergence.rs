@@ -6,8 +6,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
+use quorate_probe::probe;
 use quorate_runtime::Signal;
 use quorate_storage::LogPosition;
 use tonic::Status;

@@ -159,11 +159,12 @@ pub fn found_with<'a>(
         let membership = StoredMembership::new(Some(first), configuration);
         let membership = convert::stored_membership_to_wire(&membership);
         files.values.import(&state, state.revision(), read).await?;
-        let large = match state.stored_value_bytes() {
-            0 => LargeValues::Included,
-            _ => LargeValues::InFiles,
-        };
-        let begun = snapshot::begin(&files.checkpoints, Some(first), &membership, large);
+        let begun = snapshot::begin(
+            &files.checkpoints,
+            Some(first),
+            &membership,
+            LargeValues::InFiles,
+        );
         let mut writer = begun.await?;
         writer.sync_once();
         for chunk in state.checkpoint() {

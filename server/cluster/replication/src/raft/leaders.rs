@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
+use quorate_probe::probe;
 use quorate_runtime::{BoxFuture, Changes, clock};
 use tokio::sync::Notify;
 

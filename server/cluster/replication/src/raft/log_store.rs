@@ -14,8 +14,8 @@ use openraft::{
     storage::{IOFlushed, RaftLogStorage},
 };
 use prost::Message as _;
-use quorate_core::probe;
 use quorate_ids::Term;
+use quorate_probe::probe;
 use quorate_proto::peer;
 use quorate_storage::{Checkpoints, CommittedEntry, Log, LogPosition, Pace, Progress, Storage};
 use tokio::sync::oneshot;

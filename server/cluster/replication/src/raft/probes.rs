@@ -47,7 +47,7 @@ pub(super) async fn ask(network: &Network, probe: Probe) -> ProbeResult {
             ProbeResult::PreVotes { term, answers }
         }
         Probe::Links(voters) => {
-            let ask = async |id| Some((id, peers.get(id)?.neighbours(election_timeout).await?));
+            let ask = async |id| Some((id, peers.get(id)?.neighbours(election_timeout).await));
             let links = join_all(voters.into_iter().map(ask)).await;
             ProbeResult::Links(links.into_iter().flatten().collect())
         }

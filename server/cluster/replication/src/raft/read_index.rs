@@ -171,7 +171,7 @@ mod tests {
     #[test]
     fn the_follower_and_the_last_commit_must_be_of_the_leaders_term() {
         assert!(!confirms(3, 5, 2, 6), "it may have elected a new leader");
-        assert!(!confirms(3, 5, 0, 0), "an older release sends no term");
+        assert!(!confirms(3, 5, 0, 0), "the request names no term");
         assert!(!confirms(3, 4, 2, 5), "more may have been committed");
     }
 }

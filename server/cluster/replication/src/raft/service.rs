@@ -111,7 +111,7 @@ impl RaftService {
                 received_bytes: report.received_bytes,
                 cannot_store: report.cannot_store,
                 is_cut_off: report.is_cut_off,
-                candidacy: report.candidacy,
+                candidacy: Some(report.candidacy),
                 ..convert::appended_to_wire(answer.map_err(stopped)?)
             })
         };

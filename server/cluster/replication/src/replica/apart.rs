@@ -11,7 +11,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use quorate_core::{Applied, StateMachine, kv::Event, probe, values::Load, watch::Matching};
+use quorate_core::{Applied, StateMachine, kv::Event, values::Load, watch::Matching};
+use quorate_probe::probe;
 use quorate_runtime::task;
 use quorate_storage::Unreadable;
 

@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use quorate_core::probe;
 use quorate_ids::Term;
+use quorate_probe::probe;
 use quorate_runtime::clock::{self, Instant};
 
 /// Cluster time on a leader. It continues from the last timestamp that was applied when the member

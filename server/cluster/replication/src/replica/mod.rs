@@ -38,10 +38,11 @@ use quorate_auth::{
     audit::{AuditLog, Line},
 };
 use quorate_core::{
-    Applied, Command, Entry, StateMachine, Version, View, kv::Event, limits::WatchLimits, probe,
-    probe::ProposalStep, values::NewValues,
+    Applied, Command, Entry, StateMachine, Version, View, kv::Event, limits::WatchLimits,
+    values::NewValues,
 };
 use quorate_ids::{Index, Term};
+use quorate_probe::ProposalStep;
 use quorate_runtime::{Changes, clock, task};
 use quorate_storage::{Unreadable, Values};
 
@@ -110,8 +111,6 @@ pub struct Replica {
     pub running_hash: RunningHash,
     /// Whether the cluster version has that hash.
     is_hashed: AtomicBool,
-    /// Whether it has the times of revisions.
-    is_stamped: AtomicBool,
     /// Gets the changes that this member has proposed.
     pub audit_log: Option<AuditLog>,
     /// Size of the state. It is stored separately because every write needs it.
@@ -186,7 +185,6 @@ impl Replica {
             running_hash: RunningHash::default(),
             manual_alarms: ManualAlarms::default(),
             is_hashed: AtomicBool::new(false),
-            is_stamped: AtomicBool::new(false),
             audit_log,
             size_bytes: AtomicU64::new(0),
             memory_bytes: AtomicU64::new(0),
@@ -244,7 +242,7 @@ impl Replica {
         self.add_to_hash(index, term, [proposal.digest, digest]);
         let omitted = apart.as_ref().map_or(0, |it| it.omitted);
         (self.metrics).applied(operation, &applied, omitted, begun.elapsed());
-        probe::proposal(proposal.request_id, ProposalStep::Applied);
+        quorate_probe::proposal(proposal.request_id, ProposalStep::Applied);
         self.log_growth.add(match entry.command.reads_values() {
             // A short entry can copy large values.
             true => proposal.bytes.max(put_bytes(&applied.events)),
@@ -299,11 +297,6 @@ impl Replica {
                 client.as_deref(),
             ));
         }
-    }
-
-    /// Returns the wall clock for a proposal of this leader, if all members can apply that.
-    pub fn wall_ms(&self) -> Option<u64> {
-        self.is_stamped.load(Ordering::Relaxed).then(clock::wall_ms)
     }
 
     /// Applies an entry on this thread, unless that would take too long or wait for the disk.
@@ -406,13 +399,8 @@ impl Replica {
         let with_expiries = state.memory_bytes() + state.expiry_memory_bytes();
         let memory_bytes = state.memory_bytes().max(with_expiries / 4 * 3);
         self.memory_bytes.store(memory_bytes, Ordering::Relaxed);
-        if state.cluster_version() >= Some(Version::VALUE_FILES) {
-            self.values.use_files();
-        }
         let is_hashed = state.cluster_version() >= Some(Version::RUNNING_HASH);
         self.is_hashed.store(is_hashed, Ordering::Relaxed);
-        let is_stamped = state.cluster_version() >= Some(Version::STAMPS);
-        self.is_stamped.store(is_stamped, Ordering::Relaxed);
     }
 
     /// Checks the invariants of all data structures. This reads the whole state, and is meant for

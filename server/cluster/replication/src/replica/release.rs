@@ -6,7 +6,8 @@
 
 use std::time::Duration;
 
-use quorate_core::{StateMachine, View, probe};
+use quorate_core::{StateMachine, View};
+use quorate_probe::probe;
 use quorate_runtime::{clock, task};
 
 use super::Replica;

@@ -36,9 +36,8 @@ pub(crate) fn restore(
             values.add(restore.take_values());
         }
         let state = restore.finish().map_err(io::Error::other)?;
-        match large {
-            LargeValues::Included => values.allow_backlog(),
-            LargeValues::InFiles => values.use_files(),
+        if large == LargeValues::Included {
+            values.allow_backlog();
         }
         let missing = values.claim(&state);
         Ok((state, missing))

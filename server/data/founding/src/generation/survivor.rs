@@ -14,7 +14,7 @@ use crate::{
 /// A member's log of the generation that a survivor continues.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum OldLog {
-    /// The source is no survivor, or the member has release 0.3.0.
+    /// The source is no survivor.
     #[default]
     NotReported,
     /// The member reads it when all members have the same flag.

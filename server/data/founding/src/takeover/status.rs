@@ -44,17 +44,14 @@ impl Status {
         self.members.as_ref().or_else(of_log)
     }
 
-    /// The end of the chosen log. Members of earlier releases, and those that were added later, do not know it.
+    /// The end of the chosen log. Members that were added later, or were switched by release 0.1.0, do not know it.
     pub(super) fn chosen(&self) -> Option<Mark> {
         self.chosen.or_else(|| Some(self.chosen_log()?.last))
     }
 
-    /// Whether it has a leader. One of an earlier release is taken to have one.
+    /// Whether it has a leader.
     pub(super) fn has_leader(&self) -> bool {
-        matches!(
-            self.raft,
-            RaftState::Follows | RaftState::Leads | RaftState::Running
-        )
+        matches!(self.raft, RaftState::Follows | RaftState::Leads)
     }
 
     /// Whether it has recorded another directory for a member that has this one.

@@ -11,7 +11,7 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::{
     disk::{Disk, Offloaded},
     task,

@@ -3,7 +3,7 @@
 use std::{io, sync::Arc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::{clock, disk::DiskFile};
 
 use super::{

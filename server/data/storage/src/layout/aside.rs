@@ -25,7 +25,7 @@ pub const ETCD_WAL: &str = "member/wal";
 const SEGMENT_SUFFIX: &str = ".wal";
 const REPLACED_SUFFIX: &str = ".replaced";
 
-/// Identifies the files of etcd beside which a flat directory was restored.
+/// Identifies the files of etcd beside which a member was restored.
 pub const REPLACES_FILE: &str = "replaces";
 
 /// Where the data of etcd is.

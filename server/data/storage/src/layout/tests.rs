@@ -20,7 +20,7 @@ const ETCD: [&str; 3] = [
 ];
 
 /// More than any change of the layout needs.
-const STEPS: u64 = 60;
+const STEPS: u64 = 70;
 
 /// Each file contains its last name.
 async fn disk_with(seed: u64, paths: &[&str]) -> MemoryDisk {
@@ -77,30 +77,33 @@ fn member_appears_with_the_first_file_and_keeps_etcd_out() {
 }
 
 #[test]
-fn a_move_survives_power_failures_at_every_step() {
+fn the_conversion_of_a_flat_directory_survives_power_failures_at_every_step() {
     run(async {
         for seed in 0..STEPS * STEPS {
-            let disk = disk_with(seed, &FLAT).await;
-            let layout = open(&disk).await.unwrap();
-            let is_done = interrupt(&disk, seed % STEPS, layout.begin_move()).await;
+            let etcd = if seed % 7 == 0 { &ETCD[..] } else { &[] };
+            let disk = disk_with(seed, &[&FLAT[..], etcd].concat()).await;
+            let is_done = interrupt(&disk, seed % STEPS, open(&disk)).await;
             assert!(is_done || seed % STEPS < STEPS - 1);
             let is_whole = FLAT.iter().all(|name| has(&disk, name));
             assert!(
                 is_whole || !has(&disk, "identity"),
-                "an earlier release would start"
+                "an early build would start"
             );
-            assert!(is_whole || has(&disk, FENCE_FILE), "etcd would start");
+            assert!(
+                is_whole || has(&disk, FENCE_FILE) || !etcd.is_empty(),
+                "etcd would start without data"
+            );
             interrupt(&disk, seed / STEPS, open(&disk)).await;
             let layout = open(&disk).await.unwrap();
-            assert!(!(is_done && layout.is_flat()), "seed {seed}");
             for name in FLAT {
                 assert_eq!(
-                    disk.content(&layout.resolve(name)),
+                    disk.content(&resolve(name)),
                     Some(name.into()),
                     "seed {seed}"
                 );
             }
-            layout.begin_move().await.unwrap();
+            assert_eq!(layout.is_beside_etcd(), !etcd.is_empty(), "seed {seed}");
+            assert!(etcd.iter().all(|path| has(&disk, path)), "seed {seed}");
             assert_eq!(disk.list().await.unwrap(), ["member"], "seed {seed}");
         }
     });
@@ -156,7 +159,6 @@ fn two_sets_of_data_are_refused() {
         for paths in [
             ["identity", "member/identity"],
             ["log-0000000000000001", "member/identity"],
-            ["member/identity", "member/snap/db"],
             ["member/etcd.pending/snap/db", "member/snap/db"],
         ] {
             let error = open(&disk_with(1, &paths).await).await.err();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::{clock, disk::Disk};
 use tokio::sync::{mpsc, oneshot};
 

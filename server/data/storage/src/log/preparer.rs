@@ -4,7 +4,7 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::{
     clock,
     disk::{Disk, DiskFile},

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use quorate_core::probe;
+use quorate_probe::probe;
 use tokio::sync::Notify;
 
 use super::{

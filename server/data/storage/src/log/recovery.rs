@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, mem};
 
 use bytes::{Bytes, BytesMut};
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::disk::Disk;
 
 use super::{

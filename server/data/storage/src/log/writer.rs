@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, io, sync::Arc};
 
 use bytes::{BufMut as _, BytesMut};
-use quorate_core::probe;
+use quorate_probe::probe;
 use quorate_runtime::{
     clock,
     disk::{Disk, DiskFile},

@@ -7,7 +7,8 @@ use std::{
     collections::BTreeSet, io, ops::RangeInclusive, sync::atomic::Ordering::Relaxed, time::Duration,
 };
 
-use quorate_core::{View, probe};
+use quorate_core::View;
+use quorate_probe::probe;
 use quorate_runtime::{BoxFuture, clock, disk::Disk};
 
 use super::{
@@ -128,7 +129,7 @@ impl Values {
     /// # Errors
     /// The file cannot be written. Nothing is lost.
     pub async fn clean(&self) -> Result<bool, StorageError> {
-        if !self.uses_files() || self.wasteful().is_empty() {
+        if self.wasteful().is_empty() {
             return Ok(false);
         }
         Box::pin(self.on_disk(|values, disk| async move {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_core::{probe, values::Reference};
+use quorate_core::values::Reference;
+use quorate_probe::probe;
 
 use super::Values;
 

@@ -25,9 +25,6 @@ impl Values {
     ) -> BoxFuture<'a, io::Result<()>> {
         let mut missing = self.claim(state);
         missing.retain(|it| it.id.main <= revision);
-        if state.stored_value_bytes() > 0 {
-            self.use_files();
-        }
         self.0.is_paced.store(false, Relaxed);
         Box::pin(async move {
             let mut missing = missing.into_iter();

@@ -19,9 +19,10 @@ use std::{
 
 use bytes::Bytes;
 use quorate_core::{
-    View, probe,
+    View,
     values::{NewValues, Reference, StoredValue},
 };
+use quorate_probe::probe;
 use quorate_runtime::{
     BoxFuture, Changes,
     disk::{Disk, Offloaded},
@@ -129,7 +130,6 @@ struct Shared {
     /// Its thread creates and removes all files, one operation at a time.
     disk: Offloaded,
     space: Space,
-    uses_files: AtomicBool,
     /// Length of the unwritten values that [`Values::make_room`] does not wait for.
     backlog_bytes: AtomicU64,
     /// No checkpoint refers to a value of a later revision.
@@ -162,7 +162,6 @@ impl Values {
             let catalog = found.context("list", &disk.path(""))??;
             Ok(Self(Arc::new(Shared {
                 options,
-                uses_files: AtomicBool::new(catalog.usage().files > 0),
                 catalog: RwLock::new(catalog),
                 disk,
                 space,
@@ -199,20 +198,6 @@ impl Values {
     /// Size of the values that are only in memory, in bytes.
     pub fn unwritten_bytes(&self) -> u64 {
         self.catalog().unwritten_bytes()
-    }
-
-    /// Whether values are written to files. Until then, they stay in memory, and checkpoints have to
-    /// contain them.
-    pub fn uses_files(&self) -> bool {
-        self.0.uses_files.load(Relaxed)
-    }
-
-    /// Allows files from now on. All members must be able to read checkpoints with references.
-    pub fn use_files(&self) {
-        if !self.uses_files() {
-            self.allow_backlog();
-            self.0.uses_files.store(true, Relaxed);
-        }
     }
 
     /// Lets the values that are only in memory now be written in the background, however many they are.

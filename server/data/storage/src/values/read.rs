@@ -7,9 +7,9 @@ use std::{io, time::Duration};
 use bytes::Bytes;
 use quorate_core::{
     kv::KeyValue,
-    probe,
     values::{Load, NotLoaded, Pairs, Reference},
 };
+use quorate_probe::probe;
 use quorate_runtime::{clock, task};
 
 use super::{Unreadable, Values, catalog::Location, file::ValueFile};

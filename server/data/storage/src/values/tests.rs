@@ -28,7 +28,6 @@ async fn open(disk: &MemoryDisk) -> Result<Values, StorageError> {
         ..ValueOptions::default()
     };
     let values = Values::open(Arc::new(disk.clone()), options, Space::default()).await?;
-    values.use_files();
     Ok(values)
 }
 

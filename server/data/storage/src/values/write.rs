@@ -3,7 +3,8 @@
 use std::{io, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use bytes::Bytes;
-use quorate_core::{probe, values::Reference};
+use quorate_core::values::Reference;
+use quorate_probe::probe;
 use quorate_runtime::{
     BoxFuture, clock,
     disk::{Disk, DiskFile},
@@ -42,7 +43,7 @@ impl Values {
     /// Whether so many values are only in memory that no more should be added. Not on a full disk: then
     /// puts are refused, and deletes must go on.
     pub fn is_congested(&self) -> bool {
-        self.uses_files() && self.lags(UNWRITTEN_PERCENT_MAX) && !self.lacks_space()
+        self.lags(UNWRITTEN_PERCENT_MAX) && !self.lacks_space()
     }
 
     /// Whether the last file has not fit on the disk.
@@ -59,7 +60,7 @@ impl Values {
 
     /// Whether there are enough values for a full file.
     pub fn has_full_file(&self) -> bool {
-        self.uses_files() && self.unwritten_bytes() > self.0.options.file_bytes
+        self.unwritten_bytes() > self.0.options.file_bytes
     }
 
     /// Waits for [`Self::has_full_file`].
@@ -84,7 +85,7 @@ impl Values {
     /// # Errors
     /// As [`Self::make_room`].
     pub async fn write_next(&self) -> Result<(), StorageError> {
-        self.write_if(Self::uses_files, i64::MAX).await.map(drop)
+        self.write_if(|_| true, i64::MAX).await.map(drop)
     }
 
     /// Writes the values that are repaired only in memory.

@@ -5,10 +5,8 @@ mod volume;
 use std::{error::Error, future, sync::Arc, time::Duration};
 
 use quorate_config::{GenerationConfig, GenerationSource};
-use quorate_core::probe;
-use quorate_founding::generation::{
-    self, LogEnd, Notice, OldLog, Point, Reply, Role, Step, Waiting,
-};
+use quorate_founding::generation::{self, LogEnd, Notice, OldLog, Reply, Role, Step, Waiting};
+use quorate_probe::probe;
 use quorate_runtime::{BoxFuture, clock, task};
 
 pub use self::volume::Volume;
@@ -163,7 +161,7 @@ impl Member {
                 self.notices.activity.set("restoring");
                 let content = self.on_other_thread(|it| it.write()).await?;
                 tracing::info!("generation {number} is restored from {content}");
-                probe!(Point::GenerationRestored);
+                probe!(GenerationRestored);
                 self.has_restored = true;
             }
             Step::Publish => {

@@ -14,8 +14,8 @@ use std::{
 };
 
 use quorate_config::{GenerationConfig, ids};
-use quorate_core::probe;
-use quorate_founding::generation::{Generation, Notice, OldLog, Point, Stored};
+use quorate_founding::generation::{Generation, Notice, OldLog, Stored};
+use quorate_probe::probe;
 use quorate_runtime::disk::Disk;
 use quorate_storage::{Directory, EtcdFiles, IDENTITY_FILE, MEMBER_DIRECTORY};
 
@@ -164,7 +164,7 @@ impl Volume {
             disk.sync_dir().await
         };
         write.await.map_err(at(&path))?;
-        probe!(Point::GenerationRecorded);
+        probe!(GenerationRecorded);
         Ok(())
     }
 
@@ -179,7 +179,7 @@ impl Volume {
                 disk.rename(&target, &aside).await?;
             }
             disk.rename(&self.name(&self.restoring()), &target).await?;
-            probe!(Point::GenerationPublished);
+            probe!(GenerationPublished);
             disk.sync_dir().await
         };
         publish.await.map_err(at(&path))

@@ -4,10 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use quorate_admission::{Admission, LastWarning, with_errors};
 use quorate_config::Config;
-use quorate_core::{
-    members::{MemberChange, Members},
-    probe,
-};
+use quorate_core::members::{MemberChange, Members};
 use quorate_founding::{
     OriginState,
     agreement::Agreement,
@@ -15,6 +12,7 @@ use quorate_founding::{
 };
 use quorate_ids::{DirectoryId, MemberId};
 use quorate_node::Node;
+use quorate_probe::probe;
 use quorate_replication::peers::Peers;
 use quorate_runtime::{backoff::with_jitter, clock};
 use quorate_storage::Owner;

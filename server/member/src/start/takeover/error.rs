@@ -49,9 +49,9 @@ pub enum TakeoverError {
     },
     /// The directory has data of Quorate, and data of etcd that may be newer.
     #[error(
-        "{0} has the files of Quorate, and {0}/member has data of etcd that is not known to be what they were imported \
-         from; move the data that is not wanted out of the directory; see \
-         docs/recover/troubleshooting.md#takeover-of-etcd"
+        "{0}/member has the files of Quorate, and also has data of etcd that is not known to be what they were imported \
+         from; to keep the data of Quorate, move snap/ and wal/ out of that directory, and to keep the data of etcd, \
+         move everything else out of it"
     )]
     Both(PathBuf),
     /// The cluster has continued an older log.

@@ -1,6 +1,6 @@
-//! Files of etcd beside a flat directory of Quorate, as a restore in place leaves them.
+//! Files of etcd beside those of Quorate, as a restore in place leaves them.
 //!
-//! etcd may have run again since then, or an operator may have put a restored `member/` there. So the
+//! etcd may have run again since then, or an operator may have put a restored database there. So the
 //! member goes on only with one of two proofs: the files are those that the restore has recorded, or their
 //! data is that of the first checkpoint.
 

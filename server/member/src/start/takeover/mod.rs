@@ -77,7 +77,7 @@ pub(super) async fn prepare(
         return Ok(None);
     };
     let paths = EtcdPaths::new(found, config.wal_dir.as_deref());
-    if layout.is_flat() {
+    if layout.is_beside_etcd() {
         leftover::check(config, tuning.values, layout, paths).await?;
         files::give_up_etcd_files(layout, config.wal_dir.as_deref()).await?;
         return Ok(None);

@@ -4,10 +4,11 @@ use std::{io, sync::Arc};
 
 use bytes::Bytes;
 use quorate_config::Config;
-use quorate_core::{StateMachine, probe};
+use quorate_core::StateMachine;
 use quorate_founding::takeover::EtcdLog;
 use quorate_ids::{ClusterId, MemberId, Term};
 use quorate_offline::import::{EtcdDirectory, EtcdPaths, ImportedValues, ReadError};
+use quorate_probe::probe;
 use quorate_runtime::{
     disk::{Disk, DiskFile},
     task,

@@ -188,6 +188,6 @@ impl takeover_server::Takeover for TakeoverStatus {
                 stage,
             } => admission.status(stage.any_node(), log.clone()),
         };
-        Ok(Response::new(status_to_wire(&status, claim.member_id)))
+        Ok(Response::new(status_to_wire(&status)))
     }
 }

@@ -241,8 +241,7 @@ async fn keep_asking(survey: Weak<Shared>, peer_urls: Vec<String>, mut rpc: Take
         let Some(survey) = survey.upgrade() else {
             return;
         };
-        let answer =
-            response.and_then(|it| status_from_wire(it.into_inner(), survey.owner.member_id));
+        let answer = response.and_then(|it| status_from_wire(it.into_inner()));
         let answer = answer.filter(|answer| survey.accepts(answer)).map(Box::new);
         let call = answer.map_or(failed, Call::Answered);
         survey.calls().insert(peer_urls.clone(), call);

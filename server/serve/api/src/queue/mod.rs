@@ -14,7 +14,6 @@ use bytes::Bytes;
 use quorate_core::{
     Command, Response as Outcome, Valid,
     kv::{KeyRange, LeaseId},
-    probe,
     request::{
         Compare, CompareTarget, DeleteRangeRequest, Op, RangeRequest, Relation, RevisionFilter,
         Sort, SortOrder, SortTarget, TxnRequest,
@@ -22,6 +21,7 @@ use quorate_core::{
     response::{RangeResponse, TxnResponse},
     selection::DeferredRange,
 };
+use quorate_probe::probe;
 
 pub(super) use self::{error::QueueError, events::Events};
 use quorate_runtime::task;

@@ -237,11 +237,11 @@ impl World {
             },
             cannot_store: !self.is(&key("can-store")),
             is_cut_off: self.is(&key("cut-off")),
-            candidacy: Some(Candidacy {
+            candidacy: Candidacy {
                 priority: self.number(&key("priority")) as u32,
                 is_fit: self.is(&key("fit")),
                 rest_ms: 0,
-            }),
+            },
         };
         let stored = Index(
             self.get(&key("stored"))
@@ -434,7 +434,7 @@ impl World {
             ("slow-leader-sync", _) => format!("{:?}", self.machine.slow_leader_sync()),
             ("leader-changes", _) => status.leader_changes.to_string(),
             ("successor", _) => format!("{:?}", status.successor.map(MemberId::get)),
-            ("candidacy", _) => format!("{:?}", self.machine.report(self.now).candidacy.unwrap()),
+            ("candidacy", _) => format!("{:?}", self.machine.report(self.now).candidacy),
             ("pre-votes", _) => {
                 let [usual, early, shorter] = [
                     grants(false, false),

@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use quorate_core::probe;
+use quorate_probe::probe;
 
 /// Keeps the first error of an applier. Clones share it.
 #[derive(Clone, Default)]

@@ -11,8 +11,8 @@
 
 use std::io;
 
-use quorate_core::probe;
 use quorate_ids::Index;
+use quorate_probe::probe;
 use quorate_storage::Unreadable;
 
 use super::{Applier, StoredSnapshot};

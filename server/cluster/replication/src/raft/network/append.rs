@@ -13,9 +13,9 @@ use openraft::{
     network::{NetStreamAppend, RPCOption},
     raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
-use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
 use quorate_net::Meter;
+use quorate_probe::probe;
 use quorate_proto::peer;
 use quorate_runtime::clock::{self, Instant};
 use quorate_storage::Progress;
@@ -241,7 +241,7 @@ impl<A: Stream<Item = Result<peer::AppendResponse, Status>> + Unpin> AppendAnswe
             received_bytes: answer.received_bytes,
             cannot_store: answer.cannot_store,
             is_cut_off: answer.is_cut_off,
-            candidacy: answer.candidacy,
+            candidacy: answer.candidacy.unwrap_or_default(),
         };
         network.machine.record(Event::Answered(peer_id, report));
         let request = self.unanswered.answered();

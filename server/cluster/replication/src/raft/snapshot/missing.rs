@@ -6,7 +6,8 @@
 use std::collections::VecDeque;
 
 use futures_util::Stream;
-use quorate_core::{probe, values::Reference};
+use quorate_core::values::Reference;
+use quorate_probe::probe;
 use quorate_proto::peer::{
     SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };

@@ -7,8 +7,8 @@ use std::io;
 
 use openraft::alias::SnapshotOf;
 use prost::Message as _;
-use quorate_core::probe;
 use quorate_ids::Index;
+use quorate_probe::probe;
 use quorate_proto::peer;
 use quorate_runtime::BoxFuture;
 use quorate_storage::{

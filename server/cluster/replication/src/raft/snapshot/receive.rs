@@ -13,9 +13,9 @@ use std::{
 };
 
 use futures_util::{Stream, StreamExt as _, stream};
-use quorate_core::probe;
 use quorate_ids::{Index, MemberId};
 use quorate_net::Meter;
+use quorate_probe::probe;
 use quorate_proto::peer::{
     self, SnapshotRequest, SnapshotResponse, snapshot_request::Part, snapshot_response::Progress,
 };
@@ -249,7 +249,6 @@ impl Receiver {
         let values = &self.files.values;
         let verify = async { summarize(partial.writer.preview().await?, values.clone()).await };
         let (needs, missing) = verify.await.map_err(Ended::Disk)?;
-        values.use_files();
         let freed = values.free_abandoned().await;
         freed.map_err(|error| Ended::Stream(report(&error)))?;
         let fetched = missing::fetch(values, missing, parts, answers, superseded).await;

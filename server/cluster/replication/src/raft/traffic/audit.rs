@@ -6,8 +6,8 @@ use std::{
     sync::{Arc, Mutex, MutexGuard},
 };
 
-use quorate_core::probe;
 use quorate_ids::{MemberId, Term};
+use quorate_probe::probe;
 use quorate_proto::peer::{AppendRequest, AppendResponse, append_response};
 
 use super::Tap;
