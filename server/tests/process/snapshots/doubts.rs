@@ -115,7 +115,10 @@ fn a_running_copy_does_not_take_the_backups_over() {
             eventually("a put", LIMIT, async || copy.client().put("k", "v").await).await;
         }
         copy.stop().await;
+        // Each start begins a term, and both clusters are to have the same one.
         original.start();
+        original.serves().await;
+        original.crash().await;
         backups.write(original, 1).await;
         backups.add_to(copy);
         copy.start();
