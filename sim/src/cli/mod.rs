@@ -214,8 +214,11 @@ fn at_path<E: Display>(path: &Path) -> impl FnOnce(E) -> Box<dyn Error> {
 
 /// Reads a plan or a history.
 fn read<T: FromStr<Err: Display>>(path: &Path) -> Result<T> {
-    let text = fs::read_to_string(path).map_err(at_path(path))?;
-    text.parse().map_err(at_path(path))
+    let content = fs::read(path).map_err(at_path(path))?;
+    match encoding_rs::UTF_8.decode(&content) {
+        (text, _, false) => text.parse().map_err(at_path(path)),
+        _ => Err(at_path(path)("it is not in UTF-8; save it as UTF-8")),
+    }
 }
 
 /// Writes a file, and creates its directory if necessary.

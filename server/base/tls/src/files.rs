@@ -9,6 +9,7 @@ use std::{
     sync::Arc,
 };
 
+use encoding_rs::UTF_8;
 use pem::Pem;
 use rustls::{
     Error,
@@ -69,7 +70,7 @@ pub(crate) fn invalid(path: &Path, error: &Error) -> TlsError {
 /// # Errors
 /// There is no such block. The message begins with `failure`, and says what the file is instead.
 fn blocks(path: &Path, bytes: &[u8], label: &str, failure: &str) -> Result<Vec<Pem>, TlsError> {
-    let all = pem::parse_many(bytes)
+    let all = pem::parse_many(UTF_8.decode(bytes).0.as_bytes())
         .map_err(|error| content(path, format!("tls: malformed PEM data: {error}")))?;
     let (wanted, others): (Vec<_>, Vec<_>) =
         all.into_iter().partition(|it| it.tag().ends_with(label));
@@ -215,5 +216,20 @@ mod tests {
             "{request}"
         );
         assert!(labels("", "CRL").is_err_and(|it| it.ends_with("is empty")));
+    }
+
+    #[test]
+    fn blocks_are_found_in_utf_16_and_after_text_in_any_encoding() {
+        let block = "-----BEGIN X509 CRL-----\r\nYQ==\r\n-----END X509 CRL-----\r\n";
+        let marked = format!("\u{feff}{block}");
+        let wide = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [
+            wide,
+            marked.into(),
+            [b"caf\xe9\n", block.as_bytes()].concat(),
+        ] {
+            let found = blocks("f".as_ref(), &bytes, "CRL", "no").expect("a block");
+            assert_eq!(found[0].contents(), b"a");
+        }
     }
 }

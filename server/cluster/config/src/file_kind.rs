@@ -1,4 +1,6 @@
-//! Names the kind of a binary file, for the error of a command that has expected another kind.
+//! Turns a file into text, and names the kind of a binary file for the error of a command that has expected another kind.
+
+use std::borrow::Cow;
 
 const COMPRESSED: &str = "a compressed file or an archive, which must be unpacked first";
 const OWN: &str =
@@ -41,4 +43,16 @@ pub fn of_binary(head: &[u8]) -> Option<&'static str> {
 /// What the file is.
 pub fn expect_text(content: &[u8]) -> Result<(), String> {
     of_binary(content).map_or(Ok(()), |kind| Err(format!("it is no text, but {kind}")))
+}
+
+/// Returns the text of a file in UTF-8 or, after a byte order mark, in UTF-16. The mark is not a part of the text.
+///
+/// # Errors
+/// The file has another encoding. Null characters count as such, because they come from UTF-32 or from a missing mark.
+pub fn decode(content: &[u8]) -> Result<Cow<'_, str>, &'static str> {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(content);
+    match is_malformed || text.contains('\0') {
+        true => Err("it is not in UTF-8, nor in UTF-16 with a byte order mark; save it as UTF-8"),
+        false => Ok(text),
+    }
 }

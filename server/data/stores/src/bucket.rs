@@ -127,7 +127,9 @@ fn authorities(variables: &Variables) -> io::Result<ClientOptions> {
 }
 
 fn bundle(path: &str) -> io::Result<Vec<Certificate>> {
-    let certificates = Certificate::from_pem_bundle(&fs::read(path)?).map_err(causes)?;
+    let content = fs::read(path)?;
+    let (text, ..) = encoding_rs::UTF_8.decode(&content);
+    let certificates = Certificate::from_pem_bundle(text.as_bytes()).map_err(causes)?;
     match certificates.is_empty() {
         true => Err(io::Error::other("it contains no certificate in PEM format")),
         false => Ok(certificates),

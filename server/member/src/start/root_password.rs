@@ -11,7 +11,7 @@ use quorate_auth::{
     PASSWORD_BYTES_MAX,
     audit::{Call, Event, Line},
 };
-use quorate_config::cli::yaml;
+use quorate_config::file_kind;
 use quorate_core::{
     Command, Valid,
     auth::{AuthRequest, Author, Credential, UserContent},
@@ -73,9 +73,7 @@ impl RootPassword {
         let read =
             File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
         read.map_err(|error| RootPasswordError::Read(path.to_owned(), error))?;
-        let text = yaml::decode(&bytes)
-            .filter(|it| !it.contains('\0'))
-            .unwrap_or_default();
+        let text = file_kind::decode(&bytes).unwrap_or_default();
         let mut lines = text.lines();
         match (lines.next(), lines.next()) {
             (Some(line), None) if (1..=PASSWORD_BYTES_MAX).contains(&line.len()) => {

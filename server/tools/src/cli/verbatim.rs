@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use quorate_config::cli::yaml::decode;
+use quorate_config::file_kind::decode;
 use serde::de::{self, Deserialize as _, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 use yaml_serde::{Deserializer, Mapping, Value};
 
@@ -11,7 +11,7 @@ use yaml_serde::{Deserializer, Mapping, Value};
 /// # Errors
 /// A key is repeated.
 pub(super) fn parse(file: &[u8]) -> Result<Value, String> {
-    let text = decode(file).unwrap_or_default();
+    let text = decode(file)?;
     let read = || {
         let shape = yaml_serde::from_str(&text)?;
         let mut value = Shaped(&shape).deserialize(Deserializer::from_str(&text))?;

@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use quorate_config::cli::FILE_BYTES_MAX;
+use quorate_config::{cli::FILE_BYTES_MAX, file_kind};
 use quorate_dns::Address;
 use serde_json::Value;
 
@@ -61,8 +61,9 @@ fn read_one(path: &Path, agent: &mut Agent) -> Result<Vec<Definition>> {
     File::open(path)?
         .take(FILE_BYTES_MAX as u64 + 1)
         .read_to_end(&mut content)?;
+    let text = file_kind::decode(&content);
     // Configuration management leaves such files for services that a host does not have, and Consul skips them.
-    if content.trim_ascii().is_empty() {
+    if content.len() <= FILE_BYTES_MAX && text.as_ref().is_ok_and(|it| it.trim_ascii().is_empty()) {
         return Ok(Vec::new());
     }
     let as_ours = match ServiceFlags::of_file(&content) {
@@ -70,10 +71,9 @@ fn read_one(path: &Path, agent: &mut Agent) -> Result<Vec<Definition>> {
         Err(error) if content.len() > FILE_BYTES_MAX => return Err(error.into()),
         Err(error) => error,
     };
-    let Ok(text) = str::from_utf8(&content) else {
+    let Ok(text) = text else {
         return Err(as_ours.into());
     };
-    let text = text.trim_start_matches('\u{feff}');
     if text.lines().any(begins_block_of_hcl) {
         return Err(
             "HCL is not supported; write the same keys as JSON, which Consul reads, too".into(),
@@ -93,7 +93,7 @@ fn read_one(path: &Path, agent: &mut Agent) -> Result<Vec<Definition>> {
     }
     // Unlike that of JSON, this type refuses a key that occurs twice.
     let unique: yaml_serde::Value =
-        serde_json::from_str(text).map_err(|it| format!("invalid JSON: {it}"))?;
+        serde_json::from_str(&text).map_err(|it| format!("invalid JSON: {it}"))?;
     let document = serde_json::to_value(unique)?;
     if has_our_address(&document["services"][0]) {
         return Err(as_ours.into());
@@ -128,6 +128,25 @@ mod tests {
             serde_json::json!({ "bind_addr": "10.0.0.1" }),
         );
         assert!(added.unwrap_err().to_string().ends_with("--node-address"));
+    }
+
+    #[test]
+    fn a_byte_order_mark_and_utf_16_change_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let consul = r#"{"service": {"name": "a", "port": 1, "tags": ["é"]}}"#;
+        for (name, text) in [("consul", consul), ("empty", "\r\n")] {
+            let marked = format!("\u{feff}{text}");
+            let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            for content in [marked.as_bytes(), &wide] {
+                let path = directory.path().join(name);
+                std::fs::write(&path, content).unwrap();
+                let mut agent = Agent::new(Some("node"));
+                assert!(read_one(&path, &mut agent).unwrap().is_empty());
+                let (services, _) = agent.finish().unwrap();
+                let tags: Vec<_> = services.iter().flat_map(|it| &it.instance.tags).collect();
+                assert_eq!(tags == ["é"], name == "consul", "{name}: {tags:?}");
+            }
+        }
     }
 
     /// Each line has a file, and a part of its summary or of its error.

@@ -6,6 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use encoding_rs::UTF_8;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use x509_parser::{extensions::GeneralName, parse_x509_certificate};
 
@@ -56,7 +57,8 @@ impl Directory {
     pub(super) fn authority(&self) -> Result<Authority, CertError> {
         let read = |name| {
             let path = self.0.join(name);
-            fs::read_to_string(&path).map_err(|error| CertError::NoAuthority {
+            let text = fs::read(&path).map(|it| UTF_8.decode(&it).0.into_owned());
+            text.map_err(|error| CertError::NoAuthority {
                 path,
                 dir: self.0.display().to_string(),
                 error,

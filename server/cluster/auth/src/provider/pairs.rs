@@ -130,10 +130,11 @@ fn find<Key>(
     pem: &[u8],
     parse: impl Fn(&[u8]) -> Option<Key>,
 ) -> Result<Key, &'static str> {
-    let blocks = pem::parse_many(pem).unwrap_or_default();
+    let (text, ..) = encoding_rs::UTF_8.decode(pem);
+    let blocks = pem::parse_many(text.as_bytes()).unwrap_or_default();
     let found = blocks.iter().find_map(|block| parse(block.contents()));
     found.ok_or_else(|| match algorithm {
-        _ if String::from_utf8_lossy(pem).contains("ENCRYPTED") => "the key is encrypted",
+        _ if text.contains("ENCRYPTED") => "the key is encrypted",
         Rsa(_) | RsaPss(_) | Ecdsa(_) | Ed25519 if blocks.is_empty() => {
             "it is not in PEM; convert DER or PKCS #12 with openssl"
         }

@@ -47,7 +47,7 @@ pub fn parse(file: &[u8]) -> Result<Node, String> {
         return Err(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10));
     }
     crate::file_kind::expect_text(file)?;
-    let text = decode(file).ok_or("it is neither UTF-8 nor UTF-16; save it as UTF-8")?;
+    let text = crate::file_kind::decode(file)?;
     if text.matches(['[', '{']).count() > BRACKETS_MAX {
         return Err(format!("it has more than {BRACKETS_MAX} opening brackets"));
     }
@@ -71,21 +71,6 @@ pub fn parse(file: &[u8]) -> Result<Node, String> {
         }
     }
     Ok(first.unwrap_or(Node::Null))
-}
-
-/// The byte order mark determines the encoding.
-pub fn decode(file: &[u8]) -> Option<String> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| match bytes.as_chunks() {
-        (units, []) => char::decode_utf16(units.iter().copied().map(unit))
-            .map(Result::ok)
-            .collect(),
-        _ => None,
-    };
-    match file {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
-    }
 }
 
 /// Reads one value.

@@ -193,8 +193,7 @@ fn read_within(source: impl Read, bytes_max: u64) -> Result<Vec<u8>> {
 
 fn decode(content: &[u8], path: &Path, drops_flags: bool) -> Result<Imported> {
     quorate_config::file_kind::expect_text(content)?;
-    let text = quorate_config::cli::yaml::decode(content).filter(|it| !it.contains('\0'));
-    let text = text.ok_or("the file is not in UTF-8; convert it")?;
+    let text = quorate_config::file_kind::decode(content)?;
     match (text.trim_start().chars().next(), format_of(path)) {
         (None, _) => Err("the file is empty".into()),
         (Some('[' | '{'), None) | (_, Some(KeysFormat::Json)) => {
