@@ -16,7 +16,6 @@ mod restore;
 mod services;
 mod services_file;
 mod subcommand;
-mod verbatim;
 
 pub use backup::{BackupCommand, RestoreBackup};
 pub use connection::{ConnectionFlags, ConsoleCommand, DoctorCommand, Output};

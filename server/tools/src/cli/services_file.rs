@@ -5,9 +5,8 @@ use quorate_config::cli::{
     flag_text,
     yaml::{self, Node},
 };
-use yaml_serde::Value;
 
-use super::{ServiceFlags, verbatim};
+use super::ServiceFlags;
 
 /// The keys of a service in a file, besides `name`, with their flags.
 const KEYS: [(&str, &str); 19] = [
@@ -50,22 +49,28 @@ impl ServiceFlags {
     /// # Errors
     /// The file has another form, an unknown key or an invalid value.
     pub fn of_file(file: &[u8]) -> Result<Vec<Self>, String> {
-        let (parsed, written) = (yaml::parse(file)?, verbatim::parse(file)?);
+        let (parsed, written) = yaml::parse_with_text(file)?;
         if let Node::Map(keys) = parsed
             && let [(key, Node::List(services))] = &keys[..]
             && key == "services"
             && !services.is_empty()
+            && let Node::List(written) = field(&written, key)
         {
-            let parse = |(at, node)| {
-                let service = Self::of_node(node, &field(&written, key)[at]);
+            let parse = |(at, (node, written))| {
+                let service = Self::of_node(node, written);
                 service.map_err(|error| format!("service {}: {error}", at + 1))
             };
-            return services.iter().enumerate().map(parse).collect();
+            return services
+                .iter()
+                .zip(written)
+                .enumerate()
+                .map(parse)
+                .collect();
         }
         Err("it must have only the key `services`, with a list of at least one service".to_owned())
     }
 
-    fn of_node(node: &Node, written: &Value) -> Result<Self, String> {
+    fn of_node(node: &Node, written: &Node) -> Result<Self, String> {
         let Node::Map(keys) = node else {
             return Err("it must consist of lines with KEY: VALUE".to_owned());
         };
@@ -103,22 +108,27 @@ impl ServiceFlags {
 }
 
 /// `name` is in lower case.
-fn field<'a>(map: &'a Value, name: &str) -> &'a Value {
-    let mut fields = map.as_mapping().into_iter().flatten();
-    let found = fields.find(|(key, _)| key.as_str().is_some_and(|it| it.to_lowercase() == name));
-    found.map_or(&Value::Null, |(_, value)| value)
+fn field<'a>(map: &'a Node, name: &str) -> &'a Node {
+    let Node::Map(fields) = map else {
+        return &Node::Null;
+    };
+    let found = fields.iter().find(|(key, _)| key.to_lowercase() == name);
+    found.map_or(&Node::Null, |(_, value)| value)
 }
 
-fn texts(key: &str, written: &Value) -> Result<Vec<String>, String> {
-    let text = |it: &Value, key: &str| it.as_str().map(str::to_owned).ok_or_else(|| no_text(key));
+fn texts(key: &str, written: &Node) -> Result<Vec<String>, String> {
+    let text = |it: &Node, key: &str| match it {
+        Node::Text(text) => Ok(text.clone()),
+        _ => Err(no_text(key)),
+    };
     match (written, MAPS.iter().find(|(known, _)| *known == key)) {
-        (Value::Sequence(items), _) => items.iter().map(|it| text(it, key)).collect(),
-        (Value::Mapping(pairs), Some((_, joint))) => {
-            let join = |(name, value)| match text(name, key)? {
-                name if name.contains(*joint) => Err(format!(
+        (Node::List(items), _) => items.iter().map(|it| text(it, key)).collect(),
+        (Node::Map(pairs), Some((_, joint))) => {
+            let join = |(name, value): &(String, Node)| match name.contains(*joint) {
+                true => Err(format!(
                     "the name {name:?} in {key:?} contains {joint:?}; choose another"
                 )),
-                name => Ok(format!(
+                false => Ok(format!(
                     "{name}{joint}{}",
                     text(value, &format!("{key}.{name}"))?
                 )),
@@ -167,6 +177,13 @@ mod tests {
             format!("{:?} {:?}", it.meta, it.check_headers),
             r#"[("Version", "1e3"), ("7", "+1")] [("x-id", "007")]"#
         );
+    }
+
+    #[test]
+    fn a_written_key_replaces_a_merged_one_in_another_letter_case() {
+        let file = "services: [{<<: [{ID: a, Name: a}, {name: b}], id: c, address: 'h:1'}]";
+        let it = &ServiceFlags::of_file(file.as_bytes()).unwrap()[0];
+        assert_eq!((it.name.as_str(), it.id.as_deref()), ("a", Some("c")));
     }
 
     #[test]

@@ -1,7 +1,12 @@
 //! Reads YAML as etcd does: in UTF-8 or UTF-16, with merge keys, and with keys in any letter case.
 
-use std::{cell::Cell, collections::BTreeMap, fmt};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    fmt,
+};
 
+use indexmap::IndexMap;
 use serde::de::{self, DeserializeSeed, MapAccess, SeqAccess, Visitor};
 
 /// Maximum size of a file. That of etcd's sample, with all its comments, is 4 KiB.
@@ -34,7 +39,7 @@ pub enum Node {
     Text(String),
     /// A sequence.
     List(Vec<Node>),
-    /// Each key occurs once, in lower case.
+    /// Each key occurs once. [`parse`] sorts the keys, and returns them in lower case.
     Map(Vec<(String, Node)>),
 }
 
@@ -43,6 +48,24 @@ pub enum Node {
 /// # Errors
 /// The file is invalid, ambiguous, or exceeds a limit.
 pub fn parse(file: &[u8]) -> Result<Node, String> {
+    read(file, &RefCell::default(), false)
+}
+
+/// Returns the result of [`parse`], and the same document as it is written. There, numbers and booleans are text, which
+/// keeps `0x1F` and `1.10`, and keys have their spelling and their order, with merged keys last.
+///
+/// # Errors
+/// Those of [`parse`], or a key is repeated.
+pub fn parse_with_text(file: &[u8]) -> Result<(Node, Node), String> {
+    let scalars = RefCell::default();
+    Ok((read(file, &scalars, false)?, read(file, &scalars, true)?))
+}
+
+fn read(
+    file: &[u8],
+    scalars: &RefCell<BTreeSet<usize>>,
+    is_verbatim: bool,
+) -> Result<Node, String> {
     if file.len() > FILE_BYTES_MAX {
         return Err(format!("it is larger than {} KiB", FILE_BYTES_MAX >> 10));
     }
@@ -54,6 +77,9 @@ pub fn parse(file: &[u8]) -> Result<Node, String> {
     let reader = Reader {
         depth: 0,
         bytes_left: &Cell::new(EXPANDED_BYTES_MAX),
+        position: &Cell::new(0),
+        scalars,
+        is_verbatim,
     };
     let mut first = None;
     for document in yaml_serde::Deserializer::from_str(&text) {
@@ -78,6 +104,12 @@ pub fn parse(file: &[u8]) -> Result<Node, String> {
 struct Reader<'a> {
     depth: usize,
     bytes_left: &'a Cell<usize>,
+    /// The number of values that have begun.
+    position: &'a Cell<usize>,
+    /// The parser tells the text of a value only if it is asked for text. The first pass notes the positions at which that
+    /// is possible, and the verbatim pass asks.
+    scalars: &'a RefCell<BTreeSet<usize>>,
+    is_verbatim: bool,
 }
 
 impl Reader<'_> {
@@ -106,7 +138,15 @@ impl<'de> DeserializeSeed<'de> for Reader<'_> {
 
     fn deserialize<D: de::Deserializer<'de>>(self, source: D) -> Result<Node, D::Error> {
         self.count(1)?;
-        source.deserialize_any(self)
+        let position = self.position.replace(self.position.get() + 1);
+        if self.scalars.borrow().contains(&position) {
+            return source.deserialize_str(self);
+        }
+        let node = source.deserialize_any(self)?;
+        if !matches!(node, Node::Null | Node::List(_) | Node::Map(_)) {
+            self.scalars.borrow_mut().insert(position);
+        }
+        Ok(node)
     }
 }
 
@@ -169,9 +209,13 @@ impl<'de> Visitor<'de> for Reader<'_> {
             let value = source.next_value_seed(reader)?;
             let added = match key.as_str() {
                 MERGE_KEY => keys.merge(value),
-                _ => keys.set(key, value),
+                _ => keys.set(key, value, self.is_verbatim),
             };
             added.map_err(de::Error::custom)?;
+        }
+        match self.is_verbatim {
+            true => keys.0.sort_by_key(|_, (spelling, _)| spelling.is_none()),
+            false => keys.0.sort_keys(),
         }
         let keys = keys.0.into_iter().map(|(key, (_, value))| (key, value));
         Ok(Node::Map(keys.collect()))
@@ -180,20 +224,27 @@ impl<'de> Visitor<'de> for Reader<'_> {
 
 /// The keys of a map so far. Those that are not merged have their spelling.
 #[derive(Default)]
-struct Keys(BTreeMap<String, (Option<String>, Node)>);
+struct Keys(IndexMap<String, (Option<String>, Node)>);
 
 impl Keys {
-    /// As in etcd, the last value of a repeated key counts.
-    fn set(&mut self, key: String, value: Node) -> Result<(), String> {
-        let lower = key.to_lowercase();
-        if let Some((Some(other), earlier)) = self.0.get(&lower)
-            && (*other != key && *earlier != value)
-        {
-            return Err(format!(
-                "{other:?} and {key:?} are the same key, with different values; remove one"
-            ));
+    /// As in etcd, the last value of a repeated key counts. The verbatim pass refuses such a key.
+    fn set(&mut self, key: String, value: Node, is_verbatim: bool) -> Result<(), String> {
+        let name = if is_verbatim {
+            key.clone()
+        } else {
+            key.to_lowercase()
+        };
+        if let Some((Some(other), earlier)) = self.0.get(&name) {
+            if is_verbatim {
+                return Err(format!("duplicate key {key:?}; remove one"));
+            }
+            if *other != key && *earlier != value {
+                return Err(format!(
+                    "{other:?} and {key:?} are the same key, with different values; remove one"
+                ));
+            }
         }
-        self.0.insert(lower, (Some(key), value));
+        self.0.insert(name, (Some(key), value));
         Ok(())
     }
 
@@ -203,12 +254,14 @@ impl Keys {
             Node::List(maps) => maps,
             map => vec![map],
         };
-        let mut merged = BTreeMap::new();
-        for map in maps.into_iter().rev() {
+        let mut merged = IndexMap::new();
+        for map in maps {
             let Node::Map(keys) = map else {
                 return Err(format!("{MERGE_KEY} needs a map or a list of maps"));
             };
-            merged.extend(keys);
+            for (key, value) in keys {
+                merged.entry(key).or_insert(value);
+            }
         }
         for (key, value) in merged {
             // YAML keeps the key that is written out, but etcd takes the later one.
@@ -238,6 +291,33 @@ mod tests {
     fn earlier_maps_and_written_keys_take_precedence() {
         let merged = "<<: [{a: 1, b: 1}, {b: 2, c: 2, d: 2}]\nD: 3";
         assert_eq!(parse(merged.as_bytes()), parse(b"{a: 1, b: 1, c: 2, d: 3}"));
+    }
+
+    #[test]
+    fn the_text_of_values_survives_aliases_and_merges() {
+        let written = |text: &str| parse_with_text(text.as_bytes()).expect(text).1;
+        assert_eq!(
+            written("Z: &z {b: 0x1F, A: [1.10, ~, True]}\ny: {<<: *z, b: 1e3}\n---\n"),
+            written(
+                "{Z: {b: '0x1F', A: ['1.10', ~, 'True']}, y: {b: '1e3', A: ['1.10', ~, 'True']}}"
+            )
+        );
+        assert_eq!(written("0x1F"), Node::Text("0x1F".to_owned()));
+    }
+
+    /// etcd accepts these forms. YAML 1.2 does not, so a stricter parser would refuse them.
+    #[test]
+    fn brackets_and_quotes_need_no_indentation() {
+        for (text, clean) in [
+            ("a: [\nb,\n\tc\n]", "a: [b, c]"),
+            ("a: \"b,\\\nc\"", "a: b,c"),
+            ("a: 'b'# c", "a: b"),
+        ] {
+            assert_eq!(
+                parse(text.as_bytes()).expect(text),
+                parse(clean.as_bytes()).expect(clean)
+            );
+        }
     }
 
     #[test]
