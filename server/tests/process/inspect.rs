@@ -270,7 +270,7 @@ fn long_steps_show_progress_on_a_terminal() {
         let restore = creating(&[QUORATE, "restore", text(&snapshot)], &new.members[0]);
         let words = restore.get_args().map(|it| format!("'{}'", it.display()));
         let mut command = Command::new("script");
-        command.args([
+        command.env("TERM", "xterm").args([
             "-qec",
             &format!("'{QUORATE}' {}", words.collect::<Vec<_>>().join(" ")),
             "/dev/null",
@@ -279,7 +279,7 @@ fn long_steps_show_progress_on_a_terminal() {
         for part in [
             "reading the snapshot [",
             "writing the data directory",
-            "\r\x1b[Krestored revision",
+            "\r\x1b[2Krestored revision",
         ] {
             assert!(said.contains(part), "{part:?}: {said:?}");
         }
