@@ -1,12 +1,13 @@
 //! Text for a terminal. What users have stored must not control it.
 
-use std::{ffi::OsStr, os::unix::ffi::OsStrExt as _};
+use std::{ffi::OsStr, io::Write as _, os::unix::ffi::OsStrExt as _};
 
 use bytes::Bytes;
+use tabwriter::TabWriter;
 
 use super::{Result, say};
 
-/// A longer cell does not widen its column.
+/// A row with a longer cell is not aligned, so that it does not widen the other rows.
 const COLUMN_CHARS_MAX: usize = 120;
 
 /// Returns bytes as one line, from which [`unescape`] restores them.
@@ -44,35 +45,45 @@ pub(super) fn unescape(text: &OsStr) -> Result<Bytes> {
     }
 }
 
-/// Prints rows in columns.
+/// Prints rows in columns, below a heading.
 pub(super) fn table<const N: usize>(
     heading: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) {
-    let rows: Vec<[String; N]> = [heading.map(String::from)]
-        .into_iter()
-        .chain(rows)
-        .collect();
-    let width = |column: usize| {
-        rows.iter()
-            .map(|row| row[column].chars().count())
-            .filter(|it| *it <= COLUMN_CHARS_MAX)
-            .max()
-    };
-    let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
-    for row in &rows {
-        let mut line = String::new();
-        for (cell, width) in row[..N - 1].iter().zip(widths) {
-            line.push_str(cell);
-            line.push_str(&" ".repeat(width.saturating_sub(cell.chars().count()) + 2));
-        }
-        say((line + &row[N - 1]).trim_end());
+    say(columns([heading.map(String::from)].into_iter().chain(rows)));
+}
+
+/// Returns the lines of a table.
+pub(super) fn columns<const N: usize>(rows: impl Iterator<Item = [String; N]>) -> String {
+    let mut table = TabWriter::new(Vec::new()).minwidth(0);
+    for row in rows {
+        let is_long = row[..N - 1]
+            .iter()
+            .any(|it| it.chars().count() > COLUMN_CHARS_MAX);
+        let _ = writeln!(table, "{}", row.join(if is_long { "  " } else { "\t" }));
     }
+    let text = table.into_inner().unwrap_or_default();
+    Vec::from_iter(String::from_utf8_lossy(&text).lines().map(str::trim_end)).join("\n")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn columns_fit_wide_letters_and_empty_cells_but_no_long_cell() {
+        let long = "k".repeat(COLUMN_CHARS_MAX + 1);
+        let rows = [
+            ["KEY", "N", "BY"],
+            ["設定", "10", ""],
+            ["a", "", "al"],
+            [&long, "1", "bo"],
+        ];
+        assert_eq!(
+            columns(rows.into_iter().map(|it| it.map(String::from))),
+            format!("KEY   N   BY\n設定  10\na         al\n{long}  1  bo")
+        );
+    }
 
     #[test]
     fn all_bytes_can_be_shown_and_typed() {

@@ -4,7 +4,10 @@ use quorate_api::browse;
 use quorate_doctor::units::{bytes, counted};
 
 use super::source::Content;
-use crate::{say, text::escape};
+use crate::{
+    say,
+    text::{columns, escape},
+};
 
 pub(super) fn print(content: &Content) {
     let state = &content.state;
@@ -62,8 +65,7 @@ pub(super) fn print(content: &Content) {
             escape(text.as_bytes()),
         )
     }));
-    let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
-    for (name, value) in facts {
-        say(format!("{name:width$}  {value}"));
-    }
+    say(columns(
+        facts.into_iter().map(|(name, value)| [name.into(), value]),
+    ));
 }
