@@ -1,26 +1,10 @@
 //! A flag that can be set once and that many tasks can wait for.
 
-use std::{
-    future::poll_fn,
-    pin::pin,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    task::Poll,
-};
-
-use crate::Changes;
+use tokio_util::sync::CancellationToken;
 
 /// A one-time signal, for example to stop a server. Clones share the state.
 #[derive(Clone, Debug, Default)]
-pub struct Signal(Arc<Inner>);
-
-#[derive(Debug, Default)]
-struct Inner {
-    raised: AtomicBool,
-    changes: Changes,
-}
+pub struct Signal(CancellationToken);
 
 impl Signal {
     /// Creates a signal that is not raised.
@@ -30,29 +14,27 @@ impl Signal {
 
     /// Raises the signal. Further calls have no effect.
     pub fn raise(&self) {
-        self.0.raised.store(true, Ordering::Release);
-        self.0.changes.announce();
+        self.0.cancel();
     }
 
     /// Whether the signal has been raised.
     pub fn is_raised(&self) -> bool {
-        self.0.raised.load(Ordering::Acquire)
+        self.0.is_cancelled()
     }
 
     /// Waits until the signal is raised. Returns immediately if it already is.
     pub async fn raised(&self) {
-        let is_raised = || self.is_raised().then_some(());
-        self.0.changes.until(is_raised).await;
+        self.0.cancelled().await;
     }
 
     /// Returns the result of `future`, or `None` if the signal is raised before.
     pub async fn unless_raised<T>(&self, future: impl Future<Output = T>) -> Option<T> {
-        let (mut raised, mut future) = (pin!(self.raised()), pin!(future));
-        poll_fn(|context| match raised.as_mut().poll(context) {
-            Poll::Ready(()) => Poll::Ready(None),
-            Poll::Pending => future.as_mut().poll(context).map(Some),
-        })
-        .await
+        // `run_until_cancelled` would poll the future once more after the signal.
+        tokio::select! {
+            biased;
+            () = self.0.cancelled() => None,
+            result = future => Some(result),
+        }
     }
 }
 
@@ -81,5 +63,15 @@ mod tests {
         assert_eq!(pending.as_mut().now_or_never(), None);
         signal.raise();
         assert_eq!(pending.now_or_never(), Some(None));
+    }
+
+    #[test]
+    fn a_raised_signal_wins_over_a_ready_future() {
+        let (signal, other) = (Signal::new(), Signal::new());
+        let mut both = Box::pin(signal.unless_raised(other.raised()));
+        assert_eq!(both.as_mut().now_or_never(), None);
+        other.raise();
+        signal.raise();
+        assert_eq!(both.now_or_never(), Some(None));
     }
 }
