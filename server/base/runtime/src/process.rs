@@ -2,15 +2,8 @@
 
 use std::fs;
 
+use procfs_core::{FromRead as _, process::Stat};
 use rustix::param::{clock_ticks_per_second, page_size};
-
-/// Position of values in `/proc/self/stat` after the name of the program, which is in parentheses;
-/// see proc_pid_stat(5).
-const USER_TICKS: usize = 11;
-const SYSTEM_TICKS: usize = 12;
-const START_TICKS: usize = 19;
-const VIRTUAL_BYTES: usize = 20;
-const RESIDENT_PAGES: usize = 21;
 
 /// The use of resources by this process.
 #[derive(Debug, PartialEq)]
@@ -37,17 +30,15 @@ impl Usage {
     }
 
     fn parse(process: &str, system: &str) -> Option<Self> {
-        let (_, values) = process.rsplit_once(") ")?;
-        let values: Vec<&str> = values.split_whitespace().collect();
-        let value = |position: usize| values.get(position)?.parse::<u64>().ok();
+        let stat = Stat::from_read(process.as_bytes()).ok()?;
         let booted_at_s = system.lines().find_map(|line| line.strip_prefix("btime "));
         let booted_at_s: f64 = booted_at_s?.parse().ok()?;
         let ticks_per_s = clock_ticks_per_second() as f64;
         Some(Self {
-            cpu_s: (value(USER_TICKS)? + value(SYSTEM_TICKS)?) as f64 / ticks_per_s,
-            started_at_s: booted_at_s + value(START_TICKS)? as f64 / ticks_per_s,
-            virtual_bytes: value(VIRTUAL_BYTES)?,
-            resident_bytes: value(RESIDENT_PAGES)? * page_size() as u64,
+            cpu_s: (stat.utime + stat.stime) as f64 / ticks_per_s,
+            started_at_s: booted_at_s + stat.starttime as f64 / ticks_per_s,
+            virtual_bytes: stat.vsize,
+            resident_bytes: stat.rss * page_size() as u64,
         })
     }
 }
@@ -80,7 +71,8 @@ mod tests {
 
     #[test]
     fn finds_the_values_after_any_name_of_the_program() {
-        let process = "7 (a) b (c)) S 1 7 7 0 -1 4 0 0 0 0 250 50 0 0 20 0 9 0 600 4096000 25 1";
+        let process = "7 (a) b (c)) S 1 7 7 0 -1 4 0 0 0 0 250 50 0 0 20 0 9 0 600 4096000 25 1 \
+                       0 0 0 0 0 0 0 0 0 0 0 0";
         let usage = Usage::parse(process, "cpu 1 2\nbtime 1000\n").expect("valid");
         let ticks = clock_ticks_per_second() as f64;
         assert_eq!(usage.cpu_s, 300.0 / ticks);
