@@ -77,6 +77,25 @@ fn no_client_is_served_without_authentication_and_a_restart_sets_a_new_password(
 }
 
 #[test]
+fn blank_lines_are_no_part_of_the_password_but_spaces_are_and_get_a_warning() {
+    run(async |directory| {
+        let file = directory.join("password");
+        let flag = format!("--root-password-file={}", file.display());
+        let flags = [FAST_ALONE, &["--bcrypt-cost=4", &flag]].concat();
+        let mut cluster = Cluster::stopped(&directory, 1, &flags);
+        let member = &mut cluster.members[0];
+        for (content, password) in [("a\r", "a"), ("b\n\n \n", "b"), ("c \n", "c ")] {
+            fs::write(&file, content).expect("written");
+            member.start();
+            logs_in(member, password).await;
+            let has_warned = member.log().contains("root-password-spaces");
+            assert_eq!(has_warned, password == "c ");
+            member.kill();
+        }
+    });
+}
+
+#[test]
 fn a_password_that_cannot_be_set_stops_the_member() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
@@ -106,6 +125,7 @@ fn a_password_that_cannot_be_set_stops_the_member() {
             ("\n", "no valid password"),
             ("two\nlines", "no valid password"),
             (&"x".repeat(73), "no valid password"),
+            (&format!("a{}b", "\n".repeat(300)), "no valid password"),
             ("secret", "--no-password"),
         ] {
             fs::write(&file, content).expect("written");

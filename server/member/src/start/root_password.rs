@@ -63,7 +63,7 @@ enum Progress {
 }
 
 impl RootPassword {
-    /// Reads the password, if there is a file. A byte order mark, and a line break at its end, are not part of it.
+    /// Reads the password, if there is a file. A byte order mark, its line break and blank lines after it are not part of it.
     ///
     /// # Errors
     /// The file cannot be read, or has no valid password.
@@ -74,13 +74,19 @@ impl RootPassword {
             File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
         read.map_err(|error| RootPasswordError::Read(path.to_owned(), error))?;
         let text = file_kind::decode(&bytes).unwrap_or_default();
-        let mut lines = text.lines();
-        match (lines.next(), lines.next()) {
-            (Some(line), None) if (1..=PASSWORD_BYTES_MAX).contains(&line.len()) => {
-                Ok(Some(Self(line.to_owned())))
-            }
-            _ => Err(RootPasswordError::Invalid(path.to_owned())),
+        let (line, rest) = text.split_once(['\r', '\n']).unwrap_or((&text, ""));
+        let is_whole = (bytes.len() as u64) < FILE_BYTES_MAX;
+        if !is_whole || !rest.trim().is_empty() || !(1..=PASSWORD_BYTES_MAX).contains(&line.len()) {
+            return Err(RootPasswordError::Invalid(path.to_owned()));
         }
+        if line.trim() != line {
+            tracing::warn!(
+                code = "root-password-spaces",
+                "the spaces around the password in --root-password-file are a part of it; remove them \
+                 if they are not meant"
+            );
+        }
+        Ok(Some(Self(line.to_owned())))
     }
 
     /// Makes the changes that are missing. Needs a leader only if there are any. Gives up when the member stops.
