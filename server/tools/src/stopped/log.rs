@@ -144,11 +144,7 @@ pub(super) async fn read(
         has_lost_end: false,
         has_diverged: false,
     };
-    let mut disk: Arc<dyn Disk> = Arc::new(lock(directory)?);
-    if directory.join(IDENTITY_FILE).exists() {
-        // Only a start converts a flat directory.
-        disk = Arc::new(Overlay::new(disk));
-    }
+    let disk = lock(directory)?;
     let etcd_files = etcd::locate(directory);
     let has_etcd_files = etcd_files.is_some();
     if etcd_files == Some(EtcdFiles::InPlace) && super::StoppedDirectory(directory).has_identity() {
@@ -198,10 +194,14 @@ pub(super) async fn read(
 }
 
 /// Opens a directory that no member uses.
-fn lock(directory: &Path) -> Result<RealDisk> {
+fn lock(directory: &Path) -> Result<Arc<dyn Disk>> {
     match RealDisk::open(directory) {
         Err(DirectoryError::Locked(_)) => Err(at(directory)(IN_USE).into()),
-        opened => Ok(opened?),
+        // Only a start converts a flat directory.
+        Ok(disk) if directory.join(IDENTITY_FILE).exists() => {
+            Ok(Arc::new(Overlay::new(Arc::new(disk))))
+        }
+        opened => Ok(Arc::new(opened?)),
     }
 }
 

@@ -29,7 +29,7 @@ fn writes_a_readable_text_file() {
         let disk = disk(1);
         join(&disk).await;
         let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
-        let expected = "quorate data directory\nformat 1\nmember 0000000000008211\n\
+        let expected = "quorate data directory\nformat 4\nmember 0000000000008211\n\
              cluster 000000000000cdf8\nname infra1\ninstance 0000000000000051\n\
              standing member\nfounder 0000000000008212 0000000000000052\nforced\n";
         let crc = crc32c::crc32c(expected.as_bytes());
@@ -38,7 +38,7 @@ fn writes_a_readable_text_file() {
 }
 
 #[test]
-fn only_a_file_with_an_origin_has_the_new_format() {
+fn an_origin_and_a_pledge_are_read_back() {
     run(async {
         let disk = disk(1);
         let mut identity = join(&disk).await;
@@ -48,7 +48,7 @@ fn only_a_file_with_an_origin_has_the_new_format() {
         identity.record.bars.insert(Bar::Displaced);
         identity.write(&disk).await.unwrap();
         let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
-        for line in ["format 2", "origin restored:00000000000000a1", "displaced"] {
+        for line in ["origin restored:00000000000000a1", "displaced"] {
             assert!(text.lines().any(|found| found == line), "{text}");
         }
         disk.crash();
@@ -165,14 +165,15 @@ fn can_be_claimed_after_a_crash_during_the_first_claim() {
 }
 
 #[test]
-fn a_file_with_peers_has_format_3() {
+fn peers_are_read_from_format_3() {
     let text = "quorate data directory\nformat 3\nmember 0000000000008211\ncluster 0000000000000001\n\
                 name a\ninstance 0000000000000007\nstanding member\n\
                 peer 0000000000008212 https://b:2380\nrepairing\n";
     let content = format!("{text}crc {:08x}\n", crc32c::crc32c(text.as_bytes()));
     let identity = Identity::decode("identity", content.as_bytes()).unwrap();
     assert_eq!(identity.repair, Some(Repair::Fetched));
-    assert_eq!(identity.encode(), content);
+    let written = text.replace("format 3", "format 4");
+    assert!(identity.encode().starts_with(written.as_bytes()));
 
     let mut peers = identity.peers.clone();
     peers.insert(MemberId(1), vec!["http://a\nretired".to_owned()]);
