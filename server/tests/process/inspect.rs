@@ -294,7 +294,7 @@ fn the_samples_of_all_formats_are_read_in_place() {
         for sample in fs::read_dir(&samples)
             .expect("readable")
             .flatten()
-            .filter(|it| it.path().is_dir())
+            .filter(|it| it.path().is_dir() && it.file_name() != "backups")
         {
             let said = inspect(&sample.path(), "verify").await;
             assert!(

@@ -20,7 +20,7 @@ pub(crate) async fn assert_has_all_features(member: &Member, directory: &Path) {
     let put = member.client().put("features/a", vec![7; 10_000]).await;
     put.expect("put");
     let log = Kv::new(member, directory).json("log features/").await;
-    assert!(log[0]["time"].is_string(), "{log}");
+    assert!(log["revisions"][0]["time"].is_string(), "{log}");
     value_file(member).await;
     let has_copy = async || member.files().join("vote").exists().equal_to(true);
     eventually("a second copy of the vote", LIMIT, has_copy).await;

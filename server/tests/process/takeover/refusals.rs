@@ -172,7 +172,8 @@ fn writes_to_etcd_after_an_import_in_place_are_not_dropped() {
             }
         }
         let member = &mut cluster.members[0];
-        switch(member);
+        member.set_program(QUORATE.as_ref());
+        member.start();
         member.serves().await;
         assert!(member.client().get("b").await.expect("read").is_some());
     });
