@@ -400,7 +400,11 @@ impl Life {
         let hooks = self.hooks(start, &lineage, gauges.clone());
         let tuning = Tuning {
             // In a plan with releases, the members may not assume more than the previous one supports.
-            versions: self.plan.cluster.release.map_or(Version::BASE, |it| it.0)..=release.0,
+            versions: self
+                .plan
+                .cluster
+                .release
+                .map_or(quorate_core::Version::BASE, |it| it.0)..=release.0,
             ..self.tuning.clone()
         };
         let server = match quorate_member::start(&config, disk, tuning, hooks).await {
