@@ -49,8 +49,9 @@ pub fn check_directory_can_be_used(directory: &Path) -> io::Result<()> {
 
 /// Returns the data directory that is probably meant, if this one has no data.
 pub(crate) fn find_nearby(directory: &Path) -> Option<PathBuf> {
+    let identity = format!("{MEMBER_DIRECTORY}/{IDENTITY_FILE}");
     let has_data = |it: &Path| {
-        [IDENTITY_FILE, FENCE_FILE, ETCD_WAL]
+        [IDENTITY_FILE, &identity, FENCE_FILE, ETCD_WAL]
             .iter()
             .any(|name| it.join(name).exists())
     };

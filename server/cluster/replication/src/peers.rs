@@ -50,8 +50,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 pub const PEER_MESSAGE_BYTES_MAX: usize = 512 << 20;
 
 /// What the operator does about a member whose release is older than the previous one.
-pub const TOO_OLD_REMEDY: &str = "another member runs a release before 0.4.0, which cannot work together with this \
-                                  one; install 0.4.0 on that member first; see docs/operate/upgrade.md";
+pub const TOO_OLD_REMEDY: &str = "another member runs a release before 0.4.0, and a rolling upgrade must not skip a \
+                                  release; install 0.4.0 on that member first; see docs/operate/upgrade.md";
 
 /// Maximum number of members whose announced addresses are kept.
 const ADDRESSES_MAX: usize = 32;

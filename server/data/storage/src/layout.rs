@@ -264,7 +264,8 @@ impl Disk for Layout {
     }
 
     fn list_in<'a>(&'a self, directory: &'a str) -> DiskFuture<'a, Vec<String>> {
-        Box::pin(async move { Ok(self.names(&resolve(directory)).await?) })
+        // An overlay knows `member`, but not `member/`.
+        Box::pin(async move { Ok(self.names(resolve(directory).trim_end_matches('/')).await?) })
     }
 
     fn create_dir<'a>(&'a self, name: &'a str) -> DiskFuture<'a, ()> {

@@ -180,6 +180,25 @@ fn writes_to_etcd_after_an_import_in_place_are_not_dropped() {
 }
 
 #[test]
+fn a_restored_member_starts_after_the_files_of_etcd_were_moved_away() {
+    let Some(etcd) = Etcd::find() else { return };
+    run(async |directory| {
+        let member = &mut etcd.start(&directory, 1, &[]).await.members[0];
+        member.client().put("a", "imported").await.expect("put");
+        member.kill();
+        let import = creating(&[QUORATE, "restore", text(&member.data_dir())], member);
+        execute(import).await.expect("imported");
+        for name in ["snap", "wal"] {
+            fs::rename(member.files().join(name), directory.join(name)).expect("moved");
+        }
+        member.set_program(QUORATE.as_ref());
+        member.start();
+        member.serves().await;
+        assert!(member.client().get("a").await.expect("read").is_some());
+    });
+}
+
+#[test]
 fn the_imported_files_of_etcd_are_set_aside() {
     let Some(etcd) = Etcd::find() else { return };
     run(async |directory| {

@@ -41,7 +41,9 @@ fn old_release(answer: Result<ReportResponse, Status>) -> Option<String> {
             let is_too_old = TOO_OLD.iter().any(|it| release.starts_with(it));
             is_too_old.then(|| format!("release {release}"))
         }
-        Err(status) => (status.code() == Code::Unimplemented).then(|| "release 0.1.0".to_owned()),
+        Err(status) => {
+            (status.code() == Code::Unimplemented).then(|| "release 0.1.0 or earlier".to_owned())
+        }
     }
 }
 
@@ -65,7 +67,10 @@ mod tests {
             })
         };
         for (answer, expected) in [
-            (Err(Status::unimplemented("")), Some("release 0.1.0")),
+            (
+                Err(Status::unimplemented("")),
+                Some("release 0.1.0 or earlier"),
+            ),
             (report("0.3.0"), Some("release 0.3.0")),
             (report("0.4.0"), None),
             (report("0.10.0"), None),
