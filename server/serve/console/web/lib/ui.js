@@ -192,8 +192,7 @@ export function explain(error) {
   const reason = error instanceof Error ? error.message : String(error);
   if (hasCode(error, CODE.denied))
     return ["Permission denied", "Your roles do not cover this. Ask a user with the role root."];
-  if (hasCode(error, CODE.unimplemented))
-    return ["Not available on this cluster", "It runs etcd."];
+  if (hasCode(error, CODE.unimplemented)) return ["Not available on this cluster", "It runs etcd."];
   if (hasCode(error, CODE.unavailable)) return ["The cluster is not available", `${reason}.`];
   if (hasCode(error, CODE.deadline))
     return ["The cluster has not answered in time", "It may have no leader; see the overview."];
