@@ -86,11 +86,12 @@ fn a_cluster_at_level_1_is_upgraded_and_rolled_back_while_a_member_is_missing() 
     run(async |directory| {
         let (old, new) = (&previous(), Path::new(QUORATE));
         let mut cluster = Cluster::stopped(&directory, 5, FAST);
-        for member in &mut cluster.members[..4] {
+        let mut missing = cluster.members.pop().expect("there are five");
+        for member in &mut cluster.members {
             member.set_program(old);
             member.start();
         }
-        let writers = Writers::start(&cluster.clients()[..4], 1, "w/");
+        let writers = Writers::start(&cluster.clients(), 1, "w/");
         writers.write(WRITES).await;
         let client = cluster.members[0].client().clone();
         client.put("large", vec![7; 100_000]).await.expect("put");
@@ -110,9 +111,10 @@ fn a_cluster_at_level_1_is_upgraded_and_rolled_back_while_a_member_is_missing() 
             install(&mut cluster, member, new).await;
         }
         assert_has_all_features(&cluster.members[0], &directory).await;
-        cluster.members[4].set_program(old);
-        cluster.members[4].start();
-        cluster.members[4].serves().await;
+        missing.set_program(old);
+        missing.start();
+        missing.serves().await;
+        cluster.members.push(missing);
         for member in &cluster.members {
             let large = member.client().get("large").await.expect("read");
             assert_eq!(large.expect("it exists").value.len(), 100_000);
