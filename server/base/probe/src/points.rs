@@ -144,9 +144,9 @@ quorate_core::points! {
     ValuesWanted = "values-wanted",
 
     // Failover.
-    /// A follower gives up its leader, whose connections have closed and whose host refuses new ones.
+    /// A follower considers its leader dead: the connections have closed, and the leader's host refuses new ones.
     LeaderGone = "leader-gone",
-    /// A follower starts an election before the timeout, because a majority has given up the leader.
+    /// A follower starts an election before the timeout, because a majority considers the leader dead.
     ElectionEarly = "election-early",
     /// The disk of a member counts as slow.
     DiskSlow = "disk-slow",

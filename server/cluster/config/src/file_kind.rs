@@ -1,4 +1,4 @@
-//! Turns a file into text, and names the kind of a binary file for the error of a command that has expected another kind.
+//! Decodes text files. If a command gets a binary file instead, this module names its kind for the error message.
 
 use std::borrow::Cow;
 

@@ -227,7 +227,7 @@ impl Layout {
     }
 }
 
-/// Whether these files show that a member has used their directory.
+/// Whether the names include a member's identity file, log, checkpoints or value files.
 fn has_own_files(names: &[String]) -> bool {
     (names.iter()).any(|name| name == IDENTITY_FILE || super::is_data(name))
 }
