@@ -96,13 +96,37 @@ def has_audit_log(shell: Callable[[str], str]) -> None:
     until(lambda: "audited" in shell(f"cat {flags.split()[1]}"), "the audit log lacks the put")
 
 
+def stays_down_when_cut_off(shell: Callable[[str], str]) -> None:
+    """A shell stands in for the member. systemd restarts it after a failure, but not after the status of a cut-off member."""
+    drop_in = "/run/systemd/system/quorate.service.d"
+    for status, state in [(1, "auto-restart"), (3, "failed")]:
+        shell(f"""systemctl stop quorate; systemctl reset-failed; mkdir -p {drop_in}
+            printf '[Service]\\nExecStart=\\nExecStart=/bin/sh -c "exit {status}"\\n' >{drop_in}/exit.conf
+            systemctl daemon-reload; systemctl start --no-block quorate""")
+        wanted = {f"ExecMainStatus={status}", f"SubState={state}", "Result=exit-code"}
+        until(lambda it=wanted: it <= set(shell("systemctl show quorate").split()), f"the unit does not have {wanted}")
+    expect(shell("systemctl show --property=NRestarts --value quorate").strip() == "0", "a cut-off member is restarted")
+    shell(f"rm -r {drop_in}; systemctl daemon-reload; systemctl reset-failed quorate; systemctl start quorate")
+
+
+def purge_keeps_the_data(shell: Callable[[str], str]) -> None:
+    """Leaves the machine without the package and its directory."""
+    said = shell("apt remove quorate; apt purge quorate; test ! -e /etc/default/quorate")
+    expect("stays in /var/lib/quorate" in said, f"the purge does not say where the data is: {said}")
+    shell(INSTALL)
+    has_greeting(shell, "/usr/bin/quorate")
+    said = shell("systemctl stop quorate; rm -r /var/lib/quorate/default; apt purge quorate; test ! -e /var/lib/quorate")
+    expect("stays in" not in said, f"the purge speaks of data that does not exist: {said}")
+
+
 def debian_package(podman: Podman, root: Path, packages: Path, directory: Path) -> None:
     with machine(podman, root, packages, directory) as shell:
         shell(steps("Debian package")[0])
         shell("systemctl reload quorate; echo ETCD_LOG_LEVEL=warn >>/etc/default/quorate; systemctl restart quorate")
         has_greeting(shell, "/usr/bin/quorate")
         has_audit_log(shell)
-        shell("apt remove quorate; test -d /var/lib/quorate/default; apt purge quorate; test ! -e /var/lib/quorate")
+        stays_down_when_cut_off(shell)
+        purge_keeps_the_data(shell)
 
         shell("apt install etcd-server; etcdctl put greeting hello")
         there, back = steps("Replacing etcd's Debian package")
@@ -136,7 +160,7 @@ def debian_setups(podman: Podman, root: Path, packages: Path, directory: Path) -
             has_greeting(shell, "/usr/bin/quorate")
             shell.reboot()
             has_greeting(shell, "/usr/bin/quorate")
-            shell("apt purge quorate etcd-server")
+            shell("apt purge quorate etcd-server; rm -r /var/lib/quorate")
 
         shell(f"{INSTALL}; systemctl stop quorate; rm -r /var/lib/quorate/default")
         shell("echo ETCD_INITIAL_CLUSTER=$(hostname)=http://localhost:2380,absent=http://127.0.0.1:1 >>/etc/default/quorate")
