@@ -4,12 +4,15 @@
 replicas: 3
 shrinkTo: 0
 
-# Whether members bootstrap an empty cluster if all volumes are empty. Set it to false after the installation.
+# Whether members bootstrap an empty cluster if all volumes are empty and there are no backups.
 # By default, they do, unless an earlier upgrade has forbidden it.
 founding: null
 
-# Rises with each restore, and names its source, as in "2 backup". It stays in the values.
+# Rises with each restore, and names its source, as in "2 backup". After the restore, keep only the number.
 generation: 1
+
+# With true, an upgrade restarts no pod, so it is allowed while pods are down. A pod gets the changes when you delete it.
+manualRestarts: false
 
 image:
   registry: "" # global.imageRegistry comes first

@@ -35,6 +35,8 @@ class Kubernetes:
     busybox: str
     # The chart of the previous release.
     previous_chart: Path
+    # The chart as it behaves on Kubernetes 1.37.
+    chart_on_1_37: Path
     # The directory of the private node; `None` in another cluster.
     node: Path | None
 
@@ -114,6 +116,9 @@ class Members:
         sets = (f"--set={value}" for value in (image, "resources.requests.cpu=10m", *access, *values))
         others = reuse if self.is_ours() else "--reset-values"
         self.space.helm("upgrade", "--install", others, "store", chart or own.chart, *sets)
+
+    def strategy(self) -> str:
+        return str(self.space.get(f"statefulset/{self.name}")["spec"]["updateStrategy"]["type"])
 
     def roll_back(self) -> None:
         """Goes to the previous revision. A second call undoes the first."""

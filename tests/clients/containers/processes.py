@@ -18,6 +18,9 @@ RESTART_SECONDS = 0.5
 # The namespace of the release, and that of copies and drills. Each has its own addresses.
 NAMESPACES = ["default", "drill"]
 
+# The versions of Kubernetes whose rolling updates differ. The second one has MaxUnavailableStatefulSet.
+VERSIONS = ["1.36", "1.37"]
+
 
 def address(number: int, namespace: str) -> str:
     return f"127.0.{87 + NAMESPACES.index(namespace)}.{number + 1}"
@@ -33,8 +36,8 @@ class Pod:
 class StatefulSet:
     """Does what the controller and the kubelet do, one step in each `reconcile`."""
 
-    def __init__(self, server: Path, directory: Path, namespace: str = "default"):
-        self.server, self.directory, self.namespace = server, directory, namespace
+    def __init__(self, server: Path, directory: Path, version: str, namespace: str = "default"):
+        self.server, self.directory, self.version, self.namespace = server, directory, version, namespace
         self.backups = directory / "backups"
         self.pods: dict[int, Pod] = {}
         self.spec, self.variables = {}, {}
@@ -46,7 +49,7 @@ class StatefulSet:
         """Returns one in another namespace, with empty volumes, and with the same ports and backups."""
         shutil.rmtree(self.directory / "drill", ignore_errors=True)
         (self.directory / "drill").mkdir()
-        other = StatefulSet(self.server, self.directory / "drill", "drill")
+        other = StatefulSet(self.server, self.directory / "drill", self.version, "drill")
         other.ports, other.backups = self.ports, self.backups
         return other
 
@@ -63,12 +66,16 @@ class StatefulSet:
             pod = self.pods.setdefault(number, Pod(template))
             if (not pod.process or pod.process.poll() is not None) and time.monotonic() > pod.started + RESTART_SECONDS:
                 self.start(number, pod)
-        # A rolling update goes down from the last pod, and stops at one that is not ready.
-        for number in reversed(self.numbers()):
-            if self.pods[number].template != template:
-                self.delete(number)
-            if not self.is_ready(number):
-                break
+        if self.spec["updateStrategy"]["type"] == "RollingUpdate" and self.outdated():
+            self.delete(*self.due_for_update())
+
+    def due_for_update(self) -> set[int]:
+        outdated, unready = set(self.outdated()), {it for it in self.numbers() if not self.is_ready(it)}
+        if self.version == "1.37" and unready:
+            # All outdated pods that are not ready go at once. The others wait until every pod is ready.
+            return outdated & unready
+        # The update goes down from the last pod, and stops at one that is not ready.
+        return outdated & {max(outdated | unready)}
 
     def start(self, number: int, pod: Pod) -> None:
         (container,) = pod.template["spec"]["containers"]
@@ -94,10 +101,15 @@ class StatefulSet:
         return self.directory / f"{number}.log"
 
     def delete(self, *numbers: int) -> None:
-        for pod in filter(None, (self.pods.pop(it, None) for it in numbers)):
-            if pod.process:
-                pod.process.kill()
-                pod.process.wait()
+        for number in self.pods.keys() & numbers:
+            self.crash(number)
+            del self.pods[number]
+
+    def crash(self, number: int) -> None:
+        """The pod stays, and starts again with its own template."""
+        if process := self.pods[number].process:
+            process.kill()
+            process.wait()
 
     def lose_volumes(self, *numbers: int) -> None:
         self.delete(*numbers)

@@ -49,7 +49,7 @@ class Release:
 
     def apply(self, values: dict) -> None:
         self.history.append(values)
-        self.pods.apply(render(self.helm, self.chart, values, self.pods.namespace))
+        self.pods.apply(render(self.helm, self.chart, values, self.pods.namespace, self.pods.version))
 
     def upgrade(self, **changes: object) -> None:
         self.values = self.values | changes
@@ -217,6 +217,9 @@ class Release:
         self.settle()
         self.writes = [it for it in self.writes if it.revision <= revision or it.cluster not in earlier]
         expect(all(it.is_dir() for it in directories), "the restore has deleted a data directory")
+        # Up to 1.36, the source may stay in the values. Later, and without `lookup`, no upgrade would restart a pod.
+        if self.pods.version == "1.37":
+            self.upgrade(generation=self.generation)
 
     def random_steps(self) -> None:
         self.upgrade(replicas=self.random.choice([1, 3, 3]))
@@ -251,6 +254,33 @@ class Release:
         self.upgrade(**restore)
         self.pods.delete(*self.pods.outdated())
         self.writes = [it for it in self.writes if it.revision <= revision or it.cluster != earlier]
+        self.check()
+
+    def paused_restore(self) -> None:
+        """A restore waits at the last pod while the others are not ready: after a crash, and after a lost quorum."""
+
+        def waits_at_the_last_pod() -> None:
+            self.watch(2 * WATCH_SECONDS)
+            expect(sorted(self.pods.outdated()) == [0, 1], "the update has gone on by itself")
+            expect(not any(self.pods.directory.glob("volume-*/data-2")), "the restore has begun by itself")
+
+        self.upgrade(replicas=3)
+        self.check()
+        self.apply(self.values | {"generation": "2 empty"})
+        self.pods.delete(2)
+        self.watch()
+        self.pods.crash(1)
+        waits_at_the_last_pod()
+        self.upgrade()
+        self.check()
+
+        source, revision = f"survivor={NAME}-0 accept-loss", self.writes[-1].revision
+        self.pods.lose_volumes(1, 2)
+        self.run_until(lambda _: not self.pods.is_ready(0), "the survivor stays ready")
+        self.apply(self.values | {"generation": f"2 {source}"})
+        self.pods.delete(2)
+        waits_at_the_last_pod()
+        self.begin(source, revision)
         self.check()
 
     def unlisted_volumes(self) -> None:

@@ -75,7 +75,12 @@ def bitnami(kubernetes: Kubernetes, version: int) -> None:
             members.delete_pods(2)
             members.wait(3)
         with members.writing("takeover"):
-            members.upgrade(*values)
+            if version == 8:
+                members.upgrade(*values)
+            else:
+                members.upgrade(*values, chart=kubernetes.chart_on_1_37)
+                expect(members.strategy() == "OnDelete", "Kubernetes 1.37 could complete the switch by itself")
+                members.delete_pods(2)
             members.waits_for(2, "still missing")
             members.delete_pods(1, 0)
             members.wait(3)

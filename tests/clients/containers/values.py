@@ -71,14 +71,24 @@ HONOURED = [
 REUSED = [
     {"recovery": {"member": None, "restoreFrom": ""}},
     {"recovery": None},
-    dict.fromkeys(["generation", "service", "networkPolicy", "extraVolumes", "extraVolumeMounts", "podSecurityContext", "commonAnnotations"]),
+    dict.fromkeys(["generation", "manualRestarts", "service", "networkPolicy", "extraVolumes", "extraVolumeMounts", "podSecurityContext", "commonAnnotations"]),
     {"image": {"registry": None}, "tls": {"issuer": None}},
+]
+
+# Values, a version of Kubernetes, and the strategy of updates.
+STRATEGIES = [
+    ({"generation": "2 backup"}, "1.36.8", "RollingUpdate"),
+    ({"generation": "2 backup"}, "v1.37.0-vendor.1", "OnDelete"),
+    ({"generation": "2 backup", "replicas": 1}, "1.37.0", "RollingUpdate"),
+    ({"generation": 2}, "1.37.0", "RollingUpdate"),
+    ({"bitnami": True}, "1.37.0", "RollingUpdate"),
+    ({"manualRestarts": True}, "1.36.8", "OnDelete"),
 ]
 
 
 def check(kubernetes: Kubernetes) -> None:
     run(kubernetes.helm, "lint", "--strict", "--set=auth.allowOpen=true", kubernetes.chart)
-    objects: Callable[[dict], dict] = partial(render, kubernetes.helm, kubernetes.chart)
+    objects: Callable[..., dict] = partial(render, kubernetes.helm, kubernetes.chart)
     usual = {"ConfigMap", "PodDisruptionBudget", "Service", "StatefulSet"}
     expect(objects({}).keys() == usual | {"Secret"}, "the peers have no certificates")
     expect(objects({"peerTls": {"enabled": False}}).keys() == usual | {"NetworkPolicy"}, "nothing protects the peer port")
@@ -86,6 +96,9 @@ def check(kubernetes: Kubernetes) -> None:
         refused(partial(objects, values), advice)
     for values, kind, part in HONOURED:
         expect(part in json.dumps(objects(values).get(kind)), f"with {values}, the {kind} lacks {part}")
+    for values, version, wanted in STRATEGIES:
+        strategy = objects(values, version=version)["StatefulSet"]["spec"]["updateStrategy"]["type"]
+        expect(strategy == wanted, f"with {values}, Kubernetes {version} gets {strategy}")
     plain = objects({"peerTls": {"enabled": False}})
     for values in REUSED:
         expect(objects({"peerTls": {"enabled": False}} | values) == plain, f"{values} changes the objects")

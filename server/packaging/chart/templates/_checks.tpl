@@ -108,6 +108,38 @@
 {{- if not (contains "--auto-join" $containers) }}
   {{- include "quorate.checkSwitch" . }}
 {{- end }}
+{{- if and (lt (int $running.status.readyReplicas) (int $running.spec.replicas)) (not $.Values.manualRestarts) }}
+  {{- include "quorate.checkQuorum" (list $ (min $before $replicas)) }}
+{{- end }}
+{{- end }}
+
+{{/*
+Refuses an update that would end the quorum of this many pods. Up to 1.36, Kubernetes goes down from the last pod, waits
+at one that is not ready, and stops an outdated one whatever the state of those below it. It ignores the disruption budget.
+*/}}
+{{- define "quorate.checkQuorum" -}}
+{{- $ := first . }}
+{{- $count := int (last .) }}
+{{- $checksum := include "quorate.checksum" $ }}
+{{- $unready := list }}
+{{- $stopped := dict }}
+{{- range reverse (until $count) }}
+  {{- $name := printf "%s-%d" (include "quorate.fullname" $) . }}
+  {{- $pod := lookup "v1" "Pod" $.Release.Namespace $name }}
+  {{- $isReady := false }}
+  {{- range dig "status" "conditions" list $pod }}
+    {{- $isReady = or $isReady (and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp)) }}
+  {{- end }}
+  {{- if not $isReady }}
+    {{- $unready = prepend $unready $name }}
+  {{- else if and (not $unready) (not $stopped) (ne (dig "metadata" "annotations" "quorate/checksum" "" $pod) $checksum) }}
+    {{- $stopped = $pod }}
+  {{- end }}
+{{- end }}
+{{- $hasBareQuorum := eq (sub $count (len $unready)) (add1 (div $count 2)) }}
+{{- if and $unready $stopped $hasBareQuorum (not (include "quorate.awaitsRestore" (list $ $stopped))) }}
+  {{- fail (printf "this upgrade would restart %s, and the cluster would lose its quorum, because these pods are not ready: %s; repair them first, or add manualRestarts=true, which restarts no pod; see docs/start/helm.md#upgrade-while-a-pod-is-down" $stopped.metadata.name (join ", " $unready)) }}
+{{- end }}
 {{- end }}
 
 {{/* Kubernetes refuses these changes, too, but only after Helm has changed the other objects. */}}
