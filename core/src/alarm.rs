@@ -110,6 +110,8 @@ fn changes_keys(command: &Command) -> bool {
         | Command::MemberAttributes(_)
         | Command::ClusterVersion { .. }
         | Command::Downgrade { .. }
+        | Command::RequireRaise
+        | Command::RaiseRevision { .. }
         | Command::Quota(_) => false,
     }
 }

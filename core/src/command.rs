@@ -118,6 +118,13 @@ pub enum Command {
     },
     /// Set, delete or mark the quota of a prefix.
     Quota(QuotaChange),
+    /// Make a [raise](crate::raise) of the revision pending.
+    RequireRaise,
+    /// Carry out the pending raise, and compact all earlier revisions. Has no effect if none is pending.
+    RaiseRevision {
+        /// The new revision. If it is not higher than the present one, the next one is used.
+        revision: i64,
+    },
 }
 
 impl Command {
@@ -126,6 +133,7 @@ impl Command {
     pub fn since(&self) -> Option<Version> {
         match self {
             Self::Quota(_) => Some(Version::QUOTAS),
+            Self::RequireRaise | Self::RaiseRevision { .. } => Some(Version::RAISES),
             Self::Members(_)
             | Self::Downgrade { .. }
             | Self::BoundedTxn { .. }

@@ -30,6 +30,7 @@ pub mod members;
 pub mod outline;
 pub mod probe;
 pub mod quota;
+pub mod raise;
 pub mod request;
 pub mod response;
 pub mod selection;

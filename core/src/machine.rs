@@ -343,7 +343,21 @@ impl StateMachine {
             }
             Command::Downgrade { target } => Ok(self.set_downgrade(target)?),
             Command::Quota(ref change) => Ok(self.change_quota(change)?),
+            Command::RequireRaise => Ok(self.require_raise()),
+            Command::RaiseRevision { revision } => Ok(self.raise_revision(revision)),
         }
+    }
+
+    fn require_raise(&mut self) -> Response {
+        self.0.has_pending_raise = true;
+        Response::Raise
+    }
+
+    fn raise_revision(&mut self, revision: i64) -> Response {
+        if std::mem::take(&mut self.0.has_pending_raise) {
+            self.0.store.raise(revision);
+        }
+        Response::Raise
     }
 
     fn change_quota(&mut self, change: &QuotaChange) -> Result<Response, Error> {

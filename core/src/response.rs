@@ -59,6 +59,8 @@ pub enum Response {
     Downgrade,
     /// A quota was set, deleted or marked.
     Quota,
+    /// A raise of the revision was required or carried out.
+    Raise,
 }
 
 /// The result of a range read. In a transaction, `revision` is the revision that the read saw.

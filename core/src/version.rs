@@ -36,6 +36,9 @@ impl Version {
     /// Adds [`Command::Quota`](crate::Command::Quota), and checkpoints have [quotas](crate::quota).
     pub const QUOTAS: Self = Self::new(3, 5, 9);
 
+    /// Adds the [raise of the revision](crate::raise). The descriptions of checkpoints have the edges of terms.
+    pub const RAISES: Self = Self::new(3, 5, 10);
+
     /// The version of the previous release, which every member supports. A cluster gets it without asking its members.
     pub const BASE: Self = Self::QUOTAS;
 
@@ -43,7 +46,7 @@ impl Version {
     ///
     /// To add to the log or to checkpoints, add a constant for a new version, and write the addition
     /// only after the cluster has that version; see [`Command::since`](crate::Command::since).
-    pub const LATEST: Self = Self::QUOTAS;
+    pub const LATEST: Self = Self::RAISES;
 
     const fn new(major: u32, minor: u32, patch: u32) -> Self {
         Self {

@@ -43,6 +43,7 @@ pub struct View {
     pub(crate) cluster_version: Option<Version>,
     pub(crate) downgrade: Option<Version>,
     pub(crate) origin_nonce: Option<u64>,
+    pub(crate) has_pending_raise: bool,
     pub(crate) alarms: AlarmSet,
     pub(crate) auth: AuthTable,
 }
@@ -61,6 +62,7 @@ impl View {
             cluster_version: None,
             downgrade: None,
             origin_nonce: None,
+            has_pending_raise: false,
             alarms: AlarmSet::default(),
             auth: AuthTable::new(),
         }
@@ -196,6 +198,11 @@ impl View {
     /// The cluster version, if it is set.
     pub fn cluster_version(&self) -> Option<Version> {
         self.cluster_version
+    }
+
+    /// Whether the revision has to be [raised](crate::raise) before a client is served.
+    pub fn has_pending_raise(&self) -> bool {
+        self.has_pending_raise
     }
 
     /// Whether all members can apply a command.

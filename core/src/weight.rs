@@ -70,6 +70,8 @@ impl View {
             | Command::MemberAttributes(_)
             | Command::ClusterVersion { .. }
             | Command::Downgrade { .. }
+            | Command::RequireRaise
+            | Command::RaiseRevision { .. }
             | Command::Quota(_) => budget.spend(1),
         }
         budget.left.map(|left| keys_max - left)

@@ -42,6 +42,9 @@ const NO_GRPC_PROXY: &str = "there is no grpc-proxy; etcd's works with Quorate, 
 const NOT_OPTIMIZED: &str =
     "This build is not optimized. For measurements and real data, build with --release.";
 
+/// The status of a member that a forced member has removed. The unit of the package lists it in `RestartPreventExitStatus`.
+const EXIT_LEFT_BEHIND: u8 = 3;
+
 fn main() -> ExitCode {
     let arguments: Vec<_> = env::args_os().collect();
     let code = match Subcommand::select(&arguments) {
@@ -169,6 +172,10 @@ fn conclude(ended: Result<Until, StartError>, config: &Config, until: Until) -> 
         Err(error) if error.is_removal() && until == Until::Signal => {
             tracing::error!(code = "member-removed", "{error}");
             ExitCode::SUCCESS
+        }
+        Err(error) if error.is_left_behind() => {
+            tracing::error!(code = "member-removed", "{error}");
+            ExitCode::from(EXIT_LEFT_BEHIND)
         }
         Err(error) => {
             tracing::error!(code = "fatal", "{error}");

@@ -76,7 +76,7 @@ static HAS_ENDED: AtomicBool = AtomicBool::new(false);
 /// How long a member runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Until {
-    /// Until SIGTERM or SIGINT, or until it is removed from its cluster.
+    /// Until SIGTERM or SIGINT.
     Signal,
     /// Only until it has joined its cluster and is ready for clients.
     Joined,
@@ -210,7 +210,7 @@ fn handle_panics() {
 /// Runs the server, and then shuts it down gracefully. Returns what has ended it.
 ///
 /// # Errors
-/// The member cannot be started.
+/// The member cannot be started, or was removed from its cluster.
 pub(crate) fn run(
     config: &Config,
     audit_file: Option<Writer>,
@@ -316,17 +316,17 @@ async fn run_member(
             .schedule_backups(backup, location, generation)
             .map_err(StartError::System)?;
     }
-    let mut ended = Until::Signal;
+    let mut ended = Ok(Until::Signal);
     tokio::select! {
         biased;
-        reason = server.removed() => tracing::error!(code = "member-removed", "{reason}"),
-        () = server.ready(), if until == Until::Joined => ended = until,
+        reason = server.removed() => ended = Err(reason.into()),
+        () = server.ready(), if until == Until::Joined => ended = Ok(until),
         name = serve(config, &server, &mut stop_signals, &mut hangup) => {
             tracing::info!(signal = name, "stopping");
         }
     }
     stop(server, &mut stop_signals).await;
-    Ok(ended)
+    ended
 }
 
 /// A further signal ends the shutdown at once.
@@ -351,6 +351,7 @@ async fn start(
     hooks: Hooks,
 ) -> Result<RunningMember, StartError> {
     placement::check_not_nested(config)?;
+    placement::check_launcher(&config.data_dir)?;
     let Some(generation) = &given.generation else {
         if let Some(reason) = generations::superseded(&config.data_dir) {
             return Err(StartError::Generation(format!(

@@ -49,6 +49,8 @@ impl AuthTable {
             | Command::Members(_)
             | Command::MemberAttributes(_)
             | Command::Quota(QuotaChange::Mark(_))
+            | Command::RequireRaise
+            | Command::RaiseRevision { .. }
             | Command::ClusterVersion { .. } => self.authorize_member(author),
         }
     }

@@ -4,7 +4,8 @@
 //! checkpoint = chunk+
 //! chunk      = record+
 //! records    = head, compaction hash*, member*, removed member*, downgrade?,
-//!              origin?, quota*, alarm*, auth*, leases settled?, lease*, stamp*, (key, version+)*
+//!              origin?, pending raise?, quota*, alarm*, auth*,
+//!              leases settled?, lease*, stamp*, (key, version+)*
 //! ```
 //!
 //! Chunks have no lengths, checksums or end mark. Whoever stores them has to return them complete,
@@ -73,6 +74,8 @@ mod tag {
     pub(super) const STAMP: u8 = 22;
     /// From cluster version 3.5.9 on.
     pub(super) const QUOTA: u8 = 23;
+    /// From cluster version 3.5.10 on.
+    pub(super) const PENDING_RAISE: u8 = 24;
 }
 
 /// Continues the hash of a checkpoint, which contains the whole replicated state.

@@ -15,7 +15,7 @@ use crate::{
     quota::Quota,
     response::HashKv,
     store::{
-        NEVER_COMPACTED, Store,
+        NEVER_COMPACTED, REVISION_MAX, Store,
         history::History,
         record::{Record, Revision},
         stamps::{Decoder, Stamps},
@@ -71,6 +71,7 @@ enum Progress {
     RemovedMembers,
     Downgrade,
     Origin,
+    PendingRaise,
     Quotas,
     Alarms,
     Auth,
@@ -222,6 +223,10 @@ impl Restore {
                 self.state.origin_nonce = Some(reader.u64()?);
                 self.advance(Progress::Origin)
             }
+            tag::PENDING_RAISE => {
+                self.state.has_pending_raise = true;
+                self.advance(Progress::PendingRaise)
+            }
             tag::QUOTA => {
                 self.advance(Progress::Quotas)?;
                 self.add_quota(decode_quota(reader)?)
@@ -263,6 +268,7 @@ impl Restore {
             Progress::Head
                 | Progress::Downgrade
                 | Progress::Origin
+                | Progress::PendingRaise
                 | Progress::Auth
                 | Progress::LeaseRenewalsFlushed
         );
@@ -385,8 +391,7 @@ impl Restore {
 }
 
 fn empty_store(revision: i64, compact_revision: i64) -> Result<Store, DecodeError> {
-    // Leaves enough room that the revision cannot overflow.
-    let possible = (1..=i64::MAX / 2).contains(&revision)
+    let possible = (1..=REVISION_MAX).contains(&revision)
         && (NEVER_COMPACTED..=revision).contains(&compact_revision);
     if !possible {
         return Err(DecodeError::Bounds("revision"));

@@ -127,6 +127,9 @@ impl Checkpoint {
             out.push(tag::ORIGIN);
             put_u64(out, nonce);
         }
+        if view.has_pending_raise {
+            out.push(tag::PENDING_RAISE);
+        }
         for (quota, _) in view.quotas() {
             out.push(tag::QUOTA);
             encode_quota(quota, out);

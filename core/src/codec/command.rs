@@ -22,6 +22,7 @@ use crate::{
     limits::{LEASE_BATCH_MAX, TXN_DEPTH_MAX},
     quota::QuotaChange,
     request::{DeleteRangeRequest, PutRequest, TxnRequest},
+    store::REVISION_MAX,
     validate::Valid,
     version::Version,
 };
@@ -48,6 +49,8 @@ const MEMBERS: u8 = 15;
 const DOWNGRADE: u8 = 16;
 const BOUNDED_TXN: u8 = 17;
 const QUOTA: u8 = 18;
+const REQUIRE_RAISE: u8 = 19;
+const RAISE_REVISION: u8 = 20;
 
 /// Appends the encoding of an author and a command.
 pub fn encode_command(author: &Author, command: &Command, out: &mut Vec<u8>) {
@@ -66,10 +69,9 @@ pub fn encode_command(author: &Author, command: &Command, out: &mut Vec<u8>) {
             encode_txn(request, out);
         }
         Command::BoundedTxn { request, keys_max } => encode_bounded_txn(request, *keys_max, out),
-        Command::Compact { revision } => {
-            out.push(COMPACT);
-            put_i64(out, *revision);
-        }
+        Command::Compact { revision } => encode_revision(COMPACT, *revision, out),
+        Command::RequireRaise => out.push(REQUIRE_RAISE),
+        Command::RaiseRevision { revision } => encode_revision(RAISE_REVISION, *revision, out),
         Command::LeaseGrant { id, ttl_s } => {
             out.push(LEASE_GRANT);
             put_i64(out, id.get());
@@ -117,6 +119,11 @@ pub fn encode_command(author: &Author, command: &Command, out: &mut Vec<u8>) {
         Command::Downgrade { target } => encode_downgrade(*target, out),
         Command::Quota(change) => encode_quota_command(change, out),
     }
+}
+
+fn encode_revision(tag: u8, revision: i64, out: &mut Vec<u8>) {
+    out.push(tag);
+    put_i64(out, revision);
 }
 
 fn encode_quota_command(change: &QuotaChange, out: &mut Vec<u8>) {
@@ -225,6 +232,8 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, DecodeError> {
         COMPACT => Command::Compact {
             revision: reader.i64()?,
         },
+        REQUIRE_RAISE => Command::RequireRaise,
+        RAISE_REVISION => read_raise(reader)?,
         LEASE_GRANT => Command::LeaseGrant {
             id: decode_lease_id(reader)?,
             ttl_s: reader.i64()?,
@@ -276,6 +285,13 @@ fn read_command(reader: &mut Reader<'_>) -> Result<Command, DecodeError> {
             });
         }
     })
+}
+
+fn read_raise(reader: &mut Reader<'_>) -> Result<Command, DecodeError> {
+    match reader.i64()? {
+        revision @ ..=REVISION_MAX => Ok(Command::RaiseRevision { revision }),
+        _ => Err(DecodeError::Bounds("revision")),
+    }
 }
 
 fn read_txn(reader: &mut Reader<'_>) -> Result<Valid<TxnRequest>, DecodeError> {

@@ -158,6 +158,8 @@ fn commands() -> Vec<Command> {
             limit_bytes: 300,
             is_full: true,
         })),
+        Command::RequireRaise,
+        Command::RaiseRevision { revision: 1000 },
     ]
 }
 
@@ -192,6 +194,8 @@ fn the_layout_does_not_change() {
         "1200 0161ac02",
         "1201 0161",
         "1202 0161ac0201",
+        "13",
+        "14 d00f",
     ];
     for (command, expected) in commands().iter().zip(expected) {
         let expected = format!("00{}", expected.replace(' ', ""));

@@ -6,7 +6,7 @@
 //! revision itself are kept for watchers that start there. This way, the work is proportional to
 //! the amount of removed data.
 
-use super::Store;
+use super::{CompactionHashes, Store};
 use crate::{error::Error, probe};
 
 impl Store {
@@ -33,6 +33,16 @@ impl Store {
         // own compact revision can be removed now.
         self.sweep = Some(0);
         Ok(())
+    }
+
+    /// Continues at `revision`, but at least at the next one, and makes all earlier revisions unreadable. As in an imported
+    /// state, no change has the new revision, and no compaction has a hash.
+    pub(crate) fn raise(&mut self, revision: i64) {
+        self.revision = revision.max(self.revision + 1);
+        self.compact_revision = self.revision;
+        self.compaction_hashes = CompactionHashes::default();
+        self.log.continue_at(self.revision + 1);
+        self.sweep = Some(0);
     }
 
     /// Whether there are compacted versions to remove.

@@ -12,7 +12,7 @@ pub(crate) const FIRST_CHANGE: i64 = 2;
 
 /// The record of each change since main revision [`Self::first`], in order of revisions. There are
 /// no gaps: each main revision has at least one change, and the sub revisions of its changes count
-/// from 0.
+/// from 0. After [`Self::continue_at`], older changes precede these until physical compaction removes them.
 #[derive(Clone, Debug)]
 pub(crate) struct EventLog {
     first: i64,
@@ -115,13 +115,16 @@ impl EventLog {
         follows
     }
 
+    /// Lets the next change have main revision `first`, which must be above all others.
+    pub(crate) fn continue_at(&mut self, first: i64) {
+        (self.first, self.end, self.last) = (first, first, None);
+    }
+
     /// Removes the oldest change, if there is one.
     pub(crate) fn drop_first(&mut self) {
         if self.changes.pop_front().is_some() {
-            self.first = self
-                .changes
-                .front()
-                .map_or(self.end, |record| record.at().main);
+            let oldest = self.changes.front();
+            self.first = (self.first).max(oldest.map_or(self.end, |record| record.at().main));
         }
     }
 }

@@ -44,6 +44,9 @@ pub(crate) use self::log::FIRST_CHANGE;
 /// The compact revision before the first compaction (corner case 72).
 pub(crate) const NEVER_COMPACTED: i64 = -1;
 
+/// The highest revision that a checkpoint or a raise may have. It leaves enough room that the revision cannot overflow.
+pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
+
 /// The events of a revision are counted only if there are more than this, because counting takes two searches.
 const UNCOUNTED_EVENTS_MAX: usize = 32;
 

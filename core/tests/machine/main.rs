@@ -5,5 +5,6 @@ mod members;
 mod memory;
 mod pages;
 mod quotas;
+mod raise;
 mod stamps;
 mod values;

@@ -14,7 +14,7 @@ mod tests;
 mod traces;
 
 pub use metrics::Metrics;
-pub use quorate_admission::{AdmissionError, Listener, PROXY_REMEDY};
+pub use quorate_admission::{AdmissionError, LISTEN_TIME, Listener, PROXY_REMEDY};
 pub use running::RunningMember;
 pub use start::{
     Hooks, LISTENER_TIMEOUT, Preview, RESTORE_SPACE_FACTOR, RestoreError, RestoredMember,

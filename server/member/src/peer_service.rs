@@ -17,7 +17,7 @@ use quorate_probe::probe;
 use quorate_proto::{
     insight::{ReportRequest, ReportResponse},
     peer::{self, peer_server},
-    refusal::Refusal,
+    refusal::{FORCED_KEY, Refusal},
 };
 use quorate_replication::{
     peers::{Claim, PEER_MESSAGE_BYTES_MAX, TOO_OLD_REMEDY},
@@ -25,7 +25,7 @@ use quorate_replication::{
     values,
 };
 use quorate_runtime::clock::{self, Instant};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming, metadata::MetadataValue};
 
 use crate::{applicants, stage::Stage};
 
@@ -108,7 +108,12 @@ impl PeerService {
             Relation::Same | Relation::Predecessor | Relation::Newcomer(InitialData::Empty)
         );
         if may_be_removed && self.is_removed(claim.member_id) {
-            return Err(Refusal::Removed.into());
+            let mut removed = Status::from(Refusal::Removed);
+            if relation == Relation::Predecessor {
+                let mark = MetadataValue::from_static("1");
+                removed.metadata_mut().insert(FORCED_KEY, mark);
+            }
+            return Err(removed);
         }
         match relation {
             Relation::Same | Relation::Newcomer(_) => Ok(relation),
@@ -186,17 +191,6 @@ impl PeerService {
         );
     }
 
-    /// Like [`Self::raft`], for calls that only a leader makes.
-    fn follower<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
-        self.raft(request).inspect_err(|status| {
-            if Refusal::of(status) == Some(Refusal::OtherOrigin)
-                && let Some(node) = self.stage.any_node()
-            {
-                self.admission.notice_other_leader(node);
-            }
-        })
-    }
-
     /// Returns the handler of Raft calls, after a check of the caller.
     fn raft<T>(&self, request: &Request<T>) -> Result<&TracedService, Status> {
         self.check(request)?;
@@ -224,7 +218,7 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<peer::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let answers = self.follower(&request)?.append(request);
+        let answers = self.raft(&request)?.append(request);
         Ok(Response::new(Box::pin(answers)))
     }
 
@@ -256,7 +250,7 @@ impl peer_server::Peer for PeerService {
         &self,
         request: Request<Streaming<peer::SnapshotRequest>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let answers = self.follower(&request)?.snapshot(request);
+        let answers = self.raft(&request)?.snapshot(request);
         Ok(Response::new(Box::pin(answers)))
     }
 

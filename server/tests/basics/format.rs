@@ -32,10 +32,10 @@ use crate::{
 };
 
 /// The sample in the current formats.
-const NEWEST: &str = "v13";
+const NEWEST: &str = "v14";
 
 const SUPPORTED: &[&str] = &[
-    "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12", "v13",
+    "v1", "v2", "v3", "v4", "v5", "v6", "v7", "v8", "v9", "v10", "v11", "v12", "v13", "v14",
 ];
 
 fn sample(version: &str) -> PathBuf {
@@ -196,12 +196,15 @@ fn commands() -> Vec<Command> {
         })
     };
     commands.extend([quota("o", 1), quota("b/", 1 << 20), quota("d", 1 << 30)]);
+    // The checkpoints have the pending raise, and the log has the raise itself.
+    commands.push(Command::RequireRaise);
     for number in 0..60 {
         commands.push(put("a", format!("{number}").repeat(40), None));
         commands.push(put("b/c", format!("value {number}"), Some(lease)));
     }
     commands.push(Command::Compact { revision: 110 });
     commands.push(quota("a", 1));
+    commands.push(Command::RaiseRevision { revision: 200 });
     commands.push(Command::Quota(QuotaChange::Delete { prefix: "d".into() }));
     commands.push(put("d", "deleted".to_owned(), None));
     let delete = DeleteRangeRequest {
@@ -227,6 +230,7 @@ fn write_sample() {
     assert!(!data_dir.exists(), "committed samples must not be changed");
     let described = with_member(&data_dir, async |server| {
         let node = server.node();
+        server.ready().await;
         // With a learner, the identity file has a peer.
         let learner = MemberChange::Add {
             id: 2,

@@ -72,6 +72,11 @@ fn no_snapshot_replaces_the_only_copy_of_writes_that_a_majority_has_lost() {
         for member in [b, c] {
             until_purged(&cluster.members[member], 50).await;
         }
+        // Afterwards only their checkpoints show where the new term began.
+        for member in [b, c] {
+            cluster.members[member].crash().await;
+        }
+        put(&cluster.members[b], "filler").await;
 
         cluster.members[a].start();
         assert_eq!(cluster.members[a].ends(LIMIT).await.code(), Some(1));

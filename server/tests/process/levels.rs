@@ -1,9 +1,9 @@
-//! A new cluster has all features, although one of its initial members has never started.
+//! A restored cluster has all features, although one of its initial members has never started.
 
 use std::{path::Path, time::Duration};
 
 use crate::{
-    harness::{Cluster, FAST, Member, Observed as _, eventually, run},
+    harness::{Member, Observed as _, eventually, run},
     inspect::value_file,
     kv::Kv,
     sharing::quota,
@@ -24,16 +24,6 @@ pub(crate) async fn assert_has_all_features(member: &Member, directory: &Path) {
     value_file(member).await;
     let has_copy = async || member.files().join("vote").exists().equal_to(true);
     eventually("a second copy of the vote", LIMIT, has_copy).await;
-}
-
-#[test]
-fn two_of_three_bootstrapped_members_have_all_features() {
-    run(async |directory| {
-        let mut cluster = Cluster::stopped(&directory, 3, FAST);
-        cluster.members[..2].iter_mut().for_each(Member::start);
-        let follower = 1 - cluster.leader().await;
-        assert_has_all_features(&cluster.members[follower], &directory).await;
-    });
 }
 
 #[test]

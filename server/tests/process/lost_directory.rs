@@ -1,12 +1,17 @@
 //! Members with an empty data directory. New members are admitted to the cluster. A member that has
 //! lost its directory is refused, because it could vote twice in the same term.
 
-use std::fs;
+use std::{fs, time::Duration};
 
-use crate::harness::{Cluster, FAST, Writers, assert_kept, run};
+use crate::{
+    harness::{Cluster, FAST, Member, Writers, assert_kept, run},
+    snapshots::mistakes::two_of_three,
+};
 
-/// Log message of a member that waits for the others.
-const NO_MAJORITY: &str = "a majority of the members must be reachable";
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Part of the log of an empty member that waits for the others.
+const MAY_HOLD: &str = "may hold the data of this cluster";
 
 #[test]
 fn a_member_that_has_lost_its_directory_is_refused() {
@@ -41,36 +46,57 @@ fn a_member_that_has_lost_its_directory_is_refused() {
 }
 
 #[test]
-fn majority_forms_the_cluster_and_the_last_member_joins_later() {
+fn an_empty_cluster_waits_for_all_initial_members() {
     run(async |directory| {
         let mut cluster = Cluster::stopped(&directory, 3, FAST);
-        cluster.members[0].start();
-        cluster.members[0].wait_for_log(NO_MAJORITY).await;
+        cluster.members[..2].iter_mut().for_each(Member::start);
+        let only_third = format!(r#"yet: \"m3\" {MAY_HOLD}"#);
+        cluster.members[0].wait_for_log(&only_third).await;
+        let said = cluster.members[0].log();
+        assert!(
+            said.contains("only if this cluster has never run"),
+            "{said}"
+        );
         // It can be stopped while it waits, and waits again after a restart.
         assert!(cluster.members[0].stop().await.success());
         cluster.members[0].start();
-        cluster.members[1].start();
-        let leader = cluster.leader().await;
-        let revision = cluster.members[leader]
-            .client()
-            .put("k", "v")
-            .await
-            .expect("there is a quorum");
-
         cluster.members[2].start();
+        for member in &cluster.members {
+            member.serves().await;
+        }
+    });
+}
+
+#[test]
+fn two_emptied_members_wait_for_the_one_with_the_data() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
         cluster.wait_until_caught_up().await;
-        let kvs = cluster.members[2].client().local("k").await;
-        assert_eq!(kvs.expect("the member answers")[0].mod_revision, revision);
+        cluster.members.iter_mut().for_each(Member::kill);
+        for member in &mut cluster.members[1..] {
+            fs::remove_dir_all(member.data_dir()).expect("remove");
+            member.start();
+        }
+        for member in &cluster.members[1..] {
+            member
+                .wait_for_log(&format!(r#"yet: \"m1\" {MAY_HOLD}"#))
+                .await;
+        }
+        let put = cluster.members[1].client().put("k", "v").await;
+        put.expect_err("there is no cluster");
+
+        cluster.members[0].start();
+        for member in &mut cluster.members[1..] {
+            assert_eq!(member.ends(LIMIT).await.code(), Some(1));
+            assert!(member.log().contains("with another data directory"));
+        }
     });
 }
 
 #[test]
 fn new_member_waits_for_a_cluster_without_a_leader() {
     run(async |directory| {
-        let mut cluster = Cluster::stopped(&directory, 3, FAST);
-        cluster.members[0].start();
-        cluster.members[1].start();
-        cluster.leader().await;
+        let mut cluster = two_of_three(&directory).await;
         cluster.members[1].kill();
         cluster.members[2].start();
         cluster.members[2]
@@ -89,8 +115,7 @@ fn new_member_waits_for_a_cluster_without_a_leader() {
 #[test]
 fn a_new_member_joins_after_the_survivor_of_its_cluster_was_forced() {
     run(async |directory| {
-        let mut cluster = Cluster::stopped(&directory, 3, FAST);
-        cluster.members[..2].iter_mut().for_each(|it| it.start());
+        let mut cluster = two_of_three(&directory).await;
         cluster.members[0].serves().await;
         cluster.members[0]
             .client()
@@ -119,15 +144,11 @@ fn a_new_member_joins_after_the_survivor_of_its_cluster_was_forced() {
 fn founding_member_that_loses_its_directory_early_is_refused() {
     run(async |directory| {
         let mut cluster = Cluster::stopped(&directory, 3, FAST);
-        for member in &mut cluster.members[..2] {
-            member.start();
-        }
-        for member in &mut cluster.members[..2] {
+        cluster.members.iter_mut().for_each(Member::start);
+        for member in &cluster.members[..2] {
             member.wait_for_log("ready to serve client requests").await;
         }
-        for member in &mut cluster.members[..2] {
-            member.kill();
-        }
+        cluster.members.iter_mut().for_each(Member::kill);
         fs::remove_dir_all(cluster.members[1].data_dir()).expect("remove");
         // The other member detects this, even if no leader was elected.
         cluster.members[0].start();
@@ -139,23 +160,17 @@ fn founding_member_that_loses_its_directory_early_is_refused() {
 #[test]
 fn refused_member_does_not_form_another_cluster() {
     run(async |directory| {
-        let mut cluster = Cluster::stopped(&directory, 5, FAST);
-        for member in &mut cluster.members[..3] {
-            member.start();
-        }
-        let leader = cluster.leader().await;
-        let client = cluster.members[leader].client();
-        client.put("k", "v").await.expect("there is a quorum");
+        let mut cluster = Cluster::start(&directory, 3, FAST).await;
+        cluster.wait_until_caught_up().await;
         cluster.members[0].kill();
         fs::remove_dir_all(cluster.members[0].data_dir()).expect("remove");
         let line = cluster.members[0].fails_to_start().await;
         assert!(line.contains("with another data directory"), "{line}");
 
-        // The members that refused it are down, and the running ones are new as well.
-        for member in &mut cluster.members[1..3] {
-            member.kill();
-        }
-        for member in &mut cluster.members[3..] {
+        // The members that refused it have lost their directories as well.
+        cluster.members[1..].iter_mut().for_each(Member::kill);
+        for member in &mut cluster.members[1..] {
+            fs::remove_dir_all(member.data_dir()).expect("remove");
             member.start();
         }
         let line = cluster.members[0].fails_to_start().await;

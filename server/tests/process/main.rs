@@ -56,6 +56,7 @@ mod recipes;
 mod repair;
 mod request_times;
 mod resets;
+mod revisions;
 mod revocations;
 mod root_password;
 mod running_copy;

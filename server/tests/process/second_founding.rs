@@ -1,11 +1,11 @@
 //! The only founder of a cluster that has grown loses its data directory, and starts with the same
 //! flags.
 
-use std::{fs, time::Duration};
+use std::{fs, net::SocketAddr, time::Duration};
 
 use quorate_proto::etcdserverpb::StatusRequest;
 
-use crate::harness::{Cluster, FAST, Member, QUORATE, eventually, run};
+use crate::harness::{Cluster, FAST, Member, Port, QUORATE, eventually, is_in_namespace, run};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -97,5 +97,49 @@ fn writes_to_the_second_cluster_stay_apart_and_can_be_read_again() {
         founder.serves().await;
         let kept = second.local("").await.expect("keys");
         assert!(kept.len() == 1 && kept[0].key == "second", "{kept:?}");
+    });
+}
+
+#[test]
+fn a_founder_that_other_hosts_can_reach_acknowledges_nothing_before_they_have_called() {
+    if !is_in_namespace() {
+        return;
+    }
+    run(async |directory| {
+        let peer_port = |host| Port::elsewhere(SocketAddr::from(([10, 9, 0, host], 2380)));
+        let ports = vec![(Port::free(), peer_port(1)), (Port::free(), peer_port(2))];
+        let mut cluster = Cluster::new(QUORATE.as_ref(), &directory, ports, FAST);
+        let [founder, other] = &mut cluster.members[..] else {
+            unreachable!("there are two");
+        };
+        let url = founder.peer_url();
+        founder.add_flags(&[&format!("--initial-cluster=m1={url}")]);
+        founder.start();
+        founder.serves().await;
+        other.join(&url).await;
+        let id = other.id().await;
+        let votes = async || founder.client().move_leader(id).await;
+        eventually("the second member is a voter", LIMIT, votes).await;
+
+        // The other member of two cannot lead without the founder.
+        founder.kill();
+        other.wait_for_log("there is no leader").await;
+        fs::remove_dir_all(founder.data_dir()).expect("removed");
+        founder.start();
+        let client = founder.client().clone();
+        let put = async || client.put("lost", "1").await;
+        tokio::select! {
+            () = assert_gives_way(founder) => {}
+            _ = eventually("a put", 2 * LIMIT, put) => panic!("a second cluster has served"),
+        }
+    });
+}
+
+#[test]
+fn a_founder_on_loopback_does_not_listen_first() {
+    run(async |directory| {
+        let cluster = Cluster::start(&directory, 1, FAST).await;
+        let log = cluster.members[0].log();
+        assert!(!log.contains("first listens"), "{log}");
     });
 }

@@ -1,4 +1,4 @@
-//! `quorate doctor` after a majority has lost its directories and bootstrapped a new cluster.
+//! `quorate doctor` after a majority was bootstrapped again while one member kept its old directory.
 
 use std::{fs, time::Duration};
 
@@ -10,7 +10,7 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn an_empty_majority_is_a_separate_cluster() {
+fn a_majority_that_was_bootstrapped_again_is_a_separate_cluster() {
     run(async |directory| {
         let mut cluster = Cluster::start(&directory, 3, FAST).await;
         let survivor = cluster.members[0].client().clone();
@@ -18,10 +18,14 @@ fn an_empty_majority_is_a_separate_cluster() {
         cluster.wait_until_caught_up().await;
         cluster.members.iter_mut().for_each(Member::kill);
         let empty = |member: &Member| fs::remove_dir_all(member.data_dir()).unwrap();
-        for member in &mut cluster.members[1..] {
-            empty(member);
-            member.start();
-        }
+        let (first, kept) = (cluster.members[0].data_dir(), directory.join("kept"));
+        fs::rename(&first, &kept).expect("moved");
+        cluster.members[1..].iter().for_each(empty);
+        cluster.members.iter_mut().for_each(Member::start);
+        cluster.wait_until_caught_up().await;
+        cluster.members[0].kill();
+        empty(&cluster.members[0]);
+        fs::rename(&kept, &first).expect("moved");
         let new = cluster.members[1].client();
         eventually("a write", LIMIT, async || new.put("new", "1").await).await;
         cluster.members[0].start();

@@ -90,7 +90,7 @@ fn with_remedy(error: io::Error) -> io::Error {
     }
 }
 
-fn check_distinct(directories: &[PathBuf]) -> Result {
+pub(crate) fn check_distinct(directories: &[PathBuf]) -> Result {
     let mut seen = BTreeSet::new();
     let is_repeated = |path: &&PathBuf| path.canonicalize().is_ok_and(|it| !seen.insert(it));
     match directories.iter().find(is_repeated) {
@@ -114,7 +114,11 @@ fn check_output(command: &ExportCommand) -> Result {
     Err(at(output)(format!("{problem}; give another --output")).into())
 }
 
-fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stopped>) -> Result {
+pub(crate) fn check_fits(
+    id: MemberId,
+    member: &Stopped,
+    others: &BTreeMap<MemberId, Stopped>,
+) -> Result {
     for (other_id, other) in others {
         if let Some(diverged) = [member, other].iter().find(|it| it.has_diverged) {
             let problem = "this member has diverged from its cluster; export it by itself, with \
@@ -139,7 +143,10 @@ fn check_fits(id: MemberId, member: &Stopped, others: &BTreeMap<MemberId, Stoppe
 }
 
 /// Returns the member with the most advanced log.
-fn choose(members: &BTreeMap<MemberId, Stopped>, allows_minority: bool) -> Result<MemberId> {
+pub(crate) fn choose(
+    members: &BTreeMap<MemberId, Stopped>,
+    allows_minority: bool,
+) -> Result<MemberId> {
     let (&id, newest) = members
         .iter()
         .max_by_key(|(_, it)| it.rank())

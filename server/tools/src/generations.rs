@@ -9,19 +9,17 @@ use std::{
 
 use futures_util::FutureExt as _;
 use humantime::format_rfc3339_seconds as format_time;
-use quorate_backup::{Backup, BackupError, Folder, Generations, Selection, first_revision, last};
+use quorate_backup::{Backup, BackupError, Folder, Generations, Selection, begins_at, last};
 use quorate_config::{Config, GenerationConfig, GenerationSource};
 use quorate_core::{Import, StateMachine};
 use quorate_founding::{InitialData, OriginState, generation::LogEnd};
 use quorate_member::{RestoredMember, Source, StartError, Starting, Volume};
 use quorate_offline::{import::Imported, stopped::AnyValues};
-use quorate_runtime::{BoxFuture, disk::RealDisk};
+use quorate_runtime::{BoxFuture, clock, disk::RealDisk};
 use quorate_snapshot::Export;
 
 use crate::{
-    Result, at, backup,
-    cli::DEFAULT_BUMP_REVISION,
-    data_dir, snapshot_file,
+    Result, at, backup, data_dir, snapshot_file,
     stopped::{State, Stopped, StoppedDirectory},
 };
 
@@ -213,11 +211,8 @@ impl Restore {
         let (name, mut imported) = self.read().await.map_err(advice)?;
         let (number, revision) = (self.wanted.generation.number, imported.data.revision);
         self.check_no_newer_backup(revision).await?;
-
-        let to_floor = first_revision(number).saturating_sub(revision);
-        imported
-            .data
-            .bump_revision(to_floor.max(i64::from(number - 1) * DEFAULT_BUMP_REVISION));
+        let first = begins_at(number, revision, clock::wall_ms());
+        imported.data.bump_revision(first - revision);
         // If the source is ever restored again, the cluster ID shows that.
         let token = getrandom::u64().map_err(|it| it.to_string())?.to_string();
         let alone = Config {

@@ -7,8 +7,37 @@ use std::{
 
 use quorate_config::{Config, cli::ClusterState};
 use quorate_member::StartError;
-use quorate_storage::{ETCD_WAL, FENCE_FILE, IDENTITY_FILE, MEMBER_DIRECTORY};
+use quorate_storage::{ETCD_WAL, EtcdFiles, FENCE_FILE, IDENTITY_FILE, MEMBER_DIRECTORY};
 use rustix::fs::{Access, access};
+
+use crate::stopped::StoppedDirectory;
+
+/// Programs that start etcd and open its files: the end of their data directory, their name, and what they do without
+/// those files.
+const LAUNCHERS: [(&str, &str, &str); 3] = [
+    ("etcd/data/new.etcd", "Gardener", "delete the data"),
+    ("k0s/etcd", "k0s", "try to join its cluster again"),
+    ("server/db/etcd", "RKE2 or k3s", "fail at its next start"),
+];
+
+/// Checks that Quorate would not begin to use the directory of such a program. Changes nothing. A directory that has the
+/// data of Quorate is accepted, because etcd can no longer start with it.
+///
+/// # Errors
+/// [`StartError::Launcher`].
+pub fn check_launcher(directory: &Path) -> Result<(), StartError> {
+    let found = StoppedDirectory(directory);
+    let is_own = found.has_identity() || found.etcd_files() == Some(EtcdFiles::Pending);
+    let directory = path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    match LAUNCHERS.iter().find(|it| directory.ends_with(it.0)) {
+        Some(&(_, launcher, fate)) if !is_own => Err(StartError::Launcher {
+            directory,
+            launcher,
+            fate,
+        }),
+        _ => Ok(()),
+    }
+}
 
 /// Checks that the member would not found an empty cluster beside the data of a member. `--data-dir` is
 /// then one level too high, as `/var/lib/etcd` is on Debian, or one too low.

@@ -62,6 +62,9 @@ impl Gauges {
                     },
                 );
             }
+            Command::RaiseRevision { .. } => {
+                self.recorder.raises(self.member, state.compact_revision());
+            }
             Command::ClusterVersion { .. } | Command::Quota(QuotaChange::Set { .. }) => {
                 self.loaded(state)
             }

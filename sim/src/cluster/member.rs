@@ -11,7 +11,7 @@ use std::{
 use madsim::{runtime::Handle, task::NodeId, time::sleep};
 use quorate_auth::audit::AuditLog;
 use quorate_ids::Term;
-use quorate_member::{Hooks, RunningMember, StartError, Tuning};
+use quorate_member::{Hooks, LISTEN_TIME, RunningMember, StartError, Tuning};
 use quorate_node::Node;
 use quorate_replication::raft::Traffic;
 use quorate_runtime::Signal;
@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     disk::SimDisk,
-    history::{ProcessEvent, Told},
+    history::{FIRST_LINEAGE, ProcessEvent, Told},
     plan::{Plan, Release},
     recorder::Recorder,
 };
@@ -42,6 +42,9 @@ use self::{clocks::Rates, setup::Setup};
 
 /// How often to check whether a stopping process has ended.
 const STOP_POLL: Duration = Duration::from_millis(1);
+
+/// Simulations begin in 2022, but only a clock after 2026 yields a revision for a restored or forced cluster.
+const TO_RAISING_YEARS_MS: i64 = 6 * 365 * 24 * 3_600_000;
 
 /// A member with its node, disk and clock.
 pub struct Member {
@@ -145,6 +148,9 @@ impl Member {
         };
         let ppm = plan.cluster.clock_ppm[number as usize - 1];
         member.set_clock_rate(ppm);
+        if plan.has_procedures() || plan.needs_remedies() {
+            member.jump_wall_clock(TO_RAISING_YEARS_MS);
+        }
         member
     }
 
@@ -398,15 +404,7 @@ impl Life {
         }
         let disk = Arc::new(self.disk.clone());
         let hooks = self.hooks(start, &lineage, gauges.clone());
-        let tuning = Tuning {
-            // In a plan with releases, the members may not assume more than the previous one supports.
-            versions: self
-                .plan
-                .cluster
-                .release
-                .map_or(quorate_core::Version::BASE, |it| it.0)..=release.0,
-            ..self.tuning.clone()
-        };
+        let tuning = self.tuning_in(&lineage, release);
         let server = match quorate_member::start(&config, disk, tuning, hooks).await {
             Ok(server) => server,
             Err(error) => {
@@ -416,6 +414,8 @@ impl Life {
             }
         };
         if let Some(backup) = &config.backup {
+            let cluster_id = server.node().cluster_id().get();
+            lineage.backups.add_earlier_cluster(cluster_id).await;
             let location = lineage.backups.for_process(self.number, self.disk.clone());
             let scheduled = server.schedule_backups(backup, location, 1);
             scheduled.expect("simulated threads always start");
@@ -426,6 +426,20 @@ impl Life {
         }
         server.node().with_state(|state| gauges.loaded(state));
         self.serve(server, start, recorder).await;
+    }
+
+    fn tuning_in(&self, lineage: &Lineage, release: Release) -> Tuning {
+        let oldest = self.plan.cluster.release;
+        Tuning {
+            // In a plan with releases, the members may not assume more than the previous one supports.
+            versions: oldest.map_or(quorate_core::Version::BASE, |it| it.0)..=release.0,
+            // No cluster precedes the first one, and short runs with a single member would be over before it serves.
+            founder_listen_time: match lineage.number() {
+                FIRST_LINEAGE => Duration::ZERO,
+                _ => LISTEN_TIME,
+            },
+            ..self.tuning.clone()
+        }
     }
 
     /// Watches the server of a process until it stops.
@@ -460,7 +474,7 @@ impl Life {
         ));
         let reason = tokio::select! {
             biased;
-            reason = server.removed() => Some(reason),
+            reason = server.removed() => Some(reason.to_string()),
             () = stop.raised() => None,
         };
         server.stop().await;

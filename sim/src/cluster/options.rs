@@ -277,6 +277,7 @@ pub(super) fn tuning(plan: &Plan, number: u64) -> Tuning {
         log_window_max: (plan.sharing.window_writes.unwrap_or(WINDOW_WRITES))
             .saturating_mul(WRITE_COST),
         leader_probation: LEADER_PROBATION,
+        founder_listen_time: Duration::ZERO,
         log: LogOptions {
             segment_bytes: knobs.segment_bytes,
             cache_bytes_max: size(knobs.log_cache_bytes),

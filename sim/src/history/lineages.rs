@@ -8,7 +8,7 @@ use std::{borrow::Cow, collections::BTreeMap};
 
 use quorate_core::kv::KeyValue;
 
-use super::{History, What};
+use super::{History, Told, What};
 
 /// The lineage of the founders, to which all records belong until a [`What::Lineage`].
 pub const FIRST_LINEAGE: u64 = 1;
@@ -22,7 +22,7 @@ pub struct Beginning {
     pub parent: u64,
     /// The revision of the parent that its keys are taken from.
     pub promised: i64,
-    /// Its own first revision. Its clients do not ask for earlier ones.
+    /// Its own first revision, before any raise. Its clients do not ask for earlier ones.
     pub revision: i64,
     /// Its keys at this revision.
     pub kvs: Vec<KeyValue>,
@@ -31,8 +31,10 @@ pub struct Beginning {
 /// What begins a lineage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Procedure {
-    /// A snapshot or a backup was restored.
+    /// A snapshot or a backup was restored with `--bump-revision`.
     Restored,
+    /// The same without that flag, so that the first leader raises the revision.
+    RestoredByDefault,
     /// A member was started with `--force-new-cluster`.
     Forced,
     /// The only founder of the parent, which has this number, has lost its data directory.
@@ -125,6 +127,14 @@ impl History {
         let mut records = self.records().iter().enumerate();
         records.find_map(|(at, record)| match &record.what {
             What::Begins(beginning) => Some((beginning, at)),
+            _ => None,
+        })
+    }
+
+    /// The revision to which the first leader of this lineage has raised it.
+    pub fn raised_revision(&self) -> Option<i64> {
+        self.reports().find_map(|(.., told)| match told {
+            Told::Raises(revision) => Some(*revision),
             _ => None,
         })
     }

@@ -121,10 +121,10 @@ impl History {
         })
     }
 
-    /// The time and the revision of each automatic compaction, once for each member that applied it.
+    /// The time and the revision of each compaction that no client has asked for, once for each member that applied it.
     pub fn automatic_compactions(&self) -> impl Iterator<Item = (u64, i64)> {
         self.reports().filter_map(|(_, at_ns, _, told)| match told {
-            Told::Compacts { revision, .. } => Some((at_ns, *revision)),
+            Told::Compacts { revision, .. } | Told::Raises(revision) => Some((at_ns, *revision)),
             _ => None,
         })
     }

@@ -48,11 +48,12 @@ const FIRST_REVISION: i64 = 1;
 
 impl<'a> Ledger<'a> {
     pub(super) fn of(history: &'a History) -> Result<Self, Finding> {
-        let (first, first_kvs) = match history.beginning() {
+        let (inherited, first_kvs) = match history.beginning() {
             Some((beginning, _)) => (beginning.revision, &beginning.kvs[..]),
             None => (FIRST_REVISION, &[][..]),
         };
-        let log = committed(history, first)?;
+        let first = history.raised_revision().unwrap_or(inherited);
+        let log = committed(history, inherited, first)?;
         let mut seen: BTreeMap<i64, Revision> = BTreeMap::new();
         if log.is_empty() {
             watched(history, &mut seen)?;
@@ -179,8 +180,9 @@ impl States<'_> {
     }
 }
 
-/// The committed entries. Checks that their revisions are consecutive.
-fn committed(history: &History, first: i64) -> Result<Vec<LogEntry<'_>>, Finding> {
+/// The committed entries. Checks that their revisions are consecutive, except for a raise from the `inherited` revision
+/// to the `first` one before any write.
+fn committed(history: &History, inherited: i64, first: i64) -> Result<Vec<LogEntry<'_>>, Finding> {
     let mut by_index: BTreeMap<u64, LogEntry<'_>> = BTreeMap::new();
     for (record, entry) in history.records().iter().enumerate() {
         let What::Committed {
@@ -211,8 +213,11 @@ fn committed(history: &History, first: i64) -> Result<Vec<LogEntry<'_>>, Finding
         }
         by_index.insert(*index, entry);
     }
-    let mut last = first;
+    let mut last = inherited;
     for (index, entry) in &by_index {
+        if (last, entry.revision) == (inherited, first) {
+            last = first;
+        }
         let expected = last + i64::from(!entry.events.is_empty());
         let other = entry
             .events

@@ -7,8 +7,9 @@
 //!   If the salvage says that nothing is missing, it has every committed revision.
 //! * After a takeover, it also has every write that etcd has acknowledged, and its leaders have later
 //!   terms than those writes.
-//! * A founder that has lost its directory and begun a second cluster stops, if the real one recovers
-//!   and still lists it.
+//! * A founder that has lost its directory and begun a second cluster answers no client while it listens for the
+//!   real one. It stops if the real one recovers and still lists it.
+//! * Several members that have lost their directories elect no leader.
 //! * Tokens of an earlier lineage are refused without delay. [`auth`](super::auth) checks that they
 //!   are refused at all.
 //! * No change of the members waits for an upgrade: plans with such changes have only one release.
@@ -21,15 +22,18 @@ use std::{
 use bytes::Bytes;
 use quorate_core::kv::KeyValue;
 
-use super::{Finding, Tally, ledger::Ledger, seconds, set_back};
+use super::{Finding, Tally, clocks::Clocks, ledger::Ledger, seconds, set_back};
 use crate::history::{
-    Beginning, DiskFault, History, Incident, Lineage, Outcome, Procedure, ProcessEvent, Text as _,
-    Told, What, etcd_write, reason,
+    Beginning, DiskFault, FIRST_LINEAGE, History, Incident, Lineage, Outcome, Procedure,
+    ProcessEvent, Text as _, Told, What, etcd_write, reason,
 };
 
 /// Time limit for the refusal of a token after the last fault. It is enough for an election, and
 /// shorter than a member's request timeout by the fastest clock.
 const REFUSAL_NS: u64 = 4_000_000_000;
+
+/// The time that running members may need to call a founder that has returned.
+const LISTEN_NS: u64 = 5_000_000_000;
 
 pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), Finding> {
     for lineage in lineages {
@@ -41,7 +45,8 @@ pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), F
         check_records(history)
             .and_then(|()| match parent {
                 Some((beginning, record, parent)) => match beginning.how {
-                    Procedure::Founded(member) => check_founder(member, history, record, parent),
+                    Procedure::Founded(member) => check_listening(member, history, record)
+                        .and(check_founder(member, history, record, parent)),
                     _ => check_keys(
                         beginning,
                         record,
@@ -52,6 +57,7 @@ pub(super) fn check(lineages: &[Lineage<'_>], tally: &mut Tally) -> Result<(), F
                     .and(check_etcd(lineage, beginning, record))
                     .and(check_tokens(history)),
                 },
+                None if lineage.number != FIRST_LINEAGE => check_stray(history),
                 None => Ok(()),
             })
             .map_err(|finding| finding.within(lineage))?;
@@ -246,6 +252,34 @@ fn check_etcd(lineage: &Lineage<'_>, beginning: &Beginning, begin: usize) -> Res
         if let Some((at, first)) = first_leader.filter(|(_, first)| *first <= term) {
             let text = format!("the first leader has term {first}, but etcd had term {term}");
             return Finding::err(text, [record, at]);
+        }
+    }
+    Ok(())
+}
+
+/// A later lineage without a beginning has the members that must not take part in any cluster.
+fn check_stray(history: &History) -> Result<(), Finding> {
+    for (record, entry) in history.records().iter().enumerate() {
+        if let (What::Leader { member, .. }, true) = (&entry.what, history.is_abandoned()) {
+            let text = format!("n{member} leads a cluster, although another member has the data");
+            return Finding::err(text, [record]);
+        }
+    }
+    Ok(())
+}
+
+/// `begin` is the record at which `member` starts with its empty directory.
+fn check_listening(member: u64, history: &History, begin: usize) -> Result<(), Finding> {
+    let (begin_ns, clocks) = (history.records()[begin].at_ns, Clocks::of(history));
+    for operation in history.operations() {
+        if let Some((at_ns, _)) = operation.acknowledged()
+            && clocks.fastest_ns(begin_ns, at_ns) < LISTEN_NS
+        {
+            let text = format!(
+                "n{member} has lost its directory, and answers op{} before the others can have called it",
+                operation.id
+            );
+            return Finding::err(text, [vec![begin], operation.records()].concat());
         }
     }
     Ok(())

@@ -42,6 +42,7 @@ mod recipes;
 mod recovery;
 mod remaining;
 mod replica_equality;
+mod revisions;
 mod service;
 mod set_back;
 mod space;
@@ -88,7 +89,7 @@ enum Check {
 }
 
 /// All oracles.
-pub const ORACLES: [Oracle; 38] = [
+pub const ORACLES: [Oracle; 39] = [
     Oracle {
         name: "panic",
         promise: "No member or simulator code panics.",
@@ -105,6 +106,14 @@ pub const ORACLES: [Oracle; 38] = [
         subjects: "beginnings",
         count: |it| records(it, |it| matches!(it, What::Begins(_))),
         judged_percent_min: 80,
+    },
+    Oracle {
+        name: "revisions",
+        promise: "No forced start, and no restore with default settings, hands out a revision again.",
+        check: Check::All(revisions::check),
+        subjects: "beginnings",
+        count: |it| u64::from(revisions::default_beginning(it).is_some()),
+        judged_percent_min: 70,
     },
     Oracle {
         name: "generations",
@@ -401,8 +410,8 @@ pub const ORACLES: [Oracle; 38] = [
     },
     Oracle {
         name: "recovery",
-        promise: "Even if acknowledged writes are lost, no answer has a value that nobody wrote, and the \
-                  members that go on agree and serve.",
+        promise: "Even if acknowledged writes are lost, no answer has a value that nobody wrote, a member that has \
+                  kept them stops, and the members that go on agree and serve.",
         check: Check::Whole(|it, _| recovery::check(it)),
         subjects: "answers",
         count: recovery::answers,

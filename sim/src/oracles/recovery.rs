@@ -2,8 +2,9 @@
 //! The other oracles judge such a run only [up to that moment](set_back).
 //!
 //! * No answer or event has a key or a value that no client has put before.
+//! * A member that knows a lost entry to be committed never replaces it, not even with a snapshot.
 //! * The cluster serves again, and all its members end with the same state, unless the operator has
-//!   abandoned it. So a member that has kept a lost write must have stopped.
+//!   abandoned it.
 
 use std::collections::BTreeMap;
 
@@ -11,13 +12,16 @@ use bytes::Bytes;
 use quorate_core::{kv::KeyValue, request::Op, response::OpResponse, values::Pairs};
 
 use super::{Finding, service, set_back, tally};
-use crate::history::{Body, History, Observation, Outcome, QueueAnswer, Text as _, What};
+use crate::history::{
+    Body, History, Incident, Observation, Outcome, QueueAnswer, Record, Text as _, Told, What,
+};
 
 pub(super) fn check(history: &History) -> Result<(), Finding> {
     if !applies(history) {
         return Ok(());
     }
     check_values(history)?;
+    check_kept_entries(history)?;
     if history.is_abandoned() || history.panic().is_some() {
         return Ok(());
     }
@@ -91,6 +95,39 @@ fn shown(what: &What) -> Vec<KeyValue> {
         _ => {}
     }
     kvs
+}
+
+/// After the last fault that can lose entries, all later leaders have the entries that are committed from then on. So a
+/// process that knows another committed entry at such an index must never commit an entry of that term or a later one.
+fn check_kept_entries(history: &History) -> Result<(), Finding> {
+    let records = history.records();
+    let may_lose = |it: &Record| matches!(&it.what, What::Fault(Incident::DiskBreaks { .. }));
+    let last_loss = records.iter().rposition(may_lose).unwrap_or(0);
+    // The first index that each term has committed since then.
+    let mut first_indexes = BTreeMap::new();
+    for entry in &records[last_loss..] {
+        if let What::Committed { index, term, .. } = entry.what {
+            first_indexes.entry(term).or_insert(index);
+        }
+    }
+    let mut known = BTreeMap::new();
+    for (record, _, member, told) in history.reports() {
+        let Told::Raft(view) = told else { continue };
+        let Some(term) = view.term_at(view.committed) else {
+            continue;
+        };
+        let now = (view.committed, term, record);
+        if let Some((index, old_term, before)) = known.insert((member, view.process), now)
+            && old_term < term
+            && (first_indexes.range(old_term + 1..=term)).any(|(_, first)| *first <= index)
+        {
+            let text = format!(
+                "n{member} has replaced entry {index} of term {old_term}, which it knew to be committed"
+            );
+            return Finding::err(text, [before, record]);
+        }
+    }
+    Ok(())
 }
 
 fn check_states(history: &History) -> Result<(), Finding> {

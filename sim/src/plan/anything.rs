@@ -99,10 +99,10 @@ impl Plan {
             stream.chance(OPERATOR_PERCENT),
         );
         at_ms += u64::from(operates) * STABLE_MS;
-        let first_ms = at_ms;
+        let (first_ms, mut restarts) = (at_ms, self.stream("amnesia-restarts"));
         for _ in 0..stream.between(1, 3) {
             let episode = match sets_back && stream.chance(50) {
-                true => amnesia(stream, &self.cluster, at_ms),
+                true => amnesia(stream, &self.cluster, at_ms, restarts.chance(50)),
                 false => episode(stream, &self.cluster, at_ms, sets_back),
             };
             at_ms = last_over_ms(&episode) + stream.between(500, 3_000);
@@ -205,10 +205,13 @@ impl Plan {
             3 => Step::Force {
                 target,
                 others_return: stream.chance(50),
+                others_empty_ms: None,
             },
             _ => Step::Restore {
                 from_backup: false,
                 bumps: stream.chance(35),
+                by_default: self.stream("defaults").chance(50),
+                again: false,
                 founders: vec![Founder::Restored; members as usize],
                 leaves_others: false,
             },
@@ -276,15 +279,17 @@ fn episode(
 }
 
 /// All members fail at about the same time, and most of them are set back. Those that are not return last.
-/// Sometimes the copies lack an election, so that a term is used twice.
-fn amnesia(stream: &mut Stream, cluster: &Cluster, at_ms: u64) -> Vec<TimedFault> {
+/// Sometimes the copies lack an election, so that a term is used twice. With `restarts`, the members that were set back
+/// first write more than they have lost, and are restarted, so that only their checkpoints show the rollback.
+fn amnesia(stream: &mut Stream, cluster: &Cluster, at_ms: u64, restarts: bool) -> Vec<TimedFault> {
     let (members, election_ms) = (cluster.members, cluster.election_ms);
     let (keeper, age_ms) = (stream.between(1, members), stream.magnitude(100, 3_000));
+    let writing_ms = u64::from(restarts) * (5 * election_ms + 2 * age_ms);
     let mut faults = Vec::new();
     for member in 1..=members {
         let target = Target::Member(member);
         if member == keeper || stream.chance(15) {
-            let down_ms = stream.between(2 * election_ms, 8 * election_ms);
+            let down_ms = writing_ms + stream.between(2 * election_ms, 8 * election_ms);
             let fault = match stream.chance(50) {
                 true => Fault::Restart { target, down_ms },
                 false => Fault::Crash { target, down_ms },
@@ -297,6 +302,11 @@ fn amnesia(stream: &mut Stream, cluster: &Cluster, at_ms: u64) -> Vec<TimedFault
                 down_ms: stream.between(election_ms / 2, 2 * election_ms),
             };
             faults.push(set_back.at(at_ms + stream.between(0, 50)));
+            let restart = Fault::Restart {
+                target,
+                down_ms: 10,
+            };
+            faults.extend(restarts.then(|| restart.at(at_ms + age_ms + writing_ms)));
         }
     }
     if stream.chance(40) {

@@ -35,6 +35,8 @@ pub enum BackupMistake {
     StaleForce,
     /// Each member has a store of its own. This holds for the whole run.
     OwnDisks,
+    /// A cluster with the same flags has left backups with a higher revision. This holds from the start of the run.
+    EarlierCluster,
 }
 
 const DAY_MS: u64 = 24 * 3_600_000;
@@ -46,15 +48,17 @@ const LONG_RETENTION_MS: u64 = 7 * DAY_MS;
 impl Plan {
     /// Whether each member writes its backups to a store of its own.
     pub fn has_own_backup_disks(&self) -> bool {
-        let own_disks = Fault::MisleadBackups {
-            mistake: BackupMistake::OwnDisks,
-        };
-        self.schedule.faults.iter().any(|it| it.fault == own_disks)
+        self.has_backup_mistake(BackupMistake::OwnDisks)
+    }
+
+    pub(crate) fn has_backup_mistake(&self, mistake: BackupMistake) -> bool {
+        let fault = Fault::MisleadBackups { mistake };
+        self.schedule.faults.iter().any(|it| it.fault == fault)
     }
 
     /// Adds a mistake, or a leader whose clock is wrong by a month, to most plans.
     pub(super) fn add_backup_mistake(&mut self) {
-        use BackupMistake::{Drill, OwnDisks, RunningCopy, StaleForce};
+        use BackupMistake::{Drill, EarlierCluster, OwnDisks, RunningCopy, StaleForce};
         let stream = &mut self.stream("backup-mistakes");
         let at_ms = stream.between(WARM_UP_MS, self.schedule.run_ms - 1);
         let fault = match stream.weighted(&[4, 1, 2]) {
@@ -72,6 +76,9 @@ impl Plan {
                     wall_ms,
                 }
             }
+            _ if stream.chance(50) => Fault::MisleadBackups {
+                mistake: EarlierCluster,
+            },
             _ => return,
         };
         self.schedule.faults.push(fault.at(at_ms));

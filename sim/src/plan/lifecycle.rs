@@ -1,5 +1,7 @@
 //! An operator who grows, restores and repairs a cluster, and makes the usual mistakes.
 
+use std::ops::Not;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Fault, Focus, Plan, Span, Stream, Takeover, Target, generate::WARM_UP_MS, mix};
@@ -55,8 +57,14 @@ pub enum Step {
     Restore {
         /// Whether the data comes from the newest backup. Otherwise, it comes from a snapshot.
         from_backup: bool,
-        /// Whether the revision is raised.
+        /// Whether the revision is raised by a fixed number, as with `--bump-revision`.
         bumps: bool,
+        /// Whether the first leader raises the revision, as without that flag. Then `bumps` has no effect.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        by_default: bool,
+        /// Whether the data of the last restore is used again, if there was one.
+        #[serde(default, skip_serializing_if = "Not::not")]
+        again: bool,
         /// What happens to each of its founders, beginning with `n1`.
         founders: Vec<Founder>,
         /// Whether the other members of the old cluster keep running.
@@ -68,6 +76,9 @@ pub enum Step {
         target: Target,
         /// Whether the others are then started with their old directories.
         others_return: bool,
+        /// How long the other founders first run with empty directories while this member is down, in milliseconds.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        others_empty_ms: Option<u64>,
     },
     /// Quorate takes over a cluster of etcd.
     TakeOver(Takeover),
@@ -107,7 +118,15 @@ impl Step {
                 let last = Target::Member(founders.len() as u64);
                 ("restore-cluster", 0, vec![last])
             }
-            Self::Force { target, .. } => ("force-new-cluster", 0, vec![target]),
+            Self::Force {
+                target,
+                others_empty_ms,
+                ..
+            } => (
+                "force-new-cluster",
+                others_empty_ms.unwrap_or(0),
+                vec![target],
+            ),
             Self::TakeOver(ref takeover) => {
                 let last = Target::Member(takeover.machines());
                 ("take-over", takeover.lasts_ms(), vec![last])
@@ -151,6 +170,7 @@ impl Plan {
     pub(super) fn add_lifecycle(&mut self) {
         let mut operator = Operator {
             stream: self.stream("lifecycle"),
+            defaults: self.stream("defaults"),
             election_ms: self.cluster.election_ms,
             at_ms: WARM_UP_MS + self.cluster.election_ms,
             founders: self.cluster.members,
@@ -194,6 +214,8 @@ impl Plan {
 /// Generates the steps, and tracks their effects if all of them succeed.
 struct Operator {
     stream: Stream,
+    /// Decides where the operator relies on the safety of the defaults.
+    defaults: Stream,
     election_ms: u64,
     /// Time of the next step.
     at_ms: u64,
@@ -330,13 +352,21 @@ impl Operator {
         for _ in 0..minority {
             founders[self.stream.between(0, count - 1) as usize] = mistake;
         }
-        let step = Step::Restore {
-            from_backup: self.stream.chance(50),
-            bumps: self.stream.chance(35),
-            founders,
-            leaves_others: self.stream.chance(50),
+        let (from_backup, bumps) = (self.stream.chance(50), self.stream.chance(35));
+        let (leaves_others, by_default) = (self.stream.chance(50), self.defaults.chance(50));
+        let step = |again| Step::Restore {
+            from_backup,
+            bumps,
+            by_default,
+            again,
+            founders: founders.clone(),
+            leaves_others,
         };
-        self.push(step);
+        self.push(step(false));
+        if by_default && self.defaults.chance(40) {
+            self.at_ms += self.defaults.between(2_000, 5_000);
+            self.push(step(true));
+        }
         (self.founders, self.voters, self.next) = (count, count, count + 1);
         if minority > 0 && mistake != Founder::Empty && self.stream.chance(60) {
             self.wait(2_000, 6_000);
@@ -362,6 +392,7 @@ impl Operator {
         let step = Step::Force {
             target: self.target(),
             others_return: self.stream.chance(60),
+            others_empty_ms: self.defaults.chance(50).then_some(4 * self.election_ms),
         };
         self.push(step);
         self.voters = 1;

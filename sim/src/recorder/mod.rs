@@ -154,7 +154,13 @@ impl Recorder {
         self.push(What::Begins(beginning));
     }
 
-    /// The revision with which this lineage began, or 0. The oracles know no earlier ones.
+    /// Records that a member has applied the raise of this lineage.
+    pub fn raises(&self, member: u64, revision: i64) {
+        self.known(|known| known.inherited_revision = revision);
+        self.told(member, Told::Raises(revision));
+    }
+
+    /// The revision with which this lineage began or to which it was raised, or 0. The oracles know no earlier ones.
     pub fn inherited_revision(&self) -> i64 {
         self.known(|known| known.inherited_revision)
     }

@@ -23,7 +23,7 @@ use quorate_core::{
     Applied, Command, Entry, Error, LeaseChange, Response, Version,
     alarm::{Alarm, AlarmAction, AlarmKind},
     kv::{Event, KeyValue, LeaseId},
-    members::Member,
+    members::{Member, MemberChange},
     quota::Quota,
     request::{Op, TxnRequest},
     version::DowngradeError,
@@ -56,6 +56,7 @@ pub struct Model {
     members: Members,
     cluster_version: Option<Version>,
     downgrade: Option<Version>,
+    has_pending_raise: bool,
     alarms: BTreeSet<Alarm>,
     auth: Auth,
     quotas: BTreeMap<Bytes, Quota>,
@@ -86,6 +87,7 @@ impl Model {
             members: Members::default(),
             cluster_version: None,
             downgrade: None,
+            has_pending_raise: false,
             alarms: BTreeSet::new(),
             auth: Auth::default(),
             quotas: BTreeMap::new(),
@@ -211,13 +213,7 @@ impl Model {
                 let token = format!("{secret}.{}", entry.index);
                 Ok(Response::Authenticate { token })
             }
-            Command::Members(change) => {
-                self.members.execute(change)?;
-                if self.cluster_version.is_none() {
-                    self.cluster_version = Some(Version::INITIAL);
-                }
-                Ok(Response::Members)
-            }
+            Command::Members(change) => self.change_members(change),
             Command::MemberAttributes(attributes) => {
                 self.members.publish(attributes);
                 Ok(Response::MemberAttributes)
@@ -228,7 +224,30 @@ impl Model {
             }
             Command::Downgrade { target } => self.set_downgrade(*target),
             Command::Quota(change) => self.change_quota(change),
+            Command::RequireRaise => {
+                self.has_pending_raise = true;
+                Ok(Response::Raise)
+            }
+            Command::RaiseRevision { revision } => Ok(self.raise_revision(*revision)),
         }
+    }
+
+    fn change_members(&mut self, change: &MemberChange) -> Result<Response, Error> {
+        self.members.execute(change)?;
+        self.cluster_version.get_or_insert(Version::INITIAL);
+        Ok(Response::Members)
+    }
+
+    fn raise_revision(&mut self, revision: i64) -> Response {
+        if self.has_pending_raise {
+            let (keys, events) = (self.keys().clone(), Vec::new());
+            self.first_revision = revision.max(self.revision() + 1);
+            self.past = vec![Arc::new(Moment { keys, events })];
+            self.compact_revision = self.first_revision;
+            self.compactions.clear();
+            self.has_pending_raise = false;
+        }
+        Response::Raise
     }
 
     fn transact(&self, draft: &mut Draft, request: &TxnRequest) -> Result<Response, Error> {

@@ -51,6 +51,8 @@ impl Model {
             | Command::Authenticate { .. }
             | Command::Members(_)
             | Command::MemberAttributes(_)
+            | Command::RequireRaise
+            | Command::RaiseRevision { .. }
             | Command::ClusterVersion { .. } => Err(AuthError::PermissionDenied),
         }
     }

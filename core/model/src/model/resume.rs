@@ -37,6 +37,7 @@ impl Model {
             },
             cluster_version: view.cluster_version(),
             downgrade: view.downgrade(),
+            has_pending_raise: view.has_pending_raise(),
             alarms: view.alarms().collect(),
             auth: auth(view),
             quotas: quotas.collect(),

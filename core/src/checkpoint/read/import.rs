@@ -41,6 +41,8 @@ pub struct Import {
     pub auth: ImportedAuth,
     /// The limit of each prefix that has a quota, in bytes. The new leader marks those that are full.
     pub quotas: BTreeMap<Bytes, u64>,
+    /// Whether the first leader has to [raise the revision](crate::raise).
+    pub needs_raise: bool,
     /// In order of revisions.
     versions: Vec<Record>,
     /// May include those of other revisions than the versions have.
@@ -94,6 +96,7 @@ impl Import {
                 roles: roles.map(|(name, role)| (name.into(), role)).collect(),
             },
             quotas: view.quota_limits(),
+            needs_raise: false,
             versions: view.key_versions().0,
             stamps: view.store.stamps.clone(),
             threshold: view.threshold(),
@@ -229,8 +232,12 @@ impl Import {
         let state = &mut restore.state;
         state.store = empty_store(self.revision, self.compact_revision)?;
         state.auth = self.auth.into_table()?;
-        // As in a cluster that is founded without data.
-        state.cluster_version = (!members.is_empty()).then_some(Version::INITIAL);
+        state.has_pending_raise = self.needs_raise;
+        state.cluster_version = match self.needs_raise {
+            true => Some(Version::RAISES),
+            // As in a cluster that is founded without data.
+            false => (!members.is_empty()).then_some(Version::INITIAL),
+        };
         for member in members {
             state.members.list.insert(member.id, member);
         }

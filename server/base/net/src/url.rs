@@ -145,6 +145,13 @@ impl Url {
         }
     }
 
+    /// Whether a connection to this URL stays on the machine that makes it. Host names are not resolved.
+    pub fn is_local(&self) -> bool {
+        let is_local = |ip: IpAddr| ip.is_loopback() || ip.is_unspecified();
+        self.host()
+            .is_none_or(|host| known_ip(host).is_some_and(is_local))
+    }
+
     /// Returns an error if the URL has no host, because other members could not connect to it.
     pub fn require_host(&self) -> Result<(), UrlError> {
         match self.host() {

@@ -8,6 +8,9 @@ const CODE_KEY: &str = "x-quorate-refusal";
 /// Metadata key with the prefix of [`Refusal::PrefixFull`].
 pub const PREFIX_KEY: &str = "x-quorate-prefix-bin";
 
+/// Metadata key that marks [`Refusal::Removed`] if the refusing member has left the caller with `--force-new-cluster`.
+pub const FORCED_KEY: &str = "x-quorate-forced";
+
 /// The text of [`Refusal::Removed`], as in etcd.
 pub const MEMBER_REMOVED: &str = "the member has been permanently removed from the cluster";
 

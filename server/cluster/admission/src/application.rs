@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 use quorate_core::members::Members;
 use quorate_founding::{
     Origin, OriginState,
-    application::{self, Application, Holding, Step},
+    application::{self, Application, Holding, Step, Waiting},
     introduction::Answer,
     start::Source,
 };
@@ -61,12 +61,15 @@ impl Admission {
             Application::new(member_id, self.directory_id, own, members, is_founder);
         let (mut said, mut round, mut attempts) = (LastWarning::default(), 0, 0);
         loop {
-            let mut pause = ASK_INTERVAL;
+            let (mut pause, mut danger) = (ASK_INTERVAL, String::new());
             let (answers, holdings) = self.ask_all(&application, members, source).await;
             self.check_not_removed()?;
             let reason = match application.answered(&answers, &holdings) {
                 Step::AskAgain => continue,
-                Step::Wait(waiting) => waiting.to_string(),
+                Step::Wait(waiting) => {
+                    danger = silent_holders(&waiting, members);
+                    waiting.to_string()
+                }
                 Step::Admitted(origin_state) => return Ok(origin_state),
                 Step::Refused(refusal) => return Err(self.refused(refusal, members)),
                 Step::FoundAlone(data) => match random_nonce() {
@@ -90,7 +93,7 @@ impl Admission {
                 }
             };
             if !reason.is_empty()
-                && let Some(reason) = said.next(&reason, self.peers.errors())
+                && let Some(reason) = said.next_after(&danger, &reason, self.peers.errors())
             {
                 let (answered, of) = (answers.len(), self.others().len());
                 tracing::warn!(
@@ -175,4 +178,23 @@ impl Admission {
             }
         }
     }
+}
+
+/// Names the founders that are missing, and says what that may mean. The text comes before all advice.
+fn silent_holders(waiting: &Waiting, members: &Members) -> String {
+    let Waiting::Missing(ids) = waiting else {
+        return String::new();
+    };
+    let missing = ids.iter().filter_map(|id| members.get(id.get()));
+    // Founders from SRV records have no names.
+    let names: Vec<String> = missing
+        .map(|it| match it.name.is_empty() {
+            true => it.peer_urls.join(","),
+            false => format!("{:?}", it.name),
+        })
+        .collect();
+    format!(
+        "{} may hold the data of this cluster, and must first answer this empty member; ",
+        names.join(" and ")
+    )
 }

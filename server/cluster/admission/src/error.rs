@@ -15,6 +15,14 @@ pub enum AdmissionError {
          docs/recover/emergency.md#a-member-was-removed"
     )]
     Removed,
+    /// A forced member has removed this one.
+    #[error(
+        "{MEMBER_REMOVED}, because another member was started with --force-new-cluster; this member may have \
+         acknowledged writes that the forced cluster lacks, so keep its data directory, and save them with `quorate export \
+         DIRECTORY --allow-minority --output saved.db`, with the directories of all members that stopped like this; see \
+         docs/recover/lost-quorum.md#if-the-others-were-only-cut-off"
+    )]
+    LeftBehind,
     /// Another member has refused the directory at an earlier start.
     #[error("{reason}")]
     RefusedEarlier {
@@ -55,8 +63,8 @@ pub enum AdmissionError {
     ForceInterrupted,
     /// The member has founded a second cluster after the loss of its data directory.
     #[error(
-        "this member began with an empty data directory and bootstrapped a cluster, but the leader of an earlier \
-         cluster still has it as a member; once you are sure that its newest directory is lost, move this directory \
+        "this member began with an empty data directory and bootstrapped a cluster, but a member of an earlier \
+         cluster still calls it; once you are sure that its newest directory is lost, move this directory \
          away and use `quorate member replace {name:?} --join PEER_URL`; see \
          docs/recover/emergency.md#a-member-has-the-wrong-directory"
     )]

@@ -18,9 +18,9 @@ use super::{
     ANSWER_TIMEOUT, Admission, AdmissionError, listener::SILENT_AFTER_HANDSHAKE, random_nonce,
 };
 
-/// How long a forced member listens for calls of the others. A leader pauses for up to a second between its dials of
+/// How long a forced member, or an empty sole founder, listens for calls of the others. A leader pauses for up to a second between its dials of
 /// a missing member. With TLS, its call then needs up to four round trips, each of which may take almost a second.
-const LISTEN_TIME: Duration = Duration::from_secs(5);
+pub const LISTEN_TIME: Duration = Duration::from_secs(5);
 
 impl Admission {
     /// Decides whether the member may start with its directory. A start without the flag gives the flag its effect
@@ -101,6 +101,12 @@ impl Admission {
         Ok(())
     }
 
+    /// Whether the end of the log is lost, so that even an only voter may lack writes. That stays recorded until
+    /// [`Self::record_forced`].
+    pub async fn has_lost_end(&self) -> bool {
+        self.directory.lock().await.has_lost_end()
+    }
+
     /// Records whether this member was started with the flag. Call this only after the others were
     /// removed, because the flag has no effect at the next start.
     pub async fn record_forced(&self, was_forced: bool) -> Result<(), StorageError> {
@@ -108,10 +114,11 @@ impl Admission {
         directory.record_forced(was_forced).await
     }
 
-    /// Stores the revision that a forced member has from its old cluster. Call this before clients can write. After a
-    /// failure, the revision stays unknown, which is safe.
+    /// Stores the revision that a forced member has from its old cluster. Call this before the revision is
+    /// raised, and before clients can write. After a failure, the revision stays unknown, which is safe.
     pub async fn record_forced_revision(&self, node: &Node) {
-        if node.read_barrier().await.is_ok() {
+        let is_settled = node.with_state(|state| state.has_pending_raise());
+        if is_settled || node.read_barrier().await.is_ok() {
             let revision = node.with_state(|state| state.revision());
             let mut directory = self.directory.lock().await;
             let _ = directory.record_forced_revision(revision).await;
@@ -140,6 +147,7 @@ impl AdmissionError {
             ForceInterrupted => Self::ForceInterrupted,
             NothingToForce => Self::NothingToForce,
             Barred(Bar::Removed) => Self::Removed,
+            Barred(Bar::LeftBehind) => Self::LeftBehind,
             Barred(Bar::Refused(reason)) => Self::RefusedEarlier { reason },
             Barred(Bar::Diverged(cause)) => Self::Diverged { cause },
             Barred(Bar::Displaced) => Self::Displaced {

@@ -59,6 +59,7 @@ mod waiting;
 
 pub use contacts::ContactLog;
 pub use error::AdmissionError;
+pub use forced::LISTEN_TIME;
 pub use listener::{Listener, PROXY_REMEDY, QUORATE_HEADER, runs_etcd_with_data};
 pub use repair::{OpenError, Opening};
 pub use restart_check::PendingPeers;
@@ -189,6 +190,9 @@ impl Admission {
         let judge = |caller| lineage::judge_call(self.origin_state(), caller, is_listed);
         let relation = claim.origin_state.map_or(Relation::Stranger, judge);
         probe!(CallerOfOtherHistory if relation == Relation::Stranger);
+        if let (Relation::Stranger, Some(node), Some(_)) = (relation, node, claim.member_id) {
+            self.notice_stranger(node);
+        }
         let is_callee = !claim.means_another_than(self.member_id);
         if is_callee && relation == Relation::Same {
             self.is_reached.raise();
@@ -313,22 +317,31 @@ impl Admission {
 
     fn check_not_removed(&self) -> Result<(), AdmissionError> {
         match self.peers.removed().is_raised() {
-            true => Err(AdmissionError::Removed),
+            true => Err(self.removal()),
             false => Ok(()),
+        }
+    }
+
+    fn removal(&self) -> AdmissionError {
+        match self.peers.is_left_behind() {
+            true => AdmissionError::LeftBehind,
+            false => AdmissionError::Removed,
         }
     }
 
     /// Waits until this member is removed from the cluster, and records this in the data directory.
     pub async fn removed(&self) -> AdmissionError {
         self.peers.removed().raised().await;
-        self.remember(&AdmissionError::Removed).await;
-        AdmissionError::Removed
+        let removal = self.removal();
+        self.remember(&removal).await;
+        removal
     }
 
     /// Records in the data directory that the member must not take part with it.
     async fn remember(&self, refused: &AdmissionError) {
         let bar = match refused {
             AdmissionError::Removed => Bar::Removed,
+            AdmissionError::LeftBehind => Bar::LeftBehind,
             AdmissionError::Displaced { .. } => Bar::Displaced,
             AdmissionError::Diverged { cause } => Bar::Diverged(cause.clone()),
             _ => Bar::Refused(refused.to_string()),

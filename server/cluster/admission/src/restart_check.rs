@@ -96,8 +96,8 @@ impl Admission {
             });
             match checked.await {
                 Ok(()) => {}
-                // The server stops without an error.
-                Err(AdmissionError::Removed) => return,
+                // The server shuts down in order.
+                Err(AdmissionError::Removed | AdmissionError::LeftBehind) => return,
                 Err(refused) => return on_fatal(refused.to_string()),
             }
         }

@@ -30,15 +30,26 @@ pub struct LastWarning {
 impl LastWarning {
     /// Returns the text of the next one, if there is news.
     pub fn next(&mut self, reason: &str, errors: Vec<String>) -> Option<String> {
+        self.next_after("", reason, errors)
+    }
+
+    /// Like [`Self::next`], but the text begins with a `danger` that the operator must know before any advice.
+    pub(crate) fn next_after(
+        &mut self,
+        danger: &str,
+        reason: &str,
+        errors: Vec<String>,
+    ) -> Option<String> {
+        let whole = format!("{danger}{reason}");
         let has_new_errors =
             errors != self.errors && self.at.is_none_or(|at| at.elapsed() >= ERRORS_INTERVAL);
-        (reason != self.reason || has_new_errors).then(|| {
+        (whole != self.reason || has_new_errors).then(|| {
             *self = Self {
-                reason: reason.to_owned(),
+                reason: whole,
                 errors,
                 at: Some(clock::now()),
             };
-            with_errors(reason, &self.errors)
+            format!("{danger}{}", with_errors(reason, &self.errors))
         })
     }
 }

@@ -75,6 +75,9 @@ pub struct Options {
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,
           default_missing_value = "true", value_parser = BoolishValueParser::new())]
     pub take_over_etcd: bool,
+    /// With write-only-drop-data or write-only-skip-check, take over etcd although its keys of the v2 API are lost
+    #[arg(long, value_name = "STAGE", help_heading = MEMBER)]
+    pub v2_deprecation: Option<String>,
     /// Bootstrap an empty cluster in --data-dir although a subdirectory has the data of a member
     #[arg(long, value_name = "BOOL", help_heading = MEMBER, default_value_t = false,
           action = ArgAction::Set, num_args = 0..=1, require_equals = true,

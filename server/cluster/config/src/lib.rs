@@ -65,6 +65,8 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// Whether the data of etcd in that directory is taken over.
     pub takes_over_etcd: bool,
+    /// Whether that happens although etcd has keys of the v2 API.
+    pub drops_v2_keys: bool,
     /// Whether an empty cluster is founded there although a subdirectory has the data of a member.
     pub allows_nested_data: bool,
     /// Where etcd has its log, unless this is empty.
@@ -346,6 +348,10 @@ impl Config {
             reported_version: options.report_version,
             data_dir,
             takes_over_etcd: options.take_over_etcd,
+            drops_v2_keys: matches!(
+                options.v2_deprecation.as_deref(),
+                Some("write-only-drop-data" | "write-only-skip-check")
+            ),
             allows_nested_data: options.allow_nested_data,
             wal_dir: options.wal_dir.map(PathBuf::from),
             name: options.name,

@@ -63,7 +63,7 @@ use self::{
     survey::Survey,
     upkeep::{
         AutoCompaction, Checkpoints, ClusterVersion, Compaction, Comparison, CorruptionCheck,
-        Upkeep, ValueFiles,
+        Raise, Upkeep, ValueFiles,
     },
 };
 pub use self::{
@@ -128,6 +128,7 @@ pub struct Node {
     catch_up: CatchUp,
     survey: Survey,
     cluster_version: Arc<ClusterVersion>,
+    raise: Raise,
     corruption_check: Arc<CorruptionCheck>,
     peer_calls: PeerCalls,
     peers: Arc<Peers>,
@@ -174,6 +175,7 @@ impl Node {
         task::spawn(space.clone().run());
         let node = Arc::new(Self {
             catch_up: CatchUp::new(&setup, reads.clone(), users),
+            raise: Raise::new(&setup, log.clone()),
             peer_calls: PeerCalls {
                 consensus: setup.consensus.clone(),
                 log,
@@ -299,6 +301,15 @@ impl Node {
     pub async fn ready(&self) {
         self.catch_up.ready().await;
         let raised = self.cluster_version.wait_for_first();
+        self.stopping.unless_raised(raised).await;
+    }
+
+    /// Waits until no [raise of the revision](quorate_core::raise) is pending, or the member stops. Proposes the raise while
+    /// this member leads. `range_end` is the first revision of the next generation, if the cluster has a generation.
+    ///
+    /// Every member must call this after [`Self::ready`], and before it serves clients.
+    pub async fn raise_revision(&self, range_end: Option<i64>) {
+        let raised = self.raise.finish(range_end);
         self.stopping.unless_raised(raised).await;
     }
 

@@ -147,6 +147,8 @@ pub struct BackupFindings {
     pub ambiguity: Option<String>,
     /// Why it believes that another member has another location.
     pub unshared: Option<String>,
+    /// Whether its location has the last full backup of another member, if it has checked that.
+    pub is_shared: Option<bool>,
 }
 
 impl BackupMetrics {

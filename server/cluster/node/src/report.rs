@@ -156,12 +156,14 @@ impl Node {
         let interval = Duration::from_millis(metrics.interval_ms.load(Relaxed));
         let succeeded_at_s = Some(metrics.succeeded_at_s.load(Relaxed)).filter(|it| *it > 0);
         let last_full = metrics.findings().last_full.clone();
+        let is_shared = metrics.findings().is_shared;
         (!interval.is_zero()).then(|| Backups {
             interval_s: interval.as_secs_f64(),
             age_s: succeeded_at_s.map(|at| clock::wall().as_secs().saturating_sub(at)),
             failures: metrics.failures.get(),
             doubts: metrics.doubts(),
             last_full,
+            is_shared,
         })
     }
 

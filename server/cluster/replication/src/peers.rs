@@ -26,7 +26,7 @@ use quorate_proto::{
         Neighbour, SurveyRequest, VersionRequest, generations_client::GenerationsClient,
         peer_client, takeover_client::TakeoverClient,
     },
-    refusal::Refusal,
+    refusal::{FORCED_KEY, Refusal},
 };
 use quorate_runtime::{Signal, clock, task};
 use quorate_storage::Addresses;
@@ -68,6 +68,8 @@ pub struct Peers {
     addresses: Mutex<Addresses>,
     metrics: PeersMetrics,
     removed: Signal,
+    /// Whether a forced member has told this one so. It is set before `removed` is raised.
+    is_left_behind: AtomicBool,
     is_unreachable: AtomicBool,
     has_been_called: AtomicBool,
     inflow: Meter,
@@ -176,6 +178,7 @@ impl Peers {
             addresses: Mutex::default(),
             metrics: PeersMetrics::default(),
             removed: Signal::new(),
+            is_left_behind: AtomicBool::new(false),
             is_unreachable: AtomicBool::new(false),
             has_been_called: AtomicBool::new(false),
             inflow: Meter::default(),
@@ -296,9 +299,16 @@ impl Peers {
         &self.removed
     }
 
+    /// Whether it was removed by a member that was started with `--force-new-cluster`.
+    pub fn is_left_behind(&self) -> bool {
+        self.is_left_behind.load(Relaxed)
+    }
+
     /// Handles an error of a peer, which may be that this member was removed.
     pub fn failed(&self, status: &Status) {
         if Refusal::of(status) == Some(Refusal::Removed) {
+            let is_forced = status.metadata().contains_key(FORCED_KEY);
+            self.is_left_behind.fetch_or(is_forced, Relaxed);
             self.removed.raise();
         }
     }

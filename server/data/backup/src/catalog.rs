@@ -71,7 +71,7 @@ impl Catalog {
     pub(crate) fn last_number(&self) -> u64 {
         let rivals = self.notes.iter().filter_map(|it| match it {
             Note::Conflict { rival, .. } => Some(*rival),
-            Note::Outlived { .. } | Note::Elsewhere(_) => None,
+            Note::Outlived { .. } | Note::Elsewhere(_) | Note::Unshared(_) => None,
         });
         let all = rivals
             .chain(self.markers.last().map(|it| it.series))
@@ -96,6 +96,13 @@ impl Catalog {
         let is_it =
             |note: &Note| matches!(note, Note::Outlived { origin, .. } if *origin == successor);
         self.notes.iter().any(is_it)
+    }
+
+    /// The notes in which the leader of this series has said that the members do not share the store. They also count for
+    /// its later series, which may have begun just before it was lost.
+    pub(crate) fn unshared_notes(&self, series: Series) -> impl Iterator<Item = Note> {
+        let is_own = move |it: &Note| matches!(it, Note::Unshared(it) if it.has_leader_of(series));
+        self.notes.iter().copied().filter(is_own)
     }
 
     /// Whether the store has a file with the name of this backup.

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use quorate_core::raise;
+
 use crate::{BackupError, Catalog, Doubt, Location, Selection, Store};
 
 /// Each generation begins at a multiple of this revision, or later. So one that goes back to old data does not repeat
@@ -11,6 +13,17 @@ const REVISIONS_PER_GENERATION: i64 = 100_000_000_000;
 /// The lowest revision that a generation can have.
 pub fn first_revision(generation: u32) -> i64 {
     (i64::from(generation) - 1).saturating_mul(REVISIONS_PER_GENERATION)
+}
+
+/// The revision with which a generation continues data that has this `revision`. Data from elsewhere can be beyond the
+/// range of the generation. The floors then keep no revisions apart, so the clock does, as in any other restore.
+pub fn begins_at(generation: u32, revision: i64, wall_ms: u64) -> i64 {
+    let increased = revision.saturating_add((i64::from(generation) - 1) * raise::FIXED_INCREASE);
+    let floor = match revision < first_revision(generation.saturating_add(1)) {
+        true => first_revision(generation),
+        false => raise::raised(revision, wall_ms, None),
+    };
+    increased.max(floor)
 }
 
 /// The backups of one generation.

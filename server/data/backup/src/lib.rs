@@ -16,12 +16,12 @@ mod writer;
 use std::io;
 
 pub use catalog::{Catalog, last};
-pub use generations::{Folder, Generations, first_revision};
+pub use generations::{Folder, Generations, begins_at, first_revision};
 pub use load::{load, load_through};
 pub use names::{Backup, BackupId, Series};
 use quorate_snapshot::{DigestError, ExportError, ImportError};
 pub use selection::{Doubt, Selection, doubt};
-pub use sharing::check_is_shared;
+pub use sharing::{check_is_shared, note_sharing};
 pub use store::{Location, MemoryStore, Parts, Store};
 pub use writer::{Forced, Leadership, Policy, Writer};
 
@@ -40,11 +40,6 @@ pub enum BackupError {
     /// The file with this name is invalid, or one before it is missing.
     #[error("{0}: {1}")]
     Invalid(String, ImportError),
-    /// The newest backup has this revision, which is higher than that of the cluster, and this ID.
-    #[error(
-        "the cluster is behind its backup of revision {0}; restore that with `--backup {1}`, or give another --backup-to"
-    )]
-    Behind(i64, BackupId),
     /// No backup matches the selection.
     #[error("there is no such backup; see `quorate backup list`")]
     NotFound,

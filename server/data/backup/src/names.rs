@@ -10,7 +10,7 @@
 //! The second file is empty. It marks the series with the random number in the origin of its cluster. If
 //! `--force-new-cluster` has continued all backups of the previous origin, `_` and that origin follow.
 //!
-//! [`Note`] describes three more empty files. Releases up to 0.3.0 ignore them.
+//! [`Note`] describes four more empty files. A release that does not know one ignores it.
 
 use std::{fmt, num::ParseIntError, str::FromStr, time::SystemTime};
 
@@ -29,6 +29,11 @@ impl Series {
     /// Whether a series could have a folder with this name.
     pub fn is_folder(name: &str) -> bool {
         Self::parse(&mut name.split('_')).is_some_and(|it| it.name() == name)
+    }
+
+    /// Whether one leader has written both series, in one term.
+    pub(crate) fn has_leader_of(self, other: Self) -> bool {
+        (self.cluster_id, self.term) == (other.cluster_id, other.term)
     }
 
     pub(crate) fn name(self) -> String {
@@ -172,6 +177,8 @@ pub(crate) enum Note {
     Outlived { own: Series, origin: u64 },
     /// The name of a full backup, followed by `.elsewhere`: another member has written it, but not to this store.
     Elsewhere(Backup),
+    /// `OWN/0_location.unshared`: the leader of this series knew that other members write to other stores.
+    Unshared(Series),
 }
 
 impl Note {
@@ -180,6 +187,7 @@ impl Note {
             Self::Conflict { own, rival } => format!("{}/0_{}.conflict", own.name(), rival.name()),
             Self::Outlived { own, origin } => format!("{}/0_{origin:016x}.outlived", own.name()),
             Self::Elsewhere(backup) => format!("{}.elsewhere", backup.name()),
+            Self::Unshared(own) => format!("{}/0_location.unshared", own.name()),
         }
     }
 
@@ -196,6 +204,7 @@ impl Note {
                 own,
                 origin: u64::from_str_radix(words.next()?, 16).ok()?,
             },
+            "unshared" => Self::Unshared(own),
             _ => Self::Elsewhere(Backup::parse(stem, 0)?),
         };
         (note.name() == name).then_some(note)
@@ -204,7 +213,7 @@ impl Note {
     /// The series in whose folder the file is.
     pub(crate) fn folder(self) -> Series {
         match self {
-            Self::Conflict { own, .. } | Self::Outlived { own, .. } => own,
+            Self::Conflict { own, .. } | Self::Outlived { own, .. } | Self::Unshared(own) => own,
             Self::Elsewhere(backup) => backup.series,
         }
     }
@@ -219,6 +228,7 @@ mod tests {
         for name in [
             "000008_cd_5/0_000007_cd_6.conflict",
             "000008_cd_5/0_8f1c55d0a7be3042.outlived",
+            "000008_cd_5/0_location.unshared",
             "000001_cd_5/000000_2026-01-31T10.15.00Z_4711.db.elsewhere",
         ] {
             assert_eq!(Note::parse(name).map(Note::name).as_deref(), Some(name));

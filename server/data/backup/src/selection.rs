@@ -31,6 +31,11 @@ pub enum Doubt {
         .0.series.name(), .0.revision
     )]
     Elsewhere(Backup),
+    /// The leader that has written the backup knew that other members have other stores.
+    #[error(
+        "the members do not share this location, so a later leader may have written newer backups to another one"
+    )]
+    Unshared,
     /// The first of these backups was written before the second, but has a later time.
     #[error(
         "backup {0} has a later time than the newer backup {1}, so the clock of a leader was wrong"
@@ -72,6 +77,9 @@ impl Doubt {
             Self::Elsewhere(_) => {
                 "give all members one --backup-to that they share, such as a bucket or a network file system; if that member \
                  belongs to a copy of the cluster, remove the folder of that series here"
+            }
+            Self::Unshared => {
+                "give all members one --backup-to that they share, such as a bucket or a network file system"
             }
             Self::Clock(..) => {
                 "synchronize the clocks of all members, and restore by revision instead of by time"
@@ -145,8 +153,9 @@ impl Selection {
         };
         if self.id.is_none() && self.revision.is_none() {
             let elsewhere = self.newer_elsewhere(catalog, Some(last(chosen)));
+            let unshared = || ends_unshared(catalog, last(chosen)).then_some(Doubt::Unshared);
             let clock = || wrong_time(catalog, last(chosen), self.time?);
-            if let Some(doubt) = elsewhere.or_else(clock) {
+            if let Some(doubt) = elsewhere.or_else(unshared).or_else(clock) {
                 return Err(doubt.into());
             }
         }
@@ -172,7 +181,8 @@ impl Selection {
             .any(|it| cluster(it[0]) != cluster(it[1]))
         {
             Some(Doubt::SeveralClusters)
-        } else if candidates.len() > 1 && !has_one_origin {
+        } else if candidates.len() > 1 && !has_one_origin || has_unmarked_rival(catalog, candidates)
+        {
             Some(Doubt::SeveralOrigins)
         } else {
             let (own, rival) = catalog
@@ -198,6 +208,24 @@ impl Selection {
             _ => None,
         })
     }
+}
+
+/// Whether an older candidate has a higher revision than the newest one, and no origin tells whether both are from one
+/// cluster. The `candidates` begin with the newest.
+fn has_unmarked_rival(catalog: &Catalog, candidates: &[&[Backup]]) -> bool {
+    let is_candidate = |it: &&[Backup]| candidates.iter().any(|files| files[0] == it[0]);
+    let mut ends = catalog.series().rev().filter(is_candidate).map(last);
+    let is_unmarked = |it: &Backup| catalog.origins(it.series).next().is_none();
+    ends.next().is_some_and(|newest| {
+        ends.any(|it| it.revision > newest.revision && (is_unmarked(it) || is_unmarked(newest)))
+    })
+}
+
+/// Whether this is the last backup of a leader that has noted that the members do not share the store.
+fn ends_unshared(catalog: &Catalog, backup: &Backup) -> bool {
+    let is_own = |it: &&Backup| it.series.has_leader_of(backup.series);
+    catalog.unshared_notes(backup.series).next().is_some()
+        && catalog.backups.iter().rfind(is_own) == Some(backup)
 }
 
 /// Whether a series that begins with `full` may have later changes than another backup. The numbers of series cannot
@@ -236,7 +264,8 @@ fn wrong_time(catalog: &Catalog, chosen: &Backup, time: SystemTime) -> Option<Do
     let (before, after): (Vec<&Backup>, Vec<&Backup>) = all
         .filter(|it| origin(it) == origin(chosen) && it.revision != chosen.revision)
         .partition(|it| it.revision < chosen.revision);
-    if let Some(older) = before.iter().find(|it| it.time > time) {
+    let is_later = |it: &&&Backup| it.time > time || goes_back(it, chosen).is_some();
+    if let Some(older) = before.iter().find(is_later) {
         return Some(Doubt::Clock(older.id(), chosen.id()));
     }
     let next = after.iter().min_by_key(|it| it.revision)?;

@@ -32,6 +32,27 @@ pub async fn check_is_shared(
     Ok(Some(Doubt::Elsewhere(*full)))
 }
 
+/// Records whether the other members share the store of the leader that has written this `full` backup. A leader that has
+/// died cannot note the later series of the others, so it must leave the doubt beforehand.
+///
+/// # Errors
+/// [`BackupError::Store`].
+pub async fn note_sharing(
+    store: &dyn Store,
+    full: &Backup,
+    is_shared: bool,
+) -> Result<(), BackupError> {
+    let mut catalog = Catalog::read(store).await?;
+    if !is_shared {
+        return catalog.note(store, Note::Unshared(full.series)).await;
+    }
+    // A network file system can show new files late.
+    for note in catalog.unshared_notes(full.series).collect::<Vec<_>>() {
+        store.remove(&note.name()).await?;
+    }
+    Ok(())
+}
+
 fn is_expired(catalog: &Catalog, full: &Backup) -> bool {
     let later = catalog.series().filter(|it| it[0].series > full.series);
     later.count() >= SERIES_KEPT_MIN

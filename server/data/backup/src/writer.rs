@@ -133,8 +133,8 @@ impl Writer {
     /// added to it.
     ///
     /// # Errors
-    /// [`BackupError::Store`], [`BackupError::Export`], [`BackupError::Damaged`], [`BackupError::Shared`] and
-    /// [`BackupError::Behind`]. The next backup includes the changes of the failed one.
+    /// [`BackupError::Store`], [`BackupError::Export`], [`BackupError::Damaged`] and [`BackupError::Shared`].
+    /// The next backup includes the changes of the failed one.
     pub async fn back_up(
         &mut self,
         catalog: &mut Catalog,
@@ -143,13 +143,6 @@ impl Writer {
     ) -> Result<Option<Backup>, BackupError> {
         let (time, summary) = (time_of(now), Summary::of(&view));
         let newest = self.newest(catalog);
-        // The cluster has probably lost its data, and the operator must learn of that.
-        if let Some(newest) = newest
-            && newest.revision > summary.revision
-            && !self.has_written(catalog)
-        {
-            return Err(BackupError::Behind(newest.revision, newest.id()));
-        }
         let rivals = self.rivals.find(catalog, summary.revision);
         let has_rival = !rivals.is_empty() || catalog.conflicts().next().is_some();
         self.open.take_if(|open| {
@@ -220,19 +213,12 @@ impl Writer {
         Ok(())
     }
 
-    fn has_written(&self, catalog: &Catalog) -> bool {
-        let mut origins = catalog.markers.iter().map(|it| Some(it.origin));
-        origins.any(|it| it == self.leadership.origin)
-    }
-
-    /// The newest backup with the ID of this cluster. Once the cluster has begun a series here, backups of other
-    /// origins do not count, so that they cannot stop its own.
+    /// The newest backup with the ID of this cluster that is not marked with another origin.
     fn newest<'a>(&self, catalog: &'a Catalog) -> Option<&'a Backup> {
         let is_own = |origin| Some(origin) == self.leadership.origin;
-        let has_written = self.has_written(catalog);
         catalog.backups().iter().rfind(|it| {
             it.series.cluster_id == self.leadership.cluster_id
-                && (!has_written || catalog.origins(it.series).all(is_own))
+                && catalog.origins(it.series).all(is_own)
         })
     }
 

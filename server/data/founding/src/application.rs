@@ -12,9 +12,8 @@
 //! to answer that at least one of them would know an earlier directory ID: more than half of the other
 //! voters, or a majority of the founders. If one of them knows an earlier directory ID, the member is refused.
 //!
-//! An empty member founds no cluster while a peer has data, be it etcd or Quorate. One case cannot be
-//! distinguished from a first start, as in etcd with `--initial-cluster-state=new`: a majority of members
-//! with empty directories that cannot reach any member with data. They create a second cluster.
+//! Empty members found a cluster only when *all* founders have answered that they are empty, because a silent one
+//! may have the only copy of the data. So only the loss of all their directories looks like a first start.
 
 use quorate_core::members::{Members, Role};
 use quorate_ids::{DirectoryId, MemberId};
@@ -79,8 +78,15 @@ pub enum Refusal {
 }
 
 /// Why a member is not admitted yet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Waiting {
+    /// This member is empty, and these founders have not answered that they are empty, too.
+    #[error(
+        "start the missing members, because an empty cluster is bootstrapped only when all initial members are empty; if \
+         this member had data, check --data-dir, and see docs/recover/lost-quorum.md; only if this cluster has never run, \
+         you can instead give all members a shorter --initial-cluster and new data directories"
+    )]
+    Missing(Vec<MemberId>),
     /// Too few founders answer.
     #[error(
         "a majority of the members must be reachable; check --data-dir, and then start the others"
@@ -173,8 +179,10 @@ impl Application {
             answers.retain(|it| self.voters.contains(&it.peer_id) || refuses(it));
         }
         let peer_count = self.voters.len();
+        let missing = self.missing_founders(origin_state, &answers);
         match decide(self.directory_id, peer_count, self.may_found, &answers) {
             Decision::Refused { peer_id } => Step::Refused(Refusal::Replaced(peer_id)),
+            _ if !missing.is_empty() => Step::Wait(Waiting::Missing(missing)),
             Decision::LetIn => self.admitted(origin_state, &answers),
             Decision::Introduce if has_asked_for_note => Step::Wait(Waiting::NoLeader),
             Decision::Introduce => {
@@ -184,6 +192,14 @@ impl Application {
             Decision::Wait(_) if has_others => Step::Wait(Waiting::OthersDiffer),
             Decision::Wait(waiting) => Step::Wait(waiting),
         }
+    }
+
+    /// Returns the founders that have not answered, if this member would begin an empty lineage.
+    fn missing_founders(&self, origin_state: OriginState, answers: &[Answer]) -> Vec<MemberId> {
+        let begins_empty =
+            self.may_found && origin_state == OriginState::Undecided(InitialData::Empty);
+        let is_missing = |id: &MemberId| begins_empty && answers.iter().all(|it| it.peer_id != *id);
+        self.voters.iter().copied().filter(is_missing).collect()
     }
 
     /// Keeps an empty member from founding a cluster beside a peer with data.

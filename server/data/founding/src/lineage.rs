@@ -11,7 +11,7 @@
 //!    refuses the call if they differ ([`judge`]). So no answer crosses between lineages either.
 //! 3. A member gets an origin in one of five ways:
 //!    * A majority of the founders, all with the same data and without a lineage, agree on a new
-//!      nonce ([`agreement`](crate::agreement)).
+//!      nonce ([`agreement`](crate::agreement)). Empty ones first wait until all founders have answered.
 //!    * A member without a lineage adopts that of its cluster ([`application`](crate::application)). If it was restored, the
 //!      origin must have its data. If it is empty, it writes the founding entry only if the origin is
 //!      empty, too; otherwise its log stays empty until the leader sends it the state.
@@ -126,7 +126,7 @@ pub fn began_empty(origin_state: OriginState, founders_count: usize) -> bool {
     }
 }
 
-/// Whether a member stops when the leader of another lineage with its cluster ID calls it. Only one that has
+/// Whether a member stops when a member of another lineage with its cluster ID calls it. Only one that has
 /// founded its cluster alone and empty, and is still alone, gives way. So neither a restored cluster nor one
 /// with several members is ever stopped by a stranger.
 pub fn gives_way(origin_state: OriginState, began_alone: bool, members_count: usize) -> bool {

@@ -45,6 +45,8 @@ pub enum Bar {
     Removed,
     /// Another member has refused the directory for this reason.
     Refused(String),
+    /// A member that was started with `--force-new-cluster` has removed this one, which may have writes that it lacks.
+    LeftBehind,
     /// The member has noticed in this way that it has diverged from its cluster.
     Diverged(String),
     /// The member has founded a second cluster, and has [given way](lineage::gives_way) to the first.
@@ -217,6 +219,7 @@ mod tests {
         none       stay       ask          stay       stay       interrupted  leave
         displaced  displaced  ask          displaced  displaced  interrupted  leave
         diverged   diverged   ask          diverged   diverged   diverged     leave
+        behind     behind     ask          behind     behind     behind       leave
         refused    refused    refused      refused    refused    refused      refused
         removed    removed    removed      removed    removed    removed      removed";
 
@@ -224,6 +227,7 @@ mod tests {
         match name {
             "displaced" => Some(Bar::Displaced),
             "diverged" => Some(Bar::Diverged("cause".to_owned())),
+            "behind" => Some(Bar::LeftBehind),
             "refused" => Some(Bar::Refused("reason".to_owned())),
             "removed" => Some(Bar::Removed),
             _ => None,
@@ -237,8 +241,8 @@ mod tests {
             .collect();
         let forces = [Force::Unused, Force::Used, Force::Interrupted];
         let columns = forces.map(|force| [(force, false), (force, true)]).concat();
-        // Each subset of the four bars. The last row of a subset has its outcomes.
-        for subset in 0..16_usize {
+        // Each subset of the five bars. The last row of a subset has its outcomes.
+        for subset in 0..32_usize {
             let chosen =
                 (rows.iter().enumerate()).filter(|(at, _)| *at == 0 || subset >> (at - 1) & 1 == 1);
             let chosen: Vec<_> = chosen.map(|(_, row)| row).collect();

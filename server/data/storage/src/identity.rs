@@ -21,8 +21,11 @@ pub const IDENTITY_FILE: &str = "identity";
 
 const TITLE: &str = "quorate data directory";
 
-/// The format that is written. Each earlier one allows fewer kinds of lines.
-const FORMAT: u32 = 4;
+/// The newest format. Each earlier one allows fewer kinds of lines.
+const FORMAT: u32 = 5;
+
+/// The format that is written unless there is a line [`LEFT_BEHIND`], so that a rolling upgrade can be rolled back.
+const USUAL_FORMAT: u32 = 4;
 
 /// Values of the `standing` line.
 const IS_MEMBER: &str = "member";
@@ -30,6 +33,9 @@ const IS_WAITING: &str = "waiting";
 
 /// Line for a member that was removed from its cluster.
 const RETIRED: &str = "retired";
+
+/// Line for a member that another one has removed with `--force-new-cluster`.
+const LEFT_BEHIND: &str = "left-behind";
 
 /// Line for a member that was started with `--force-new-cluster`.
 const FORCED: &str = "forced";
@@ -262,6 +268,7 @@ impl<'a> Lines<'a> {
         for line in self.0 {
             match line.split_once(' ').unwrap_or((line, "")) {
                 (RETIRED, "") => _ = bars.insert(Bar::Removed),
+                (LEFT_BEHIND, "") => _ = bars.insert(Bar::LeftBehind),
                 (FORCED, "") => *force = Force::Used,
                 (FORCING, "") => *force = Force::Interrupted,
                 (DISPLACED, "") => _ = bars.insert(Bar::Displaced),
@@ -297,7 +304,10 @@ impl<'a> Lines<'a> {
 impl fmt::Display for Identity {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(out, "{TITLE}")?;
-        writeln!(out, "format {FORMAT}")?;
+        match self.record.bars.contains(&Bar::LeftBehind) {
+            true => writeln!(out, "format {FORMAT}")?,
+            false => writeln!(out, "format {USUAL_FORMAT}")?,
+        }
         writeln!(out, "member {:016x}", self.owner.member_id)?;
         writeln!(out, "cluster {:016x}", self.owner.cluster_id)?;
         // Escaping keeps the name on one line.
@@ -335,6 +345,7 @@ impl fmt::Display for Identity {
         }
         self.record.bars.iter().try_for_each(|bar| match bar {
             Bar::Removed => writeln!(out, "{RETIRED}"),
+            Bar::LeftBehind => writeln!(out, "{LEFT_BEHIND}"),
             Bar::Refused(reason) => writeln!(out, "refused {}", reason.replace('\n', " ")),
             Bar::Diverged(cause) => writeln!(out, "diverged {}", cause.replace('\n', " ")),
             Bar::Displaced => writeln!(out, "{DISPLACED}"),

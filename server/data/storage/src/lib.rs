@@ -180,7 +180,7 @@ impl Directory {
         origin: OriginState,
     ) -> BoxFuture<'_, Result<(), StorageError>> {
         let mut bars = self.identity.record.bars.clone();
-        bars.retain(|bar| !matches!(bar, Bar::Displaced | Bar::Diverged(_)));
+        bars.retain(|bar| !matches!(bar, Bar::Displaced | Bar::Diverged(_) | Bar::LeftBehind));
         Box::pin(self.write(Identity {
             origin: Some(origin),
             acceptor: Acceptor::default(),
@@ -248,12 +248,12 @@ impl Directory {
         })
     }
 
-    /// Reads the revision at which this member was forced, if it has stored that for its present origin.
+    /// Reads the revision at which this member was forced, if it has stored that for the cluster that it has left.
     pub async fn forced_revision(&self) -> Result<Option<i64>, StorageError> {
         forced::load(&offloaded(&self.disk)?, self.identity.origin_state()).await
     }
 
-    /// Stores it. Durable on return.
+    /// Stores it, unless an earlier start has done so. Durable on return.
     pub async fn record_forced_revision(&mut self, revision: i64) -> Result<(), StorageError> {
         let origin = self.identity.origin_state();
         forced::save(&offloaded(&self.disk)?, origin, revision).await

@@ -75,6 +75,8 @@ impl RunningMember {
 impl Schedule {
     async fn keep_writing(&self) {
         let (node, metrics) = (&self.node, &self.node.metrics().backups);
+        // Until then, the revision may still be raised, and the one from before a forced start may not be stored.
+        self.serves.raised().await;
         let forced = self.forced().await;
         while !node.is_stopping() {
             clock::sleep(node.election_timeout()).await;
@@ -125,8 +127,6 @@ impl Schedule {
         let InitialData::Forced(from) = self.node.peers().origin_state().data()? else {
             return None;
         };
-        // The revision is stored before that.
-        self.serves.raised().await;
         let revision = self.admission.forced_revision().await;
         Some(Forced { from, revision })
     }
@@ -199,7 +199,7 @@ impl Schedule {
 
     /// Checks that the store has the newest series that another member has written.
     async fn keep_checking(&self) {
-        let (node, mut seen) = (&self.node, None);
+        let (node, mut seen, mut marked) = (&self.node, None, None);
         let pause = self.config.interval.min(SHARING_CHECK_INTERVAL_MAX);
         let age_max = EXPECTED_FOR.saturating_add(self.config.interval);
         while !node.is_stopping() {
@@ -223,6 +223,28 @@ impl Schedule {
                 }
             };
             self.report(doubt, &mut node.metrics().backups.findings().unshared);
+            let is_shared = doubt.map(|_| false).or(seen.map(|_| true));
+            node.metrics().backups.findings().is_shared = is_shared;
+            let opinions = others.iter().map(|it| it.is_shared).chain([is_shared]);
+            if let Some(is_shared) = opinions.flatten().min() {
+                self.note_sharing(is_shared, &mut marked).await;
+            }
+        }
+    }
+
+    /// If this member leads, notes in its store whether the members share it. `marked` is the full backup whose series has
+    /// the note that they do not. After a failure, the next check tries again.
+    async fn note_sharing(&self, is_shared: bool, marked: &mut Option<Backup>) {
+        let own = Backup::parse(&self.node.metrics().backups.findings().last_full, 0);
+        let Some(full) = own.filter(|it| Some(it.series.term) == self.leading_term()) else {
+            return;
+        };
+        let wanted = (!is_shared).then_some(full);
+        if wanted != *marked {
+            let noted = quorate_backup::note_sharing(&*self.store, &full, is_shared);
+            if let Ok(Ok(())) = AssertUnwindSafe(noted).catch_unwind().await {
+                *marked = wanted;
+            }
         }
     }
 

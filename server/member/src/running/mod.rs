@@ -4,7 +4,7 @@ mod backups;
 
 use std::{sync::Arc, time::Duration};
 
-use quorate_admission::Admission;
+use quorate_admission::{Admission, AdmissionError};
 use quorate_net::url::ListenAddr;
 use quorate_node::Node;
 use quorate_runtime::{BoxFuture, Signal, clock};
@@ -71,8 +71,8 @@ impl RunningMember {
 
     /// Waits until this member is removed from the cluster. Then it must be stopped. Returns the
     /// reason.
-    pub async fn removed(&self) -> String {
-        self.admission.removed().await.to_string()
+    pub async fn removed(&self) -> AdmissionError {
+        self.admission.removed().await
     }
 
     /// Waits until client calls are served. Pages such as `/health` are available earlier.

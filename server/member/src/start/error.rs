@@ -61,6 +61,20 @@ pub enum StartError {
         /// The directory with the data.
         found: PathBuf,
     },
+    /// The data directory is that of a program which needs the files of etcd.
+    #[error(
+        "{directory} is the directory of {launcher}, which needs the files of etcd, and would {fate}; go back to etcd, \
+         and run Quorate as an external etcd; if no such program manages this directory, give it another name; see \
+         docs/recover/troubleshooting.md#takeover-of-etcd"
+    )]
+    Launcher {
+        /// The value of `--data-dir`.
+        directory: PathBuf,
+        /// The name of the program.
+        launcher: &'static str,
+        /// What it does with the directory of Quorate.
+        fate: &'static str,
+    },
     /// The record of the generation cannot be read, or the flag is missing.
     #[error("--generation: {0}")]
     Generation(String),
@@ -144,6 +158,11 @@ impl StartError {
                 | Self::Takeover(TakeoverError::Removed(_))
                 | Self::Storage(StorageError::Retired { .. })
         )
+    }
+
+    /// Whether a forced member has removed this one, which may have writes that the forced cluster lacks.
+    pub fn is_left_behind(&self) -> bool {
+        matches!(self, Self::AdmissionError(AdmissionError::LeftBehind))
     }
 
     /// Adds a likely cause to an error about damaged files in this data `directory`.

@@ -35,14 +35,21 @@ use super::{
 pub(super) struct KnownCluster {
     pub(super) members: Members,
     pub(super) source: Source,
+    /// Whether this member was just forced, and its old cluster may have committed more than it has.
+    pub(super) may_lack_writes: bool,
 }
 
 impl KnownCluster {
-    fn joined(members: Members, origin_state: OriginState) -> Self {
+    pub(super) fn new(members: Members, source: Source) -> Self {
         Self {
             members,
-            source: Source::Joined(origin_state),
+            source,
+            may_lack_writes: false,
         }
+    }
+
+    fn joined(members: Members, origin_state: OriginState) -> Self {
+        Self::new(members, Source::Joined(origin_state))
     }
 
     /// Waits until a member without a lineage may take part in this cluster, and stores its origin.
@@ -92,6 +99,8 @@ impl KnownCluster {
         let alone = start::alone(&self.members, self.source, peers.member_id());
         let alone = alone.map_err(|it| AdmissionError::of_start(it, &config.name))?;
         let has_others = self.members.len() > 1;
+        let has_other_voters = (self.members.voters()).any(|id| id != peers.member_id().get());
+        self.may_lack_writes = has_other_voters || admission.has_lost_end().await;
         let left = admission.leave_lineage(has_others).await;
         left.map_err(StartError::System)?;
         if has_others {
@@ -238,8 +247,7 @@ pub(super) async fn recover(
     let members = stored::members(storage, state).await;
     let members = members.map_err(StartError::Restore)?;
     if !members.is_empty() {
-        let source = Source::Stored;
-        return Ok(KnownCluster { members, source });
+        return Ok(KnownCluster::new(members, Source::Stored));
     }
     match initial {
         Some(initial) => Ok(initial),
@@ -276,10 +284,8 @@ pub(super) fn founded(config: &Config, cluster: &InitialCluster) -> KnownCluster
     };
     let members = cluster.members.iter().map(founder).collect();
     let formed = Members::default().with(&MemberChange::Found { members });
-    KnownCluster {
-        members: formed.expect("there were no members before"),
-        source: Source::Founded,
-    }
+    let members = formed.expect("there were no members before");
+    KnownCluster::new(members, Source::Founded)
 }
 
 pub(super) fn attributes(config: &Config, identity: &Identity) -> MemberAttributes {

@@ -53,7 +53,7 @@ use discovery_ports::DiscoveryPorts;
 use members::attributes;
 use opening::Opened;
 use options::node_options;
-use readiness::{serve_when_ready, watch_for_failure};
+use readiness::{Safeguards, serve_when_ready, watch_for_failure};
 use recovery::Recovered;
 use serving::{
     Gates, client_calls, client_services, evict_old_entries, monitoring_services, start_workers,
@@ -234,7 +234,12 @@ impl<'a> Starting<'a> {
             mut gates,
             ..
         } = self;
-        let Participant { node, storage, .. } = participant;
+        let Participant {
+            admission,
+            node,
+            storage,
+            ..
+        } = participant;
         let end_streams = Signal::new();
         let times = Arc::new(RequestTimes::new(node.metrics().clone()));
         let calls = client_calls(config, &node, times.clone(), &end_streams);
@@ -258,13 +263,13 @@ impl<'a> Starting<'a> {
             config,
             &node,
             participant.attributes,
-            participant.is_forced.then(|| participant.admission.clone()),
+            Safeguards::new(config, &tuning, admission.clone(), participant.is_forced),
             self.root_password,
             &clients,
             self.hooks.on_fatal,
         );
         Ok(RunningMember {
-            admission: participant.admission,
+            admission,
             node,
             log: storage.log,
             peers: participant.peer_port,

@@ -2,6 +2,7 @@
 
 use std::{io, ops::RangeInclusive, sync::Arc, time::Duration};
 
+use quorate_admission::LISTEN_TIME;
 use quorate_auth::audit::AuditLog;
 use quorate_config::Config;
 use quorate_config::version::{COMMIT, EtcdVersion, QUORATE_VERSION};
@@ -64,6 +65,8 @@ pub struct Tuning {
     pub log_window_max: u64,
     /// See [`leader_probation`](quorate_replication::raft::ConsensusOptions::leader_probation).
     pub leader_probation: Duration,
+    /// How long an empty sole founder listens for calls of an earlier cluster, if other hosts can reach it.
+    pub founder_listen_time: Duration,
     /// Options of the log.
     pub log: LogOptions,
     /// Options of the value files.
@@ -107,6 +110,7 @@ impl Tuning {
             checkpoint_chunk_bytes: CHECKPOINT_CHUNK_BYTES,
             log_window_max: LOG_WINDOW_MAX,
             leader_probation: LEADER_PROBATION,
+            founder_listen_time: LISTEN_TIME,
             log: LogOptions::new(random_id()?),
             values: ValueOptions::default(),
             versions: Version::BASE..=Version::LATEST,

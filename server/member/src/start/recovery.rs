@@ -4,13 +4,13 @@ use std::{io, sync::Arc};
 
 use quorate_auth::Auth;
 use quorate_config::Config;
-use quorate_core::{StateMachine, limits::WatchLimits};
+use quorate_core::{Command, StateMachine, limits::WatchLimits};
 use quorate_founding::start::Source;
 use quorate_ids::{DirectoryId, Index};
 use quorate_node::{KnownUsers, Node, NodeOptions, Surroundings};
 use quorate_replication::{
     peers::Peers,
-    raft::{self, Consensus, ConsensusOptions, Tap},
+    raft::{Consensus, ConsensusOptions, Tap, stored},
     replica::{Replica, ReplicaOptions},
 };
 use quorate_runtime::clock;
@@ -82,6 +82,7 @@ pub(super) async fn start_node(
         checkpoint_chunk_bytes: tuning.checkpoint_chunk_bytes,
         founders: cluster.founders(peers.origin_state()),
         remove_others: cluster.source == Source::Forced,
+        requires_raise: cluster.may_lack_writes,
         version: *tuning.versions.end(),
     };
     let tap = Tap::new(hooks.traffic.clone(), hooks.audit.clone());
@@ -130,13 +131,14 @@ async fn known_users(
             own.is_some_and(|own| own.instance == directory_id.get()),
         )
     });
-    if !has_directory_id {
+    let has_unapplied = |is_wanted| stored::has_unapplied(&consensus.log, applied_index, is_wanted);
+    // A forced member must apply its own entries before it serves, however long its election takes.
+    if !has_directory_id || has_unapplied(|it| *it == Command::RequireRaise).await? {
         return Ok(KnownUsers::NotReceived);
     }
-    Ok(
-        match raft::stored::may_change_auth(&consensus.log, applied_index).await? {
-            true => KnownUsers::InLog,
-            false => KnownUsers::Applied,
-        },
-    )
+    let may_change_auth = has_unapplied(|it| matches!(it, Command::Auth(_)));
+    Ok(match may_change_auth.await? {
+        true => KnownUsers::InLog,
+        false => KnownUsers::Applied,
+    })
 }

@@ -142,3 +142,20 @@ fn a_failed_write_to_standard_output_is_an_error() {
         }
     });
 }
+
+#[test]
+fn only_missing_keys_are_created_on_request() {
+    with_both(async |kv, _| {
+        kv.write("saved.json", r#"{"deleted": "old", "rewritten": "old"}"#);
+        kv.ok("put app/rewritten new").await;
+        let import = "import app/ saved.json --only-missing";
+        kv.says(import, &["1 created", "Kept: 1 existing key"])
+            .await;
+        assert_eq!(
+            kv.json("export app/").await,
+            json!({"deleted": "old", "rewritten": "new"})
+        );
+        let pruned = execute(kv.command(&format!("{import} --prune"))).await;
+        pruned.expect_err("it would delete keys");
+    });
+}

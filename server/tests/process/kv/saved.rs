@@ -88,6 +88,7 @@ fn a_prefix_that_was_deleted_before_a_compaction_comes_back_from_a_backup() {
         let [export, import] = advised[..] else {
             panic!("{said}")
         };
+        assert!(import.contains("--only-missing"), "{import}");
         let said = kv.ok(&export.replace("LOCATION", "backups")).await;
         let cluster_id = member.serves().await.header.expect("a header").cluster_id;
         assert_has(
@@ -160,7 +161,10 @@ fn backups_in_doubt_are_listed_with_their_commands() {
         for line in advised {
             kv.says(
                 line,
-                &["Exported 1 key", "quorate kv import app/ saved.json"],
+                &[
+                    "Exported 1 key",
+                    "quorate kv import app/ saved.json --only-missing",
+                ],
             )
             .await;
         }

@@ -151,7 +151,7 @@ fn one_member_continues_after_the_majority_is_lost() {
         assert!(list.len() == 1 && list[0].id == id_before, "{list:?}");
         cluster.members[2].start();
         let ended = cluster.members[2].ends(LIMIT).await;
-        assert_eq!(ended.code(), Some(0), "{}", cluster.members[2].log());
+        assert_eq!(ended.code(), Some(3), "{}", cluster.members[2].log());
         // The flag has no effect on members that are added later.
         let join = format!("--join={}", cluster.members[0].peer_url());
         cluster.members[1].add_flags(&["--initial-cluster=", &join]);

@@ -275,7 +275,7 @@ fn foreign_objects_stay_and_old_backups_are_removed_one_by_one() {
 }
 
 #[test]
-fn a_replaced_leader_does_not_report_that_its_cluster_is_behind() {
+fn a_replaced_leader_does_not_take_its_successor_for_a_copy() {
     run(async |directory| {
         let bucket = Bucket::start(None).await;
         let cluster = Cluster::stopped(&directory, 2, FAST);
@@ -304,29 +304,10 @@ fn a_replaced_leader_does_not_report_that_its_cluster_is_behind() {
             }
             bucket.objects.release.notify_waiters();
             let log = members[0].log() + &members[1].log();
-            assert!(!log.contains("is behind its backup"), "{log}");
+            assert!(!log.contains("backups-in-doubt"), "{log}");
             log.containing("backup skipped")
         };
         eventually("the replaced leader skips a backup", LIMIT, is_skipped).await;
-    });
-}
-
-#[test]
-fn a_cluster_that_has_lost_its_data_reports_that_it_is_behind() {
-    run(async |directory| {
-        let bucket = Bucket::start(None).await;
-        let mut cluster = Cluster::start(&directory, 1, FAST_ALONE).await;
-        let member = &mut cluster.members[0];
-        member.client().put("k", "v").await.expect("a leader");
-        member.kill();
-        let process = bucket.back_up(member, "s3://bucket/main").await;
-        member.wait_for_log("full backup written").await;
-        process.kill();
-        std::fs::remove_dir_all(member.data_dir()).expect("the directory of the test");
-        let _process = bucket.back_up(member, "s3://bucket/main").await;
-        member
-            .wait_for_log("is behind its backup of revision 2")
-            .await;
     });
 }
 

@@ -11,8 +11,8 @@ use super::{create, text};
 use crate::{
     doctor::{finds, loses},
     harness::{
-        Cluster, FAST, FAST_ALONE, Member, Observed as _, QUORATE, copy_directory, eventually,
-        execute, run,
+        Cluster, FAST, FAST_ALONE, Member, Observed as _, PATIENT, QUORATE, copy_directory,
+        eventually, execute, run,
     },
 };
 
@@ -127,7 +127,6 @@ fn a_running_copy_does_not_take_the_backups_over() {
         copy.kill();
 
         let revision = backups.write(original, 1).await;
-        assert!(!original.log().contains("is behind"));
         backups.assert_offers("different histories", revision).await;
         backups.assert_offers("different histories", of_copy).await;
 
@@ -225,5 +224,46 @@ fn a_forced_cluster_is_the_default_only_if_it_had_the_last_backed_up_revision() 
         let (own, _) = force(stale, "of-stale").await;
         assert_warns(stale, "several origins").await;
         own.assert_offers("several origins", newest).await;
+    });
+}
+
+#[test]
+fn a_cluster_that_is_set_up_again_writes_backups_at_once() {
+    run(async |directory| {
+        let backups = Backups(directory.join("backups"));
+        let mut cluster = alone(&directory, "cluster");
+        let member = &mut cluster.members[0];
+        backups.add_to(member);
+        member.start();
+        let of_trial = backups.write(member, 20).await;
+        member.kill();
+        fs::remove_dir_all(member.data_dir()).expect("removed");
+        member.start();
+        assert_warns(member, "several origins").await;
+        for _ in 0..30 {
+            member.client().put("k", "v").await.expect("put");
+        }
+        let real = backups.write(member, 1).await;
+        backups.assert_offers("several origins", real).await;
+        backups.assert_offers("several origins", of_trial).await;
+    });
+}
+
+#[test]
+fn the_own_directory_of_a_leader_that_has_died_is_in_doubt() {
+    run(async |directory| {
+        let mut cluster = Cluster::stopped(&directory, 3, PATIENT);
+        let all = [0, 1, 2].map(|it| Backups(directory.join(format!("backups-{it}"))));
+        for (member, backups) in cluster.members.iter_mut().zip(&all) {
+            backups.add_to(member);
+            member.start();
+        }
+        let leader = cluster.leader().await;
+        let (member, own) = (&mut cluster.members[leader], &all[leader]);
+        let revision = own.write(member, 2).await;
+        let is_marked = async || own.ask(&["verify"]).await.err().such_that(Option::is_some);
+        eventually("the leader marks its directory", LIMIT, is_marked).await;
+        member.kill();
+        own.assert_offers("on the other machines", revision).await;
     });
 }

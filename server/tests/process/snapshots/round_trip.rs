@@ -190,7 +190,35 @@ fn an_outdated_list_of_members_is_refused() {
             .expect_err("it would split the cluster");
         assert!(said.contains("etcd had more members"), "{said}");
         let mut forced = import();
-        forced.arg("--force-new-cluster");
+        forced.args(["--force-new-cluster", "--allow-minority"]);
         execute(forced).await.expect("imported");
+    });
+}
+
+#[test]
+fn a_restore_needs_the_directories_of_a_majority_of_etcd() {
+    let Some(peers) = peers() else { return };
+    run(async |directory| {
+        let mut etcd = Cluster::start_program(&peers.etcd, &directory, 3, FAST).await;
+        let lagging = (etcd.leader().await + 1) % 3;
+        let current = (lagging + 1) % 3;
+        etcd.members[lagging].stop().await;
+        let writers = Writers::start(&etcd.clients()[current..=current], 1, "w/");
+        writers.write(10).await;
+        let acknowledged = writers.stop().await;
+        etcd.members.iter_mut().for_each(|it| it.kill());
+
+        let [lagging, current] = [lagging, current].map(|it| etcd.members[it].data_dir());
+        let mut alone = Cluster::stopped(&create(&directory, "new"), 1, FAST);
+        let member = &mut alone.members[0];
+        let restore = [QUORATE, "restore", "--force-new-cluster", text(&lagging)];
+        let said = execute(creating(&restore, member)).await;
+        let said = said.expect_err("a minority");
+        assert!(said.contains("or give --allow-minority"), "{said}");
+        let both = [&restore[..], &[text(&current)]].concat();
+        execute(creating(&both, member)).await.expect("a majority");
+        member.start();
+        member.serves().await;
+        assert_kept(&acknowledged, member).await;
     });
 }

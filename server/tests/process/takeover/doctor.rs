@@ -93,7 +93,7 @@ fn the_doctor_finds_keys_that_do_not_fit_in_the_memory() {
 }
 
 #[test]
-fn the_doctor_warns_of_keys_of_the_v2_api() {
+fn keys_of_the_v2_api_are_dropped_only_on_request() {
     let Some(etcd) = Etcd::find() else { return };
     let help = Command::new(&etcd.server)
         .arg("--help")
@@ -103,8 +103,8 @@ fn the_doctor_warns_of_keys_of_the_v2_api() {
         return;
     }
     run(async |directory| {
-        let cluster = etcd.start(&directory, 1, &["--enable-v2"]).await;
-        let member = &cluster.members[0];
+        let mut cluster = etcd.start(&directory, 1, &["--enable-v2"]).await;
+        let member = &mut cluster.members[0];
         let stream = TcpStream::connect(("127.0.0.1", member.client_port())).await;
         let (mut stream, mut answer) = (stream.expect("connected"), String::new());
         let request = b"PUT /v2/keys/a?value=b HTTP/1.0\r\n\r\n";
@@ -113,8 +113,18 @@ fn the_doctor_warns_of_keys_of_the_v2_api() {
         assert!(answer.contains("201 Created"), "{answer}");
 
         let said = doctor(member, &[], &["--enable-v2=false"]).await;
-        let said = said.expect("only a warning");
+        let said = said.expect_err("a failure");
         assert!(said.contains("[v2-keys]"), "{said}");
+        member.kill();
+        member.set_program(QUORATE.as_ref());
+        member.add_flags(&["--v2-deprecation=write-only"]);
+        let said = member.fails_to_start().await;
+        let advised = "--v2-deprecation=write-only-drop-data";
+        assert!(said.contains(advised), "{said}");
+        assert_untouched(member);
+        member.add_flags(&[advised]);
+        member.start();
+        member.serves().await;
     });
 }
 

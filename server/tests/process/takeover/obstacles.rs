@@ -65,7 +65,7 @@ const OBSTACLES: &[(Cause, &str, &str)] = &[
 
     (Flags("--data-dir=empty"), "data-directory", "has already been bootstrapped"),
     (Flags("--data-dir=."), "data-directory", "has no data, but"),
-    (Flags("--data-dir=etcd/data/new.etcd"), "data", "Gardener"),
+    (Flags("--data-dir=etcd/data/new.etcd"), "launcher", "Gardener"),
     (Flags("--data-dir=damaged"), "data", "if etcd cannot read it either"),
     (Flags("--take-over-etcd=false"), "data", "--take-over-etcd is false"),
 

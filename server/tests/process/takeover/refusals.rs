@@ -226,3 +226,30 @@ fn the_imported_files_of_etcd_are_set_aside() {
         }
     });
 }
+
+#[test]
+fn the_directory_of_a_launcher_is_refused_unless_it_has_the_data_of_quorate() {
+    run(async |directory| {
+        let mut cluster = Cluster::start(&directory, 1, &[]).await;
+        let member = &mut cluster.members[0];
+        member.kill();
+        let mut own = member.data_dir();
+        for (end, launcher) in [
+            ("etcd/data/new.etcd", "Gardener"),
+            ("k0s/etcd", "k0s"),
+            ("rke2/server/db/etcd", "RKE2 or k3s"),
+        ] {
+            let path = directory.join(end);
+            fs::create_dir_all(&path).expect("writable");
+            member.add_flags(&[&format!("--data-dir={}", path.display())]);
+            let said = member.fails_to_start().await;
+            assert!(said.contains(&format!("directory of {launcher}")), "{said}");
+            fs::remove_dir(&path).expect("it is still empty");
+            fs::rename(own, &path).expect("moved");
+            member.start();
+            member.serves().await;
+            member.kill();
+            own = path;
+        }
+    });
+}

@@ -71,7 +71,7 @@ pub(crate) async fn choose(
         };
         let mut text = error.to_string();
         text += match doubt {
-            Doubt::Elsewhere(_) => {
+            Doubt::Elsewhere(_) | Doubt::Unshared => {
                 ". Look for newer backups on the other machines, or choose one of these:"
             }
             _ => ". Choose one of these backups, or another one of `quorate backup list`:",

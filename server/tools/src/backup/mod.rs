@@ -24,7 +24,7 @@ use super::{
     Result,
     advice::word,
     at,
-    cli::{BackupCommand, DEFAULT_BUMP_REVISION, RestoreBackup},
+    cli::{BackupCommand, RestoreBackup},
     data_dir, new_member,
     progress::{Counted, Step},
     restore::{self, Input},
@@ -134,7 +134,7 @@ pub(super) async fn verify(location: &str, id: Option<BackupId>) -> Result {
                 problems.push(format!("{place}: no backups"))
             }
             // All other doubts are between backups that were just verified.
-            Some(doubt @ Doubt::Elsewhere(_)) => {
+            Some(doubt @ (Doubt::Elsewhere(_) | Doubt::Unshared)) => {
                 problems.push(format!("{place}: {doubt}; {}", doubt.remedy()))
             }
             Some(doubt) => warn(format!("warning: {place}: {doubt}")),
@@ -223,7 +223,7 @@ fn source_of(command: &RestoreBackup) -> String {
 
 /// The same command for another backup, which these words name.
 fn with_backup(command: &RestoreBackup, backup: &str) -> String {
-    let bump = Some(command.bump.bump_revision).filter(|it| *it != DEFAULT_BUMP_REVISION);
+    let bump = command.bump.bump_revision;
     let flags = command
         .member
         .to_flags()

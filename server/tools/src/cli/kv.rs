@@ -276,6 +276,9 @@ pub struct ImportKeys {
     /// Delete the other keys of the prefix
     #[arg(long)]
     pub prune: bool,
+    /// Create only the keys that do not exist, and keep the values of the others
+    #[arg(long, conflicts_with = "prune")]
+    pub only_missing: bool,
     /// Also import, change and prune keys with a lease
     #[arg(long)]
     pub leased: bool,

@@ -30,7 +30,6 @@ pub use kv::{
 };
 pub use migrate::MigrateCommand;
 pub use quota::{QuotaAction, QuotaCommand};
-pub(crate) use restore::DEFAULT_BUMP_REVISION;
 pub use restore::{BumpFlags, NewMemberFlags, RestoreCommand};
 pub(crate) use services::time as service_time;
 pub use services::{RegisterCommand, ServiceFlags, ServicesCommand};

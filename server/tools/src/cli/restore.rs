@@ -4,10 +4,6 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-/// How much the revision increases. Kubernetes recommends this number: no cluster makes so many writes
-/// between two backups.
-pub(crate) const DEFAULT_BUMP_REVISION: i64 = 1_000_000_000;
-
 /// Arguments of `quorate restore`, with the names of `etcdutl snapshot restore`.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = "All members of the new cluster need the same data.")]
@@ -15,6 +11,9 @@ pub struct RestoreCommand {
     /// The snapshot, for example from `etcdctl snapshot save`, or the data directory of a stopped etcd
     #[arg(value_name = "FILE")]
     pub snapshot: PathBuf,
+    /// The data directories of further members of that etcd. Together they must be a majority
+    #[arg(value_name = "DIRECTORY")]
+    pub others: Vec<PathBuf>,
     /// The member
     #[command(flatten)]
     pub member: NewMemberFlags,
@@ -24,6 +23,9 @@ pub struct RestoreCommand {
     /// Accept a data directory of etcd although the new cluster has fewer members
     #[arg(long)]
     pub force_new_cluster: bool,
+    /// Accept the directories of a minority, although the last writes may be missing in them
+    #[arg(long)]
+    pub allow_minority: bool,
     /// The new revision
     #[command(flatten)]
     pub bump: BumpFlags,
@@ -32,11 +34,10 @@ pub struct RestoreCommand {
 /// Flags that determine the revision after a restore.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct BumpFlags {
-    /// Increase the revision by this number, and mark all earlier ones as compacted: so clients that have
-    /// seen later revisions than the snapshot notice that. 0 keeps the revision and the history
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_BUMP_REVISION,
-          value_parser = clap::value_parser!(i64).range(0..=i64::MAX / 4))]
-    pub bump_revision: i64,
+    /// Increase the revision by this number, and mark all earlier ones as compacted. 0 keeps the revision and the
+    /// history [default: the first leader chooses a revision that no earlier cluster has reached]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(0..=i64::MAX / 4))]
+    pub bump_revision: Option<i64>,
     /// Always the case, unless --bump-revision is 0
     #[arg(long, hide = true)]
     mark_compacted: bool,

@@ -11,6 +11,8 @@ use quorate_config::Config;
 use quorate_member::StartError;
 use quorate_proto::insight::{Finding, finding::Severity};
 
+use crate::placement;
+
 /// What only a real start, or another machine, can show.
 const NOT_CHECKED: &str = "the calls from the other machines to this one, and the names that they have for its address; \
     proxies and firewalls that treat HTTP/2 differently without showing it; the certificates of clients, and the server \
@@ -81,7 +83,10 @@ pub(super) async fn examine(candidate: Result<Candidate, String>) -> Vec<Finding
         )
     };
     let mut findings: Vec<Finding> = warnings.iter().chain(&config.warnings).map(warn).collect();
-    findings.extend(data::check_launcher(&config.data_dir));
+    if let Err(error) = placement::check_launcher(&config.data_dir) {
+        let summary = "Another program manages this etcd";
+        findings.push(refused("launcher", summary, error));
+    }
     // Without the directory of etcd, automatic certificates would be created.
     if let Some(finding) = data::check_directory(&config.data_dir) {
         findings.push(finding);

@@ -106,6 +106,8 @@ fn command(command: &Command) -> String {
         } => format!("downgrade to {version}"),
         Command::Downgrade { target: None } => "cancel the downgrade".to_owned(),
         Command::Quota(change) => quota(change),
+        Command::RequireRaise => "require a raise of the revision".to_owned(),
+        Command::RaiseRevision { revision } => format!("raise the revision to {revision}"),
     }
 }
 

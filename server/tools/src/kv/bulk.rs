@@ -157,7 +157,7 @@ fn way_through_backups(
         ),
         Selection::Prefix(_) => (
             format!("export {keys} saved.json {from}"),
-            format!("import {keys} saved.json"),
+            format!("import {keys} saved.json --only-missing"),
         ),
     };
     let [save, put_back] = [save, put_back].map(|it| advice.command(&format!("quorate kv {it}")));
@@ -167,7 +167,7 @@ fn way_through_backups(
         }
         Selection::Key(_) => "This names one key. For a prefix, end the name with /.",
         Selection::Prefix(_) => {
-            "The import also replaces the values of keys that were written again since; --dry-run shows those."
+            "This brings back only the deleted keys. Without --only-missing, the import also replaces newer values."
         }
     };
     let commands = match has_until {

@@ -25,19 +25,29 @@ impl Kv {
         let mut imported = read(&command, &prefix)?;
         let seen = self.store.read(&prefix, 0).await?;
         check_against(&imported, prefix.name(), &seen, command.prune)?;
-        let (mut now, mut steps) = (seen.keys.clone(), Vec::new());
+        let (mut now, mut steps, mut differing) = (seen.keys.clone(), Vec::new(), 0);
         for (name, value) in mem::take(&mut imported.entries) {
             let key: Bytes = [prefix.name(), &name[..]].concat().into();
             if key.is_empty() {
                 return Err("a key has no name; give a prefix".into());
             }
             let before = now.remove(&key);
+            if let Some(existing) = before.as_ref().filter(|_| command.only_missing) {
+                differing += u64::from(existing.value != value);
+                continue;
+            }
             let lease = before.as_ref().map_or(0, |it| it.lease);
             steps.push(vec![Change::new(
                 &key,
                 before.as_ref(),
                 Some(Content { value, lease }),
             )]);
+        }
+        if differing > 0 {
+            let keys = counted(differing, "existing key");
+            remark(format!(
+                "Kept: {keys} with another value in the file; --dry-run without --only-missing shows the differences."
+            ));
         }
         let others = now.iter().filter(|_| command.prune);
         let (kept, pruned): (Vec<_>, Vec<_>) =

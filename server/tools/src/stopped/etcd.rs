@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use quorate_core::members::Member;
+use quorate_ids::MemberId;
 use quorate_offline::import::{EtcdDirectory, EtcdPaths, Imported};
 use quorate_runtime::disk::RealDisk;
 use quorate_storage::{EtcdFiles, ValueOptions};
 
+use super::Stopped;
 use crate::{Result, at, progress::Step, say};
 
 /// The default of etcd's `--max-learners`. Learners do not matter for the subcommands.
@@ -27,7 +29,10 @@ pub(super) async fn find(directory: &Path) -> Result<Option<EtcdDirectory>> {
     Ok(EtcdDirectory::read(&disk, &paths, LEARNERS_MAX, threshold).await?)
 }
 
-pub(super) async fn import(directory: &Path, members_max: usize) -> Result<Imported> {
+pub(super) async fn import(
+    directory: &Path,
+    members_max: usize,
+) -> Result<(MemberId, Stopped, Imported)> {
     let missing = "has no member/snap/db; give the --data-dir of etcd, or use `quorate export` for that of Quorate, \
                    or `quorate backup restore` for a location of backups";
     let read = find(directory)
@@ -46,10 +51,13 @@ pub(super) async fn import(directory: &Path, members_max: usize) -> Result<Impor
     }
     let (later, last) = (read.replayed, read.log.last);
     say(format!(
-        "read the database and {later} later entries; the log ends at term {}, index {}",
-        last.term, last.index
+        "{}: read the database and {later} later entries; the log ends at term {}, index {}",
+        directory.display(),
+        last.term,
+        last.index
     ));
-    Ok(read.data)
+    let (id, member) = Stopped::of_etcd(directory, &read);
+    Ok((id, member, read.data))
 }
 
 /// Returns the parts of `--initial-cluster` for a member.

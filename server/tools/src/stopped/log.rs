@@ -15,7 +15,10 @@ use quorate_founding::{
     takeover::{EtcdLog, Mark},
 };
 use quorate_ids::{ClusterId, MemberId};
-use quorate_offline::stopped::{AnyValues, StoppedError, Survivor, is_same_lineage, stored_state};
+use quorate_offline::{
+    import::EtcdDirectory,
+    stopped::{AnyValues, StoppedError, Survivor, is_same_lineage, stored_state},
+};
 use quorate_runtime::disk::{DirectoryError, Disk, Overlay, RealDisk};
 use quorate_snapshot::ReadValue;
 use quorate_storage::{
@@ -43,6 +46,22 @@ pub(crate) struct Stopped {
 }
 
 impl Stopped {
+    /// Describes a member that has only the log of etcd.
+    pub(super) fn of_etcd(directory: &Path, found: &EtcdDirectory) -> (MemberId, Self) {
+        let own = found.log.after.get(found.owner.member_id);
+        let member = Self {
+            directory: directory.to_owned(),
+            name: own.map(|it| it.name.clone()).unwrap_or_default(),
+            cluster_id: ClusterId(found.owner.cluster_id),
+            origin_state: None,
+            log: found.log.clone(),
+            chosen: None,
+            has_lost_end: false,
+            has_diverged: false,
+        };
+        (MemberId(found.owner.member_id), member)
+    }
+
     /// The order of logs. One of Quorate continues those of etcd.
     pub(crate) fn rank(&self) -> (bool, (u64, u64)) {
         (self.origin_state.is_some(), self.log.last.position())
@@ -134,16 +153,6 @@ pub(super) async fn read(
     if !directory.is_dir() {
         return Err(no_data().into());
     }
-    let stopped = |name, cluster_id, origin_state, log| Stopped {
-        directory: directory.to_owned(),
-        name,
-        cluster_id,
-        origin_state,
-        log,
-        chosen: None,
-        has_lost_end: false,
-        has_diverged: false,
-    };
     let disk = lock(directory)?;
     let etcd_files = etcd::locate(directory);
     let has_etcd_files = etcd_files.is_some();
@@ -154,12 +163,15 @@ pub(super) async fn read(
     }
     match stored_state(directory.to_owned(), disk.clone(), &values.0, SEGMENT_BYTES).await {
         Ok((found, state, values)) if found.last.is_some() || !has_etcd_files => {
-            let log = log_of(&found, &state);
             let member = Stopped {
+                directory: directory.to_owned(),
+                log: log_of(&found, &state),
+                name: found.name,
+                cluster_id: found.cluster_id,
+                origin_state: Some(found.origin_state),
                 has_lost_end: found.has_lost_end,
                 has_diverged: found.has_diverged,
                 chosen: found.chosen,
-                ..stopped(found.name, found.cluster_id, Some(found.origin_state), log)
             };
             Ok((found.member_id, member, (state, Arc::new(values.reader()))))
         }
@@ -170,6 +182,7 @@ pub(super) async fn read(
                                `quorate migrate`; give the directory of the copy, or resolve the alarm";
                 return Err(at(directory)(corrupt).into());
             }
+            let (id, member) = Stopped::of_etcd(directory, &found);
             let state = found
                 .data
                 .data
@@ -178,10 +191,7 @@ pub(super) async fn read(
                 state.map_err(at(directory))?,
                 found.data.values.into_source(),
             );
-            let own = found.log.after.get(found.owner.member_id);
-            let name = own.map(|it| it.name.clone()).unwrap_or_default();
-            let member = stopped(name, ClusterId(found.owner.cluster_id), None, found.log);
-            Ok((MemberId(found.owner.member_id), member, state))
+            Ok((id, member, state))
         }
         Err(StoppedError::Storage(error)) if error.is_damage() => Err(format!(
             "{}; {salvage}, with all directories: this one may have the only copy of some writes",

@@ -63,8 +63,11 @@ impl StoppedDirectory<'_> {
         etcd::find(self.0).await
     }
 
-    /// Returns the data of etcd for a restore. Fails if etcd had more than `members_max` voters.
-    pub(crate) async fn import_etcd(self, members_max: usize) -> Result<Imported> {
+    /// Returns the member of etcd and its data, for a restore. Fails if etcd had more than `members_max` voters.
+    pub(crate) async fn import_etcd(
+        self,
+        members_max: usize,
+    ) -> Result<(MemberId, Stopped, Imported)> {
         etcd::import(self.0, members_max).await
     }
 

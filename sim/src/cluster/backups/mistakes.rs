@@ -10,11 +10,11 @@ use std::{
 };
 
 use quorate_backup::{
-    Backup, BackupError, Catalog, Forced, Generations, Leadership, Location, MemoryStore, Policy,
+    BackupError, Catalog, Forced, Generations, Leadership, Location, MemoryStore, Policy,
     Selection, Store, Writer,
 };
 use quorate_core::{Import, StateMachine};
-use quorate_runtime::BoxFuture;
+use quorate_runtime::{BoxFuture, clock};
 
 use super::{BUMP_REVISION, BackupStore, FOREIGN_TERM, Failure, own};
 use crate::{history::Incident, plan::BackupMistake};
@@ -34,12 +34,12 @@ struct Stranger {
 impl Stranger {
     fn new(
         files: &Arc<MemoryStore>,
-        real: &Backup,
+        cluster_id: u64,
         origin: Option<u64>,
         forced: Option<Forced>,
     ) -> Self {
         let leadership = Leadership {
-            cluster_id: real.series.cluster_id,
+            cluster_id,
             origin,
             forced,
             term: FOREIGN_TERM,
@@ -76,6 +76,16 @@ impl BackupStore {
         self.record(self.try_to_make(mistake).await);
     }
 
+    /// Writes the backups of an earlier cluster with this ID before the members write any, if the plan says so.
+    pub async fn add_earlier_cluster(&self, cluster_id: u64) {
+        let mistake = BackupMistake::EarlierCluster;
+        if self.plan.has_backup_mistake(mistake) && self.made().insert(mistake) {
+            self.mislead();
+            let mut earlier = Stranger::new(&self.files, cluster_id, Some(OTHER_ORIGIN), None);
+            self.record(earlier.write_series(clock::wall()).await);
+        }
+    }
+
     /// Notes that the members have a reason to doubt their backups.
     pub fn mislead(&self) {
         if self.plan.backups.is_some() {
@@ -89,7 +99,12 @@ impl BackupStore {
             return Ok(());
         };
         self.mislead();
-        let mut stranger = Stranger::new(&self.files, real, Some(OTHER_ORIGIN), None);
+        let mut stranger = Stranger::new(
+            &self.files,
+            real.series.cluster_id,
+            Some(OTHER_ORIGIN),
+            None,
+        );
         let now = real.time.duration_since(UNIX_EPOCH)?;
         for _ in 0..series {
             stranger.write_series(now).await?;
@@ -116,14 +131,19 @@ impl BackupStore {
             BackupMistake::RunningCopy => {
                 self.mislead();
                 self.made().insert(mistake);
-                Stranger::new(&self.files, real, Some(origin), None)
+                Stranger::new(&self.files, real.series.cluster_id, Some(origin), None)
                     .write_series(now)
                     .await
             }
             BackupMistake::Drill => {
                 self.mislead();
                 self.made().insert(mistake);
-                let mut drill = Stranger::new(&self.of_drill, real, Some(OTHER_ORIGIN), None);
+                let mut drill = Stranger::new(
+                    &self.of_drill,
+                    real.series.cluster_id,
+                    Some(OTHER_ORIGIN),
+                    None,
+                );
                 drill.write_series(now + DRILL_AHEAD).await
             }
             // The members go on, so this happens to a copy of their files.
@@ -133,15 +153,20 @@ impl BackupStore {
                     from: origin,
                     revision: Some(real.revision - 1),
                 };
-                Stranger::new(&files, real, Some(OTHER_ORIGIN), Some(forced))
-                    .write_series(now)
-                    .await?;
+                Stranger::new(
+                    &files,
+                    real.series.cluster_id,
+                    Some(OTHER_ORIGIN),
+                    Some(forced),
+                )
+                .write_series(now)
+                .await?;
                 match Selection::default().choose(&Catalog::read(&*files).await?) {
                     Err(BackupError::Doubt(_)) => Ok(()),
                     _ => Err("a forced cluster hides newer backups".into()),
                 }
             }
-            BackupMistake::OwnDisks => Ok(()),
+            BackupMistake::OwnDisks | BackupMistake::EarlierCluster => Ok(()),
         }
     }
 

@@ -193,8 +193,9 @@ impl BackupStore {
             ..Selection::default()
         };
         let has_foreign = own(catalog).count() < catalog.backups().len();
+        let may_be_asked = has_foreign || self.plan.has_own_backup_disks();
         if self.has_copy()
-            || has_foreign && matches!(selection.choose(catalog), Err(BackupError::Doubt(_)))
+            || may_be_asked && matches!(selection.choose(catalog), Err(BackupError::Doubt(_)))
         {
             selection.id = own(catalog).max_by_key(|it| it.revision).map(Backup::id);
         }

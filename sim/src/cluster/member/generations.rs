@@ -91,7 +91,7 @@ impl Life {
         self.state().server = Some(server.node().clone());
         tokio::select! {
             biased;
-            reason = server.removed() => self.halt(start, &reason),
+            reason = server.removed() => self.halt(start, &reason.to_string()),
             () = self.read_and_write(start, &server) => {}
         }
     }

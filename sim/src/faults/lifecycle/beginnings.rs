@@ -2,7 +2,7 @@
 
 use std::{
     io::Cursor,
-    sync::{Arc, Mutex},
+    sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
 
@@ -35,6 +35,27 @@ const EARLIER: Duration = Duration::from_millis(500);
 /// The log index of the entry that founds a cluster.
 pub(super) const FOUNDING_INDEX: u64 = 1;
 
+/// What a restore does to the revision.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Bump {
+    /// `--bump-revision 0`.
+    None,
+    /// That flag with [`BUMP_REVISION`].
+    Fixed,
+    /// The first leader raises the revision.
+    ByDefault,
+}
+
+/// The data of a restore.
+#[derive(Clone)]
+pub(super) struct Source {
+    pub(super) data: Import,
+    /// What a founder gets by mistake.
+    pub(super) earlier: Import,
+    /// The lineage that both are from.
+    pub(super) parent: u64,
+}
+
 #[derive(Clone)]
 pub(super) struct Beginnings {
     plan: Arc<Plan>,
@@ -43,6 +64,7 @@ pub(super) struct Beginnings {
     recorder: Recorder,
     patience: Duration,
     backup: Arc<Mutex<Option<Import>>>,
+    last_source: Arc<Mutex<Option<Source>>>,
     roster: Roster,
     machines: Machines,
     disks: Disks,
@@ -57,34 +79,46 @@ impl Beginnings {
             recorder: setup.recorder.clone(),
             patience: setup.patience,
             backup: setup.backup.clone(),
+            last_source: Arc::default(),
             roster: Roster::new(setup),
             machines: Machines::new(setup),
             disks: Disks::new(setup),
         }
     }
 
-    pub(super) async fn restore_cluster(
-        &self,
-        from_backup: bool,
-        bumps: bool,
-        founders: &[Founder],
-        leaves_others: bool,
-    ) {
+    /// Reads the data for a restore from the present cluster.
+    async fn source(&self, from_backup: bool) -> Option<Source> {
         let parent = self.cluster.lineage();
         let earlier = self.snapshot();
         sleep(EARLIER).await;
         let backup = parent.backups.newest().await.filter(|_| from_backup);
-        let (Some(mut earlier), Some(mut data)) = (earlier, backup.or_else(|| self.snapshot()))
-        else {
+        Some(Source {
+            earlier: earlier?,
+            data: backup.or_else(|| self.snapshot())?,
+            parent: parent.number(),
+        })
+    }
+
+    /// With `again`, the source of the last restore is used, if there was one.
+    pub(super) async fn restore_cluster(
+        &self,
+        (from_backup, again): (bool, bool),
+        bump: Bump,
+        founders: &[Founder],
+        leaves_others: bool,
+    ) {
+        let repeated = self.last_source().clone().filter(|_| again);
+        let is_repeated = repeated.is_some();
+        let Some(source) = (match repeated {
+            None => self.source(from_backup).await,
+            repeated => repeated,
+        }) else {
             return;
         };
-        let promised = data.revision;
-        if bumps {
-            data.bump_revision(BUMP_REVISION);
-            earlier.bump_revision(BUMP_REVISION);
-        }
+        *self.last_source() = Some(source.clone());
         // With the same data, a founder could rightly join the old cluster as a late one.
-        let may_stay = promised != parent.recorder.inherited_revision();
+        let inherited = self.cluster.lineage().recorder.inherited_revision();
+        let may_stay = !is_repeated && source.data.revision != inherited;
         for (number, _) in self.cluster.members() {
             let founder = founders.get(number as usize - 1);
             let stays = founder.map_or(leaves_others, |founder| *founder == Founder::Old);
@@ -92,26 +126,34 @@ impl Beginnings {
                 self.machines.switch_off(number);
             }
         }
-        self.found_restored(
-            (data, earlier),
-            (Procedure::Restored, promised),
-            bumps,
-            founders,
-        )
-        .await;
+        let how = match bump {
+            Bump::ByDefault => Procedure::RestoredByDefault,
+            Bump::Fixed | Bump::None => Procedure::Restored,
+        };
+        self.found_restored(source, how, bump, founders).await;
+    }
+
+    fn last_source(&self) -> MutexGuard<'_, Option<Source>> {
+        self.last_source.lock().expect("lock is not poisoned")
     }
 
     /// Starts the first machines as a new cluster, with a snapshot or an earlier one.
     pub(super) async fn found_restored(
         &self,
-        (data, earlier): (Import, Import),
-        (how, promised): (Procedure, i64),
-        bumps: bool,
+        source: Source,
+        how: Procedure,
+        bump: Bump,
         founders: &[Founder],
     ) {
+        let Source {
+            data,
+            earlier,
+            parent,
+        } = source;
         let flags = Flags::new(Start::New((1..=founders.len() as u64).collect()));
-        let state = self.restored(1, &flags, &data, bumps).state().clone();
-        let lineage = self.begin(how, promised, &state, FOUNDING_INDEX);
+        let state = self.restored(1, &flags, &data, bump).state().clone();
+        let lineage = Lineage::new(&self.plan, self.new_recorder(), FOUNDING_INDEX);
+        lineage.begins(how, parent, data.revision, &state);
         let voters = numbers(state.members());
         let recorder = &lineage.recorder;
         recorder.members_changed(FOUNDING_INDEX, voters, Vec::new());
@@ -120,13 +162,13 @@ impl Beginnings {
             let restored = match founder {
                 Founder::Absent | Founder::Old => continue,
                 Founder::Empty => None,
-                Founder::Restored => Some(self.restored(number, &flags, &data, bumps)),
-                Founder::Earlier => Some(self.restored(number, &flags, &earlier, bumps)),
+                Founder::Restored => Some(self.restored(number, &flags, &data, bump)),
+                Founder::Earlier => Some(self.restored(number, &flags, &earlier, bump)),
             };
             // After a bump, the cluster ID does not follow from the flags.
             let is_same =
                 |member: &RestoredMember| member.state().state_hash() == state.state_hash();
-            let belongs = restored.as_ref().map_or(!bumps, is_same);
+            let belongs = restored.as_ref().map_or(bump == Bump::None, is_same);
             let member = self.cluster.member(number);
             self.machines.empty_directory(number);
             member.move_to(if belongs {
@@ -158,17 +200,28 @@ impl Beginnings {
     }
 
     /// Builds a founder as `quorate restore` does.
-    fn restored(&self, number: u64, flags: &Flags, data: &Import, bumps: bool) -> RestoredMember {
+    fn restored(&self, number: u64, flags: &Flags, data: &Import, bump: Bump) -> RestoredMember {
         let config = flags.config(&self.plan, number, self.cluster.lineage().number());
-        let member = RestoredMember::new(&config, data.clone());
+        let mut data = data.clone();
+        data.needs_raise = bump == Bump::ByDefault;
+        if bump == Bump::Fixed {
+            data.bump_revision(BUMP_REVISION);
+        }
+        let member = RestoredMember::new(&config, data);
         let mut member = member.expect("the data of a cluster is valid");
-        if bumps {
+        if bump != Bump::None {
             member.bind_cluster_to_data();
         }
         member
     }
 
-    pub(super) async fn force(&self, members: &Members, target: Target, others_return: bool) {
+    pub(super) async fn force(
+        &self,
+        members: &Members,
+        target: Target,
+        others_return: bool,
+        others_empty_ms: Option<u64>,
+    ) {
         let Some(number) = self.roster.select(members, target) else {
             return;
         };
@@ -179,7 +232,15 @@ impl Beginnings {
         }
         let mut others: Vec<u64> = (1..=self.cluster.len()).collect();
         others.retain(|other| *other != number && self.roster.runs(*other));
+        let is_voter = |id| members.get(id).is_some_and(|it| it.role == Role::Voter);
+        // Such a member has the entry that adds it, so it can be forced afterwards.
+        let is_founder = member.member_id().is_some_and(is_voter) && self.lists(number, number);
         self.machines.switch_all_off();
+        if let Some(for_ms) = others_empty_ms.filter(|_| is_founder) {
+            let founders: Vec<u64> =
+                (others.extract_if(.., |it| self.lists(*it, number))).collect();
+            self.run_empty(&founders, for_ms).await;
+        }
         if !self.force_member(number).await {
             return self.start_all();
         }
@@ -187,6 +248,29 @@ impl Beginnings {
             self.recorder.process(other, ProcessEvent::StartsAgain);
             self.cluster.member(other).start_again();
         }
+    }
+
+    /// Whether the flags of a machine let it found a cluster with this `founder`.
+    fn lists(&self, number: u64, founder: u64) -> bool {
+        let start = self.cluster.member(number).flags().map(|it| it.start);
+        matches!(start, Some(Start::New(founders)) if founders.contains(&founder))
+    }
+
+    /// Lets founders run for a while with empty directories and their old flags. They must wait for the missing one.
+    async fn run_empty(&self, founders: &[u64], for_ms: u64) {
+        let stray = self.stray();
+        for &number in founders {
+            let member = self.cluster.member(number);
+            self.machines.empty_directory(number);
+            self.disks.disk_breaks(number, DiskFault::IsWiped);
+            self.disks.disk_is_well(number);
+            member.move_to(stray.clone());
+            if let Some(flags) = member.flags() {
+                self.machines.start_machine(number, flags);
+            }
+        }
+        sleep(Duration::from_millis(for_ms)).await;
+        self.machines.switch_all_off();
     }
 
     /// Starts a machine with `--force-new-cluster`, while all are switched off. Returns `false` if it has
@@ -325,7 +409,7 @@ impl Beginnings {
         *self.backup() = Some(read_back(export));
     }
 
-    pub(super) fn backup(&self) -> std::sync::MutexGuard<'_, Option<Import>> {
+    pub(super) fn backup(&self) -> MutexGuard<'_, Option<Import>> {
         self.backup.lock().expect("lock is not poisoned")
     }
 }

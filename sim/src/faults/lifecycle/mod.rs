@@ -17,7 +17,12 @@ use std::{sync::Arc, time::Duration};
 use quorate_core::members::Members;
 use tokio::sync::RwLock;
 
-use self::{beginnings::Beginnings, machines::Machines, members::Joins, takeover::Takeovers};
+use self::{
+    beginnings::{Beginnings, Bump},
+    machines::Machines,
+    members::Joins,
+    takeover::Takeovers,
+};
 use super::{
     Setup,
     roster::{Roster, numbers},
@@ -78,18 +83,29 @@ impl Procedures {
             Step::Restore {
                 from_backup,
                 bumps,
+                by_default,
+                again,
                 founders,
                 leaves_others,
             } => {
-                let restored =
-                    self.beginnings
-                        .restore_cluster(from_backup, bumps, &founders, leaves_others);
-                restored.await;
+                let bump = match (by_default, bumps) {
+                    (true, _) => Bump::ByDefault,
+                    (false, true) => Bump::Fixed,
+                    (false, false) => Bump::None,
+                };
+                (self.beginnings)
+                    .restore_cluster((from_backup, again), bump, &founders, leaves_others)
+                    .await;
             }
             Step::Force {
                 target,
                 others_return,
-            } => self.beginnings.force(&members, target, others_return).await,
+                others_empty_ms,
+            } => {
+                (self.beginnings)
+                    .force(&members, target, others_return, others_empty_ms)
+                    .await
+            }
             Step::TakeOver(takeover) => self.takeovers.take_over_etcd(&takeover).await,
         }
     }

@@ -10,7 +10,7 @@ use quorate_runtime::disk::Disk;
 use quorate_snapshot::Export;
 
 use super::{
-    beginnings::{Beginnings, read_back},
+    beginnings::{Beginnings, Bump, Source, read_back},
     machines::Machines,
     members::Joins,
 };
@@ -322,9 +322,13 @@ impl Remedies {
             }
         };
         let data = data.expect("each lineage has a backup");
-        let promised = (how, data.revision);
+        let source = Source {
+            earlier: data.clone(),
+            data,
+            parent: self.cluster.lineage().number(),
+        };
         self.beginnings
-            .found_restored((data.clone(), data), promised, false, &[Founder::Restored])
+            .found_restored(source, how, Bump::None, &[Founder::Restored])
             .await;
         let used = directories
             .iter()

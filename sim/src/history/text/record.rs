@@ -77,6 +77,7 @@ text_form!(struct Pace { request_ms, event_ms, return_ms, renewal_ms, start_ms, 
 
 text_form!(Procedure {
     TakenOver = "taken-over",
+    RestoredByDefault = "default-restored",
     Restored = "restored",
     Salvaged = "salvaged",
     SalvagedWhole = "wholly-salvaged",

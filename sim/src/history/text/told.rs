@@ -15,6 +15,7 @@ text_form!(Told {
     Confirms { witnesses, voters } = "confirms witnesses={} voters={}",
     Relies { is_later } = "relies on the leader asked_later={}",
     Compacts { revision, retention_ms } = "compacts {} retention_ms={}",
+    Raises(revision) = "raises @{}",
     Occupies { bytes, limit, excess_max } = "occupies {} limit={} excess_max={}",
     Polled(poll) = "is polled {}",
     HasRoom = "has room",

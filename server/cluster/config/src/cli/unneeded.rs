@@ -52,7 +52,6 @@ const UNNEEDED: &[(&str, Form, &str)] = &[
     ("raft-write-timeout", Value, PINGS),
     ("socket-reuse-address", Off, "addresses can always be used again after a restart"),
     ("unsafe-no-fsync", Off, "writes are always synced"),
-    ("v2-deprecation", Value, "there is no v2 store"),
 ];
 
 /// Flags that must not be ignored, and what to do instead.

@@ -75,8 +75,10 @@ impl LeaseUpkeep {
                 return None;
             };
             // Before the first entry of this term is applied, the state may lack renewals that the
-            // previous leader has replicated.
-            if self.replica.with_state(|state| Term(state.applied_term())) != term {
+            // previous leader has replicated. Before a pending raise, an expiry would use a revision again.
+            if (self.replica)
+                .with_state(|state| Term(state.applied_term()) != term || state.has_pending_raise())
+            {
                 return None;
             }
             if leases.take_over(term, self.batch_max, || self.replica.try_view()) {

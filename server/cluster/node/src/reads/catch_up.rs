@@ -20,7 +20,7 @@ pub enum KnownUsers {
     /// Its log contains changes that it has not applied yet.
     InLog,
     /// It is new, and has not caught up yet. Authentication may be enabled in the cluster, although it
-    /// is not in its state.
+    /// is not in its state. Or it was forced, and its state does not show the pending raise yet.
     NotReceived,
 }
 

@@ -8,6 +8,7 @@ mod compaction;
 mod comparison;
 mod corruption;
 mod old_releases;
+mod raise;
 mod value_files;
 
 use std::{sync::Arc, time::Duration};
@@ -23,6 +24,7 @@ pub(super) use self::{
     comparison::Comparison,
     corruption::CorruptionCheck,
     old_releases::report_old_releases,
+    raise::Raise,
     value_files::ValueFiles,
 };
 use super::{Setup, space::PrefixQuotas};

@@ -100,9 +100,9 @@ impl Applier {
                 let snapshot = StoredSnapshot::open(&checkpoints, latest).await?;
                 let (index, hash) = (latest.position.entry_index(), snapshot.running_hash()?);
                 replica.running_hash.restart(index, hash);
-                replica
-                    .manual_alarms
-                    .set(snapshot.membership()?.manual_alarms);
+                let description = snapshot.membership()?;
+                log.term_edges.recall(&description);
+                replica.manual_alarms.set(description.manual_alarms);
                 snapshot.meta()?
             }
         };
@@ -246,7 +246,7 @@ impl Applier {
         self.replica.metrics.set_restoring(true);
         let (position, bytes) = (snapshot.read().position(), snapshot.content().bytes);
         let running_hash = snapshot.running_hash()?;
-        let manual_alarms = snapshot.membership()?.manual_alarms;
+        let description = snapshot.membership()?;
         let values = &self.replica.values;
         let needs = snapshot.needs(values).await?;
         self.replica.make_room(needs.memory_bytes).await;
@@ -261,7 +261,8 @@ impl Applier {
         tracing::info!(index = index.get(), bytes, "state replaced by a snapshot");
         probe!(SnapshotInstalled);
         self.replica.running_hash.restart(index, running_hash);
-        self.replica.manual_alarms.set(manual_alarms);
+        self.log.term_edges.recall(&description);
+        self.replica.manual_alarms.set(description.manual_alarms);
         self.replica.replace(machine, bytes);
         self.replica.metrics.set_restoring(false);
         Ok(())
@@ -319,6 +320,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
             },
             running_hash: self.replica.running_hash.latest().map(|it| it.hash),
             manual_alarms: self.replica.manual_alarms.get(),
+            term_edges: self.log.term_edges.all(),
             view: Some(self.replica.view().await),
         }
     }

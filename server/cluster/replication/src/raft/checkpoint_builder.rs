@@ -3,8 +3,9 @@
 use std::{io, sync::Arc, time::Duration};
 
 use openraft::RaftSnapshotBuilder;
-use quorate_core::View;
+use quorate_core::{Version, View};
 use quorate_ids::Index;
+use quorate_proto::peer;
 use quorate_runtime::{clock, task};
 use quorate_storage::{
     Checkpoint, CheckpointReader, Checkpoints, LargeValues, Need, SPACE_RETRY_INTERVAL,
@@ -36,6 +37,7 @@ pub(super) struct CheckpointBuilder {
     /// The running hash after the last entry of the view.
     pub(super) running_hash: Option<u32>,
     pub(super) manual_alarms: Vec<u64>,
+    pub(super) term_edges: Vec<peer::LogId>,
     /// `None` after the checkpoint is written. Dropping the view may free large parts of an old
     /// state.
     pub(super) view: Option<View>,
@@ -95,6 +97,10 @@ impl CheckpointBuilder {
             let mut membership = convert::stored_membership_to_wire(&self.meta.last_membership);
             membership.running_hash = self.running_hash;
             membership.manual_alarms.clone_from(&self.manual_alarms);
+            // The receiver of a snapshot encodes the description again, so an older release would get other checksums.
+            if view.cluster_version() >= Some(Version::RAISES) {
+                membership.term_edges.clone_from(&self.term_edges);
+            }
             snapshot::begin(
                 &self.checkpoints,
                 self.meta.last_log_id,

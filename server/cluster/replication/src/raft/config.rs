@@ -42,6 +42,8 @@ pub struct ConsensusOptions {
     pub founders: Vec<Member>,
     /// `--force-new-cluster`: continue without the other members.
     pub remove_others: bool,
+    /// Whether this member was forced, and may lack committed writes. It then requires a [raise](quorate_core::raise).
+    pub requires_raise: bool,
     /// The newest cluster version whose entries and checkpoints this member accepts.
     pub version: Version,
 }
@@ -115,6 +117,7 @@ mod tests {
                 checkpoint_chunk_bytes: 1,
                 founders: Vec::new(),
                 remove_others: false,
+                requires_raise: false,
                 version: Version::LATEST,
             };
             let config = config(&options).expect("valid");

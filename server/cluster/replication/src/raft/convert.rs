@@ -212,6 +212,7 @@ fn membership_from_wire(wire: peer::Membership) -> Result<Membership, Malformed>
 
 pub(super) fn stored_membership_to_wire(stored: &StoredMembership) -> peer::StoredMembership {
     peer::StoredMembership {
+        term_edges: Vec::new(),
         log_id: stored.log_id().map(log_id_to_wire),
         membership: Some(membership_to_wire(stored.membership())),
         running_hash: None,

@@ -14,7 +14,7 @@ use std::{
 use bytes::Bytes;
 use openraft::storage::RaftLogStorage as _;
 use quorate_core::{
-    Command, StateMachine,
+    Command, StateMachine, Version,
     auth::Author,
     codec::encode_command,
     command::Proposal,
@@ -78,17 +78,41 @@ pub(super) async fn begin(
     {
         log_store.save_committed(Some(first.log_id)).await?;
     }
-    if options.remove_others {
-        remove_others(log_store, member_id).await?;
-    }
+    append_alone(log_store, member_id, forced_entries(options)?).await?;
     Ok(is_founder)
 }
 
-/// Appends an entry that removes all other members, so that this one can elect itself. Unlike in etcd,
-/// entries that may not be committed stay in the log: a majority may have acknowledged them.
-async fn remove_others(log_store: &mut LogStore, member_id: MemberId) -> io::Result<()> {
+/// Returns the entries of a forced start. The removal of the others comes last, so that no crash can leave it without the
+/// raise. With that entry, this member can elect itself.
+fn forced_entries(options: &ConsensusOptions) -> io::Result<Vec<Payload>> {
+    let (id, version) = (options.member_id, options.version);
+    let payload = |command, membership| Payload {
+        membership,
+        proposal: Some(encode(&command)),
+    };
+    let mut entries = Vec::new();
+    if options.requires_raise && version >= Version::RAISES {
+        entries.push(payload(Command::ClusterVersion { version }, None));
+        entries.push(payload(Command::RequireRaise, None));
+    }
+    if options.remove_others {
+        let (voters, nodes) = (BTreeSet::from([id]), BTreeMap::from([(id, ())]));
+        let alone = Membership::new(vec![voters], nodes).map_err(io::Error::other)?;
+        let removal = MemberChange::RemoveOthers { id: id.get() };
+        entries.push(payload(Command::Members(removal), Some(Box::new(alone))));
+    }
+    Ok(entries)
+}
+
+/// Appends entries in a term of their own. Unlike in etcd, entries that may not be committed stay in the log: a majority may
+/// have acknowledged them.
+async fn append_alone(
+    log_store: &mut LogStore,
+    member_id: MemberId,
+    entries: Vec<Payload>,
+) -> io::Result<()> {
     let progress = log_store.progress();
-    let Some(last) = progress.last else {
+    let Some(last) = progress.last.filter(|_| !entries.is_empty()) else {
         return Ok(());
     };
     // No member has led in this term.
@@ -96,33 +120,25 @@ async fn remove_others(log_store: &mut LogStore, member_id: MemberId) -> io::Res
     log_store
         .save_vote(&Vote::new(term.get(), member_id))
         .await?;
-    let (voters, nodes) = (
-        BTreeSet::from([member_id]),
-        BTreeMap::from([(member_id, ())]),
-    );
-    let membership = Membership::new(vec![voters], nodes).map_err(io::Error::other)?;
-    let payload = Payload {
-        membership: Some(Box::new(membership)),
-        proposal: Some(change(MemberChange::RemoveOthers {
-            id: member_id.get(),
-        })),
-    };
-    let log_id = convert::log_id(term, last.index + 1);
-    log_store.write(Entry { log_id, payload }).await
+    for (index, payload) in (last.index + 1..).zip(entries) {
+        let log_id = convert::log_id(term, index);
+        log_store.write(Entry { log_id, payload }).await?;
+    }
+    Ok(())
 }
 
 /// Returns the proposal of the first entry.
 pub(super) fn proposal(founders: Vec<Member>) -> Bytes {
-    change(MemberChange::Found { members: founders }).0
+    encode(&Command::Members(MemberChange::Found { members: founders })).0
 }
 
-fn change(change: MemberChange) -> EncodedProposal {
-    let mut command = Vec::new();
-    encode_command(&Author::Member, &Command::Members(change), &mut command);
+fn encode(command: &Command) -> EncodedProposal {
+    let mut encoded = Vec::new();
+    encode_command(&Author::Member, command, &mut encoded);
     let proposal = Proposal {
         request_id: 0,
         time_ms: 0,
-        command: command.into(),
+        command: encoded.into(),
     };
     EncodedProposal(proposal.encode())
 }

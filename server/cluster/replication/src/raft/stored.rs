@@ -49,19 +49,18 @@ pub async fn checkpoint(storage: &Storage) -> Result<io::Result<StateMachine>, S
     Ok(super::restore(reader, storage.values.clone()).await)
 }
 
-/// Whether an entry after `applied_index` may change users, roles or permissions. Until such
-/// entries are applied or removed, this member can't check permissions.
+/// Whether an entry after `applied_index` has a command that `is_wanted`.
 ///
 /// # Errors
 /// The log cannot be read, or contains an entry that this version cannot decode.
-pub fn may_change_auth(log: &LogStore, applied_index: Index) -> BoxFuture<'_, io::Result<bool>> {
+pub fn has_unapplied(
+    log: &LogStore,
+    applied_index: Index,
+    is_wanted: fn(&Command) -> bool,
+) -> BoxFuture<'_, io::Result<bool>> {
     Box::pin(async move {
-        let changes_auth = |entry| {
-            let decoded = decode(entry)?;
-            let is_found = decoded.is_some_and(|it| matches!(it.command, Command::Auth(_)));
-            Ok(is_found.then_some(()))
-        };
-        let found = find(log, applied_index.get()..u64::MAX, changes_auth).await?;
+        let look = |entry| Ok(decode(entry)?.filter(|it| is_wanted(&it.command)));
+        let found = find(log, applied_index.get()..u64::MAX, look).await?;
         Ok(found.is_some())
     })
 }

@@ -252,5 +252,6 @@ pub(super) fn operation(command: &Command) -> &'static str {
         Command::ClusterVersion { .. } => "ClusterVersionSet",
         Command::Downgrade { .. } => "DowngradeInfoSet",
         Command::Quota(_) => "Quota",
+        Command::RequireRaise | Command::RaiseRevision { .. } => "RaiseRevision",
     }
 }

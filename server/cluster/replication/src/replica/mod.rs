@@ -263,6 +263,8 @@ impl Replica {
             Box::pin(self.publish_in_background(applied.revision, events)).await;
         } else if !applied.events.is_empty() {
             self.watches.publish(applied.revision, &applied.events);
+        } else if let Command::RaiseRevision { .. } = entry.command {
+            self.watches.restored(applied.revision);
         }
         self.audit(proposal, &applied, omitted);
         let outcome = Outcome {

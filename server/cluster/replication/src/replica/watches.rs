@@ -203,7 +203,7 @@ impl Watches {
         replace()
     }
 
-    /// Called when a checkpoint has replaced the state, which is now at `revision`. There are no
+    /// Called when a checkpoint or a raise has taken the state to `revision`. There are no
     /// events for this change, so watchers catch up from the history of the state.
     pub fn restored(&self, revision: i64) {
         let mut inner = self.inner();

@@ -188,3 +188,65 @@ fn a_restore_to_a_time_does_not_trust_a_wrong_clock() {
         assert_eq!(doubt_of(&leader, Selection::default()), None);
     }
 }
+
+#[test]
+fn a_restore_to_a_time_asks_if_the_clock_of_the_last_leader_was_behind() {
+    let (month, mut leader) = (720 * HOUR, Leader::new(Arc::default(), 1));
+    for (term, now) in [(2, 2 * month), (3, month)] {
+        leader = leader.copy(term);
+        leader.now = now;
+        leader.run(3);
+    }
+    let selection = Selection {
+        time: Some(SystemTime::UNIX_EPOCH + 2 * month + 4 * HOUR),
+        ..Selection::default()
+    };
+    let doubt = doubt_of(&leader, selection);
+    assert!(matches!(doubt, Some(Doubt::Clock(..))), "{doubt:?}");
+}
+
+#[test]
+fn a_cluster_that_is_behind_the_backups_of_an_earlier_one_writes_its_own_and_keeps_those() {
+    for earlier_origin in [Some(1), None] {
+        let mut earlier = Leader::with_origin(Arc::default(), 1, earlier_origin);
+        earlier.run(200);
+        let kept = earlier.catalog().backups().to_vec();
+        let mut leader = Leader::with_origin(earlier.store, 1, Some(7));
+        leader.run(90);
+        let pruned = leader.writer.prune(leader.now).now_or_never();
+        pruned.unwrap().unwrap();
+        let catalog = leader.catalog();
+        assert!(catalog.backups().starts_with(&kept));
+        assert_eq!(last(catalog.backups()).revision, 91);
+        assert_eq!(doubt(&catalog), Some(Doubt::SeveralOrigins));
+    }
+}
+
+#[test]
+fn the_last_backup_of_a_leader_is_in_doubt_while_it_knows_of_other_stores() {
+    let mut leader = Leader::new(Arc::default(), 1);
+    leader.run(2);
+    let (store, full) = (leader.store.clone(), leader.catalog().backups()[0]);
+    let note = |is_shared| {
+        let noted = note_sharing(&*store, &full, is_shared).now_or_never();
+        noted.unwrap().unwrap();
+    };
+    note(false);
+    leader.run(12);
+    assert_eq!(numbers(&leader), [1, 2]);
+    let newest = Selection::default();
+    assert_eq!(doubt_of(&leader, newest), Some(Doubt::Unshared));
+    let time = Some(SystemTime::UNIX_EPOCH + 5 * HOUR);
+    assert_eq!(doubt_of(&leader, Selection { time, ..newest }), None);
+    assert_eq!(doubt_of(&leader, named("2")), None);
+    note(true);
+    assert_eq!(doubt_of(&leader, newest), None);
+}
+
+#[test]
+fn a_generation_takes_the_clock_only_for_data_from_beyond_its_range() {
+    // The beginning of 2028.
+    let (wall_ms, by_clock) = (1_830_297_600_000, 3_153_600_000_000);
+    assert_eq!(begins_at(3, 7, wall_ms), first_revision(3));
+    assert_eq!(begins_at(3, first_revision(4), wall_ms), by_clock);
+}

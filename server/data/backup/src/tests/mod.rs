@@ -320,19 +320,6 @@ fn a_missing_file_is_noticed_and_ends_the_series() {
 }
 
 #[test]
-fn a_cluster_that_has_lost_its_data_writes_no_backup() {
-    let mut leader = Leader::new(Arc::default(), 1);
-    leader.run(3);
-    let mut empty = Leader::with_origin(leader.store, 1, Some(7));
-    let said = empty.back_up().unwrap_err().to_string();
-    assert!(
-        said.contains("revision 4; restore that with `--backup 1.2`"),
-        "{said}"
-    );
-    assert_eq!(empty.restore(Selection::default()).unwrap().revision(), 4);
-}
-
-#[test]
 fn backups_continue_when_a_role_with_too_long_a_name_is_deleted() {
     let name = "r".repeat(quorate_snapshot::NAME_BYTES_MAX + 1);
     let auth = |request| Command::Auth(Valid::<AuthRequest>::check(request).unwrap());

@@ -6,7 +6,7 @@ use quorate_ids::{DirectoryId, MemberId};
 use super::Waiting;
 use crate::introduction::Answer;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
     /// The cluster, or a majority of its founders, has recorded this member's directory ID.
     LetIn,

@@ -195,6 +195,10 @@ impl World {
                     own.has_state || !is_beside_data,
                     "no empty cluster is founded against an answer with data",
                 )?;
+                check(
+                    own.has_state || answers.len() + 1 == self.machines.len(),
+                    "no empty cluster is founded while a founder is silent",
+                )?;
                 self.attempt(machine, agreement)
             }
             application::Step::Admitted(origin_state) => {

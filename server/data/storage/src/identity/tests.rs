@@ -212,3 +212,18 @@ fn a_divergence_needs_format_4() {
         assert_eq!(Identity::load(&disk).await.unwrap(), Some(identity));
     });
 }
+
+#[test]
+fn only_a_member_that_was_left_behind_has_format_5() {
+    run(async {
+        let disk = disk(1);
+        let mut identity = join(&disk).await;
+        identity.record.bars.insert(Bar::LeftBehind);
+        identity.write(&disk).await.unwrap();
+        let text = String::from_utf8(disk.content(IDENTITY_FILE).unwrap()).unwrap();
+        for line in ["format 5", "left-behind"] {
+            assert!(text.lines().any(|found| found == line), "{text}");
+        }
+        assert_eq!(Identity::open_joined(&disk).await.unwrap(), Some(identity));
+    });
+}

@@ -9,8 +9,6 @@ use quorate_ids::MemberId;
 use quorate_offline::import::ReadError;
 use quorate_proto::refusal::MEMBER_REMOVED;
 
-const GARDENER_DIRECTORY: &str = "etcd/data/new.etcd";
-
 /// Why the data of etcd is not taken over.
 #[derive(Debug, thiserror::Error)]
 pub enum TakeoverError {
@@ -20,13 +18,13 @@ pub enum TakeoverError {
          flag, give another --data-dir, or import the data with: {0}"
     )]
     TurnedOff(String),
-    /// Its sidecar deletes a directory without a database of etcd.
+    /// Clients have used the v2 API, whose keys would be lost.
     #[error(
-        "the data of etcd is not taken over: {GARDENER_DIRECTORY} is the directory of Gardener, whose \
-         etcd-backup-restore would delete it afterwards; go back to etcd; see \
-         docs/recover/troubleshooting.md#takeover-of-etcd"
+        "cannot take over the data of etcd: it has keys of the v2 API, which Quorate would drop; go back to etcd, and move \
+         the programs that use them to the v3 API; when nothing needs those keys, give \
+         --v2-deprecation=write-only-drop-data; see docs/recover/troubleshooting.md#takeover-of-etcd"
     )]
-    Gardener,
+    V2Keys,
     /// The files cannot be read.
     #[error("cannot take over the data of etcd: {0}")]
     Read(#[from] ReadError),
@@ -130,9 +128,6 @@ pub enum TakeoverError {
 impl TakeoverError {
     /// Fails if this configuration allows no takeover.
     pub(super) fn check(config: &Config) -> Result<(), Self> {
-        if config.data_dir.ends_with(GARDENER_DIRECTORY) {
-            return Err(Self::Gardener);
-        }
         if config.takes_over_etcd {
             return Ok(());
         }

@@ -185,10 +185,7 @@ impl Takeover {
         admission: &Admission,
         options: ValueOptions,
     ) -> Result<(KnownCluster, Option<(StateMachine, FirstElection)>), StartError> {
-        let mut cluster = KnownCluster {
-            members: self.state.members().clone(),
-            source: Source::TakenOver,
-        };
+        let mut cluster = KnownCluster::new(self.state.members().clone(), Source::TakenOver);
         let mut election = FirstElection::default();
         let read = self.values.into_source();
         if let Way::Choice(mut choice) = self.way {

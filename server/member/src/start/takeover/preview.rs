@@ -26,8 +26,6 @@ pub struct Preview {
     pub memory_bytes: u64,
     /// Above that, the member would raise NOSPACE.
     pub memory_bytes_max: u64,
-    /// Whether clients have used the v2 API.
-    pub has_v2_keys: bool,
 }
 
 /// Makes the checks of the first step of a takeover, but takes no lock. So if etcd writes meanwhile, intact
@@ -57,6 +55,5 @@ pub async fn preview(
         size_bytes: source.state.size_bytes(),
         memory_bytes: source.state.memory_bytes(),
         memory_bytes_max: node_options(config, tuning, &owner).state_memory_bytes_max,
-        has_v2_keys: source.has_v2_keys,
     }))
 }

@@ -30,7 +30,6 @@ pub(super) struct Source {
     pub(super) term: Term,
     pub(super) log: EtcdLog,
     pub(super) is_restored: bool,
-    pub(super) has_v2_keys: bool,
     pub(super) files: Vec<Arc<dyn DiskFile>>,
     /// The state that the cluster begins with if it continues this log.
     pub(super) state: StateMachine,
@@ -85,6 +84,10 @@ pub(super) async fn read(
         let Some(read) = read.map_err(TakeoverError::Read)? else {
             return Ok(None);
         };
+        // A takeover that has shut etcd out must go on.
+        if read.has_v2_keys && found == EtcdFiles::InPlace && !config.drops_v2_keys {
+            return Err(TakeoverError::V2Keys.into());
+        }
         let source = check(&config, &*root, read)?;
         // Later, the member can only wait for space.
         if found == EtcdFiles::InPlace {
@@ -103,12 +106,6 @@ pub(super) async fn read(
 fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source, StartError> {
     if read.is_corrupt {
         return Err(TakeoverError::Corrupt.into());
-    }
-    if read.has_v2_keys {
-        tracing::warn!(
-            code = "takeover-skips-v2",
-            "etcd has keys of the v2 API; they are not taken over, and stay in its files"
-        );
     }
     let members = founders(config, MemberId(read.owner.member_id), &read.log.after)?;
     let state = read.data.data.finish(members.iter().cloned().collect());
@@ -129,7 +126,6 @@ fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source
         term: read.term,
         log: read.log,
         is_restored: read.is_restored,
-        has_v2_keys: read.has_v2_keys,
         files: read.files,
         state,
         values: read.data.values,

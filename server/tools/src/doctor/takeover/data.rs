@@ -25,19 +25,6 @@ const READS_MAX: usize = 3;
 const PAUSE_BASE_S: f64 = 1.0;
 const PAUSE_PER_GB_S: f64 = 11.0;
 
-/// The ends of the data directories of programs that start etcd, and open its files.
-const LAUNCHERS: [(&str, &str); 2] = [("k0s/etcd", "k0s"), ("server/db/etcd", "RKE2 or k3s")];
-
-pub(super) fn check_launcher(directory: &Path) -> Option<Finding> {
-    let (_, launcher) = LAUNCHERS.iter().find(|(end, _)| directory.ends_with(end))?;
-    Some(Check("launcher", Severity::Warning).found(
-        &format!("This etcd seems to belong to {launcher}"),
-        directory.display(),
-        "That program needs the files of etcd, and fails after a takeover.",
-        "Run Quorate as its external etcd instead; `quorate migrate` copies the data.",
-    ))
-}
-
 pub(super) fn check_directory(directory: &Path) -> Option<Finding> {
     let (check, shown) = (
         Check("data-directory", Severity::Failure),
@@ -122,6 +109,9 @@ pub(super) async fn read(config: &Config) -> Result<Preview, Box<Finding>> {
                 let next_step = "Do what the message says, or stop etcd on this machine. Then run this command again, because it has skipped the checks of the network.";
                 Check("free-space", Severity::Failure).found(summary, error, cause, next_step)
             }
+            Err(error @ StartError::Takeover(TakeoverError::V2Keys)) => {
+                refused("v2-keys", "Keys of the v2 API would be lost", error)
+            }
             Err(error) => refused("data", summary, error),
         };
         return Err(Box::new(finding));
@@ -130,14 +120,6 @@ pub(super) async fn read(config: &Config) -> Result<Preview, Box<Finding>> {
 
 pub(super) fn check_data(preview: &Preview) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if preview.has_v2_keys {
-        findings.push(Check("v2-keys", Severity::Warning).found(
-            "Keys of the v2 API would be left behind",
-            "the log or the newest snapshot has such keys",
-            "Quorate has only the v3 API.",
-            "Move the programs that use them to the v3 API first.",
-        ));
-    }
     if preview.memory_bytes >= preview.memory_bytes_max {
         findings.push(Check("memory", Severity::Failure).found(
             "The keys do not fit in the memory",

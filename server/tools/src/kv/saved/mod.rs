@@ -87,12 +87,12 @@ async fn export(
         .filter(|_| !command.dry_run && export.format != KeysFormat::Consul)
     {
         let import = format!(
-            "quorate kv import {} {}",
+            "quorate kv import {} {} --only-missing",
             export.prefix.arguments(),
             word(path.display())
         );
         remark(format!(
-            "To put these keys into the cluster, in place of their present values: {}",
+            "To put back the keys that the cluster lacks: {}",
             advice.command(&import)
         ));
     }

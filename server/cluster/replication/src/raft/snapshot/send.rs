@@ -25,11 +25,7 @@ use tonic::{Code, Status};
 
 use super::{StoredSnapshot, extent_from_wire, extent_to_wire, missing::REQUESTS_AHEAD};
 use crate::{
-    raft::{
-        convert,
-        traffic::TracedPeer,
-        types::{LogId, Vote},
-    },
+    raft::{convert, traffic::TracedPeer, types::Vote},
     values,
 };
 
@@ -156,16 +152,13 @@ pub(in crate::raft) async fn send(
     peer: &TracedPeer,
     vote: Vote,
     snapshot: StoredSnapshot,
-    term_edges: Vec<LogId>,
+    term_edges: Vec<peer::LogId>,
     transfers: Transfers,
 ) -> Result<Vote, Broken> {
     let unreadable = |error: io::Error| Broken::Refused(Status::internal(error.to_string()));
     let head = peer::SnapshotHead {
         vote: Some(convert::vote_to_wire(&vote)),
-        term_edges: term_edges
-            .into_iter()
-            .map(convert::log_id_to_wire)
-            .collect(),
+        term_edges,
         ..head(&snapshot).map_err(unreadable)?
     };
     let (parts, mut queue) = mpsc::channel(CHUNKS_AHEAD);

@@ -68,6 +68,7 @@ async fn start(voters: u64) -> Consensus {
         checkpoint_chunk_bytes: 1024,
         founders: (1..=voters).map(founder).collect(),
         remove_others: false,
+        requires_raise: false,
         version: Version::LATEST,
     };
     let peers = Peers::new(ClusterId(2), OWN, OriginState::Missing, Outgoing::default());
