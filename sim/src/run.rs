@@ -176,6 +176,9 @@ mod simulated {
             return Vec::new();
         }
         injector.finish_programs().await;
+        if !plan.schedule.lost.is_empty() {
+            await_bootstrap(&plan, &cluster).await;
+        }
         injector.losses.give_up(&plan);
         let core = injector.settle_members(&plan).await;
         let (lineage, clients) = (cluster.lineage(), injector.clients());
@@ -226,6 +229,15 @@ mod simulated {
         }
         lineage.backups.restore_everything().await;
         core
+    }
+
+    /// Waits for the first leader, up to the time limit for recovery. A bootstrap needs all initial members, so none is
+    /// lost for good before it.
+    async fn await_bootstrap(plan: &Plan, cluster: &Cluster) {
+        let last_ms = elapsed_ms() + plan.schedule.quiet_ms;
+        while !cluster.lineage().recorder.has_had_leader() && elapsed_ms() < last_ms {
+            sleep(SETTLED_POLL).await;
+        }
     }
 
     /// How long a run may continue after the last fault is over: the time limit for recovery, then

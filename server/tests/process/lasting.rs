@@ -103,8 +103,13 @@ fn a_leader_that_commits_nothing_is_not_healthy() {
         let mut cluster = Cluster::stopped(&directory, 3, &[]);
         cluster.members[0].add_flags(&["--leader-priority=2"]);
         cluster.members[1].add_flags(&["--leader-priority=0"]);
+        cluster.members[2].add_flags(&["--leader-priority=0"]);
         cluster.members[0].start();
         let _follower = crate::syncs::start(&cluster.members[1], &directory);
+        // The bootstrap needs all members.
+        cluster.members[2].start();
+        cluster.members[2].serves().await;
+        cluster.members[2].kill();
         let leader = &cluster.members[0];
         let (client, id) = (leader.client(), leader.id().await);
         eventually("it leads", LIMIT, async || {

@@ -2,9 +2,12 @@
 
 use std::{net::Ipv4Addr, process::Command, time::Duration};
 
-use crate::harness::{
-    Client, Cluster, FAST, Member, NameServer, Port, Process, QUORATE, eventually, is_in_namespace,
-    run,
+use crate::{
+    harness::{
+        Client, Cluster, FAST, Member, NameServer, Port, Process, QUORATE, eventually,
+        is_in_namespace, run,
+    },
+    snapshots::mistakes::two_of_three,
 };
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -65,9 +68,7 @@ fn an_added_member_waits_until_the_name_of_another_one_resolves() {
     }
     run(async |directory| {
         let server = NameServer::start(&directory, PATIENT_S).await;
-        let mut cluster = Cluster::stopped(&directory, 3, FAST);
-        cluster.members[..2].iter_mut().for_each(Member::start);
-        cluster.leader().await;
+        let mut cluster = two_of_three(&directory).await;
         let flag = list(&cluster.members, |it| match it.name() {
             "m1" => named_url(it),
             _ => it.peer_url(),

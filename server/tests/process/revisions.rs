@@ -110,7 +110,8 @@ fn a_restore_asks_if_the_forced_member_was_behind_the_backups() {
                 cluster.members[0].kill();
                 old = backups.write(&cluster.members[1], 1).await;
             }
-            cluster.members.iter_mut().for_each(Member::kill);
+            let running = &mut cluster.members[usize::from(is_behind)..];
+            running.iter_mut().for_each(Member::kill);
             force(&mut cluster.members[0]);
             cluster.members[0].serves().await;
             let new = backups.write(&cluster.members[0], 1).await;

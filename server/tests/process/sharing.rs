@@ -184,7 +184,9 @@ fn the_running_member_with_the_highest_priority_leads() {
             let is_it = async || cluster.leader().await.equal_to(member);
             eventually("the preferred member leads", LIMIT, is_it).await;
         };
-        cluster.members[..2].iter_mut().for_each(Member::start);
+        cluster.members.iter_mut().for_each(Member::start);
+        leads(&cluster, 2).await;
+        cluster.members[2].stop().await;
         leads(&cluster, 1).await;
         let writers = Writers::start(&cluster.clients()[..2], 1, "w/");
         cluster.members[2].start();

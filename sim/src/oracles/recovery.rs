@@ -118,6 +118,7 @@ fn check_kept_entries(history: &History) -> Result<(), Finding> {
         };
         let now = (view.committed, term, record);
         if let Some((index, old_term, before)) = known.insert((member, view.process), now)
+            && before >= last_loss
             && old_term < term
             && (first_indexes.range(old_term + 1..=term)).any(|(_, first)| *first <= index)
         {

@@ -388,6 +388,11 @@ impl Recorder {
         })
     }
 
+    /// Whether a leader has committed an entry. The founders write the first entry without a leader.
+    pub fn has_had_leader(&self) -> bool {
+        self.known(|known| known.committed.len() > 1)
+    }
+
     /// The next revision of each open watch.
     pub fn watch_positions(&self) -> Vec<i64> {
         self.known(|known| known.open_watches.values().map(|(_, next)| *next).collect())

@@ -107,7 +107,10 @@ pub enum Halt {
     /// It decides again after a pause.
     Wait(Waiting),
     /// It stops, because the cluster does not list it, or a member has gone on without the others.
-    Removed,
+    Removed {
+        /// Whether a member has gone on alone.
+        is_forced: bool,
+    },
     /// It stops and keeps its files, because the cluster goes on without entries that etcd has committed.
     Ahead {
         /// A member of that cluster.
@@ -238,7 +241,7 @@ impl<'a> Takeover<'a> {
             matches!(it.origin_state.data(), Some(InitialData::Forced(_))) && self.is_missing_in(it)
         };
         match self.statuses.iter().any(has_left) {
-            true => Err(Halt::Removed),
+            true => Err(Halt::Removed { is_forced: true }),
             false => Ok(()),
         }
     }
@@ -292,7 +295,7 @@ impl<'a> Takeover<'a> {
             });
         }
         if peers().any(|it| self.is_missing_in(it)) {
-            return Err(Halt::Removed);
+            return Err(Halt::Removed { is_forced: false });
         }
         Ok(Cluster {
             origin_state,

@@ -155,14 +155,24 @@ impl StartError {
         matches!(
             self,
             Self::AdmissionError(AdmissionError::Removed)
-                | Self::Takeover(TakeoverError::Removed(_))
+                | Self::Takeover(TakeoverError::Removed {
+                    is_forced: false,
+                    ..
+                })
                 | Self::Storage(StorageError::Retired { .. })
         )
     }
 
     /// Whether a forced member has removed this one, which may have writes that the forced cluster lacks.
     pub fn is_left_behind(&self) -> bool {
-        matches!(self, Self::AdmissionError(AdmissionError::LeftBehind))
+        matches!(
+            self,
+            Self::AdmissionError(AdmissionError::LeftBehind)
+                | Self::Takeover(TakeoverError::Removed {
+                    is_forced: true,
+                    ..
+                })
+        )
     }
 
     /// Adds a likely cause to an error about damaged files in this data `directory`.

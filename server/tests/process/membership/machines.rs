@@ -9,8 +9,11 @@ use quorate_proto::etcdserverpb::{
 use quorate_runtime::{clock, disk::RealDisk};
 use quorate_storage::Directory;
 
-use crate::harness::{
-    Client, Cluster, FAST, Member, Observed as _, Port, QUORATE, Seen, eventually, put, run,
+use crate::{
+    harness::{
+        Client, Cluster, FAST, Member, Observed as _, Port, QUORATE, Seen, eventually, put, run,
+    },
+    snapshots::mistakes::two_of_three,
 };
 
 /// Time limit for a member to notice that it was removed.
@@ -106,8 +109,7 @@ fn a_removed_leader_stops_and_does_not_start_again() {
 #[test]
 fn a_founder_that_was_removed_before_its_first_start_stops() {
     run(async |directory| {
-        let mut cluster = Cluster::stopped(&directory, 3, FAST);
-        cluster.members[..2].iter_mut().for_each(Member::start);
+        let mut cluster = two_of_three(&directory).await;
         let client = cluster.members[cluster.leader().await].client().clone();
         let late = &mut cluster.members[2];
         let listed = client.call(MemberListRequest::default()).await;
@@ -189,7 +191,7 @@ fn an_interrupted_forced_start_must_be_finished() {
         member.client().put("a", "1").await.expect("written");
         let removed = &mut cluster.members[1];
         removed.start();
-        assert_eq!(removed.ends(LIMIT).await.code(), Some(0));
+        assert_eq!(removed.ends(LIMIT).await.code(), Some(3));
     });
 }
 

@@ -24,7 +24,7 @@ const LIMIT: Duration = Duration::from_secs(30);
 const KEYS: usize = 20;
 
 /// Writes some keys, and saves a snapshot in this directory.
-async fn snapshot(client: &Client, directory: &Path) -> PathBuf {
+pub(crate) async fn snapshot(client: &Client, directory: &Path) -> PathBuf {
     for number in 0..KEYS {
         client.put(&format!("k{number}"), "v").await.expect("put");
     }
@@ -34,7 +34,7 @@ async fn snapshot(client: &Client, directory: &Path) -> PathBuf {
 }
 
 /// Replaces the data directory of a stopped member, and starts it.
-async fn restore(member: &mut Member, file: &Path, flags: &[&str]) {
+pub(crate) async fn restore(member: &mut Member, file: &Path, flags: &[&str]) {
     let _ = fs::remove_dir_all(member.data_dir());
     let command = [&[QUORATE, "restore", text(file)], flags].concat();
     execute(creating(&command, member)).await.expect("restored");

@@ -206,7 +206,9 @@ fn a_restore_needs_the_directories_of_a_majority_of_etcd() {
         let writers = Writers::start(&etcd.clients()[current..=current], 1, "w/");
         writers.write(10).await;
         let acknowledged = writers.stop().await;
-        etcd.members.iter_mut().for_each(|it| it.kill());
+        for running in [current, (current + 1) % 3] {
+            etcd.members[running].kill();
+        }
 
         let [lagging, current] = [lagging, current].map(|it| etcd.members[it].data_dir());
         let mut alone = Cluster::stopped(&create(&directory, "new"), 1, FAST);

@@ -78,6 +78,15 @@ impl Etcd {
 
 /// Starts a cluster whose members advertise these URLs.
 async fn start_with(cluster: &mut Cluster, urls: &[Vec<String>]) {
+    advertise(cluster, urls);
+    cluster.members.iter_mut().for_each(Member::start);
+    for member in &cluster.members[1..] {
+        member.serves().await;
+    }
+}
+
+/// Gives each member its peer URLs, and those of the others.
+fn advertise(cluster: &mut Cluster, urls: &[Vec<String>]) {
     let entries = cluster.members.iter().zip(urls);
     let entries = entries
         .flat_map(|(member, urls)| urls.iter().map(|url| format!("{}={url}", member.name())));
@@ -90,10 +99,6 @@ async fn start_with(cluster: &mut Cluster, urls: &[Vec<String>]) {
             &list,
             &format!("--initial-advertise-peer-urls={}", urls.join(",")),
         ]);
-        member.start();
-    }
-    for member in &cluster.members[1..] {
-        member.serves().await;
     }
 }
 

@@ -4,10 +4,17 @@ use quorate_proto::etcdserverpb::MemberUpdateRequest;
 use tokio::{net::TcpListener, task::JoinSet};
 
 use super::{
-    Etcd, LIMIT, WAITING, assert_all_kept, assert_untouched, doctor::doctor, start_with, switch,
+    Etcd, LIMIT, WAITING, advertise, assert_all_kept, assert_untouched, doctor::doctor, start_with,
+    switch,
 };
-use crate::harness::{
-    Cluster, FAST, Member, Observed as _, Port, QUORATE, Writers, eventually, run,
+use crate::{
+    harness::{
+        Cluster, FAST, FAST_ALONE, Member, Observed as _, Port, QUORATE, Writers, eventually, run,
+    },
+    snapshots::{
+        create,
+        mistakes::{restore, snapshot},
+    },
 };
 
 /// The URLs of all members, with one for the first at which nothing listens.
@@ -191,9 +198,16 @@ fn no_member_is_forced_beside_one_that_calls_but_does_not_answer() {
 #[test]
 fn an_unreachable_founder_says_what_helps() {
     run(async |directory| {
+        // Only a restored cluster starts without an answer from each member.
+        let source = Cluster::start(&create(&directory, "old"), 1, FAST_ALONE).await;
+        let file = snapshot(source.members[0].client(), &directory).await;
         let (mut cluster, closed) = (Cluster::stopped(&directory, 3, FAST), Port::free());
         let urls = with_first_unreachable(&cluster, &closed);
-        start_with(&mut cluster, &urls).await;
+        advertise(&mut cluster, &urls);
+        for member in &mut cluster.members {
+            restore(member, &file, &[]).await;
+        }
+        cluster.members[1].serves().await;
         follow_advice(&cluster, &closed).await;
         eventually("it is ready", LIMIT, async || {
             let (status, _) = cluster.members[0].client().http_get("/readyz").await;

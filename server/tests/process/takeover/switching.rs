@@ -249,6 +249,8 @@ fn the_last_member_goes_on_alone_if_it_is_forced() {
         member.serves().await;
         assert_kept(&acknowledged, member).await;
         member.client().put("a", "b").await.expect("writable");
+        // The others may have handed out later revisions than this member knows.
+        assert!(member.log().contains("revision raised"), "{}", member.log());
         assert_eq!(
             member.client().member_list().await.expect("listed").len(),
             1
@@ -257,7 +259,7 @@ fn the_last_member_goes_on_alone_if_it_is_forced() {
         for other in &mut cluster.members[1..] {
             other.set_program(QUORATE.as_ref());
             other.start();
-            assert!(other.ends(LIMIT).await.success());
+            assert_eq!(other.ends(LIMIT).await.code(), Some(3));
             assert!(other.log().contains("has been permanently removed"));
             assert!(other.log().contains("the files of etcd are kept"));
         }

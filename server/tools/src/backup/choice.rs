@@ -70,13 +70,17 @@ pub(crate) async fn choose(
             return error.into();
         };
         let mut text = error.to_string();
+        let candidates = candidates(all.folders(), selection, &error);
         text += match doubt {
+            Doubt::Elsewhere(_) | Doubt::Unshared if candidates.is_empty() => {
+                ". Look for the backups on the other machines"
+            }
             Doubt::Elsewhere(_) | Doubt::Unshared => {
                 ". Look for newer backups on the other machines, or choose one of these:"
             }
             _ => ". Choose one of these backups, or another one of `quorate backup list`:",
         };
-        for it in candidates(all.folders(), selection, &error) {
+        for it in candidates {
             let folder = word(quorate_stores::of_generation(location, it.generation));
             let line = command(&format!("{folder} --backup {}", it.id));
             text += &format!("\n\n  # {}\n  {line}", it.description);

@@ -17,7 +17,7 @@ use super::{
     troubles::{Cause, Period, Troubles},
 };
 use crate::{
-    history::{History, Operation, Outcome, Request, Told, What, reason},
+    history::{History, Operation, Outcome, Procedure, Request, Told, What, reason},
     plan::Pace,
 };
 
@@ -28,6 +28,9 @@ const AFTERMATH_NS: u64 = 19_000 * MS;
 
 /// A read of a damaged value waits 2 s for its repair, by a clock that may be slow.
 const REPAIR_WAIT_NS: u64 = 2_500 * MS;
+
+/// A founder that has lost its directory listens for the others for 5 s, by a clock that may be slow.
+const FOUNDER_LISTEN_NS: u64 = 6_250 * MS;
 
 /// The pace of a history that names none, for example of a real cluster. A member reports a timeout sooner.
 const USUAL_PACE: Pace = Pace {
@@ -157,6 +160,7 @@ fn outline(history: &History) -> History {
     for record in history.records() {
         let is_needed = match &record.what {
             What::Told { told, .. } => matches!(told, Told::Logs { .. }),
+            What::Begins(beginning) => matches!(beginning.how, Procedure::Founded(_)),
             other => matches!(
                 other,
                 Cluster { .. } | What::Pace(_) | Started { .. } | Members { .. } | Leader { .. }
@@ -200,9 +204,10 @@ fn excuse(
             _ => None,
         })
     };
-    let started_ns = period
-        .start()
-        .saturating_sub(history.pace().map_or(0, |it| it.start_ms * MS));
+    // An outline has the beginning only if a founder has lost its directory.
+    let listen_ns = history.beginning().map_or(0, |_| FOUNDER_LISTEN_NS);
+    let start_ns = history.pace().map_or(0, |it| it.start_ms * MS) + listen_ns;
+    let started_ns = period.start().saturating_sub(start_ns);
     let is_starting = troubles
         .faults(started_ns..=*period.end())
         .any(|it| it.cause == Cause::Start && it.scope.touches(member));

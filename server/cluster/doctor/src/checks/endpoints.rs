@@ -19,8 +19,9 @@ const TLS: Check = Check {
 };
 
 const SILENT: Check = Check {
-    cause: "The machines are down or frozen, their names do not resolve, or a firewall drops the packets.",
-    next_step: "Check --endpoints, the machines, and the network from here to them.",
+    cause: "The machines are down or frozen, their names do not resolve, or a firewall drops the packets. A new member is \
+            also silent while it waits for the other initial members.",
+    next_step: "Check --endpoints, the machines, and the network from here to them. If a member runs, its log says why it waits.",
     ..REFUSED
 };
 

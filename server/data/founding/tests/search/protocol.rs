@@ -150,7 +150,7 @@ impl World {
                 Process::Storing(Change::Chosen(chosen))
             }
             Err(Halt::Wait(waiting)) => return Ok(Some(Said::Takeover(waiting))),
-            Err(Halt::Removed | Halt::Ahead { .. }) => Process::Failed,
+            Err(Halt::Removed { .. } | Halt::Ahead { .. }) => Process::Failed,
         };
         Ok(None)
     }

@@ -183,7 +183,14 @@ impl Choice {
     async fn halt(&mut self, halt: Halt, remark: &str) -> Result<(), StartError> {
         let waiting = match halt {
             Halt::Wait(waiting) => waiting,
-            Halt::Removed => return Err(TakeoverError::Removed(self.log.last.revision).into()),
+            Halt::Removed { is_forced } => {
+                let revision = self.log.last.revision;
+                return Err(TakeoverError::Removed {
+                    revision,
+                    is_forced,
+                }
+                .into());
+            }
             Halt::Ahead { peer_id, chosen } => {
                 let committed = self.log.committed;
                 return Err(TakeoverError::Ahead {

@@ -20,8 +20,8 @@ pub enum TakeoverError {
     TurnedOff(String),
     /// Clients have used the v2 API, whose keys would be lost.
     #[error(
-        "cannot take over the data of etcd: it has keys of the v2 API, which Quorate would drop; go back to etcd, and move \
-         the programs that use them to the v3 API; when nothing needs those keys, give \
+        "cannot take over the data of etcd: it has keys of the v2 API, or had some recently, and Quorate would drop them; \
+         go back to etcd, and move the programs that use them to the v3 API; when nothing needs those keys, give \
          --v2-deprecation=write-only-drop-data; see docs/recover/troubleshooting.md#takeover-of-etcd"
     )]
     V2Keys,
@@ -115,11 +115,17 @@ pub enum TakeoverError {
     Proxy(MemberId),
     /// The cluster does not list the member.
     #[error(
-        "{MEMBER_REMOVED}, or another member was started with --force-new-cluster; the files of etcd are kept (up to \
-         revision {0}), and may have writes that the cluster lacks; save them with `quorate export DIRECTORY \
-         --allow-minority --output saved.db`; see docs/recover/emergency.md#a-member-was-removed"
+        "{MEMBER_REMOVED}{}; the files of etcd are kept (up to revision {revision}), \
+         and may have writes that the cluster lacks; save them with `quorate export DIRECTORY \
+         --allow-minority --output saved.db`; see docs/recover/emergency.md#a-member-was-removed",
+        if *.is_forced { ", because another member was started with --force-new-cluster" } else { "" }
     )]
-    Removed(i64),
+    Removed {
+        /// The last revision in this member's log.
+        revision: i64,
+        /// Whether a forced member has removed this one.
+        is_forced: bool,
+    },
     /// The files of Quorate cannot be written.
     #[error("cannot store the data of etcd: {0}")]
     Write(io::Error),

@@ -103,11 +103,14 @@ pub(super) async fn read(
     .await
 }
 
-fn check(config: &Config, root: &dyn Disk, read: EtcdDirectory) -> Result<Source, StartError> {
+fn check(config: &Config, root: &dyn Disk, mut read: EtcdDirectory) -> Result<Source, StartError> {
     if read.is_corrupt {
         return Err(TakeoverError::Corrupt.into());
     }
     let members = founders(config, MemberId(read.owner.member_id), &read.log.after)?;
+    // The other voters may have acknowledged writes that this log lacks.
+    read.data.data.needs_raise =
+        config.force_new_cluster && (read.log.after.voters()).any(|id| id != read.owner.member_id);
     let state = read.data.data.finish(members.iter().cloned().collect());
     let state = state.map_err(|error| {
         let (path, reason) = (root.path(""), format!("the database is invalid: {error}"));
