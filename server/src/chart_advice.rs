@@ -26,7 +26,6 @@ const REMEDIES: &[(&str, &str, &str)] = &[
     ("compare their data, stop them", "alarm disarm`", "SAVE, and compare their data; then CONTINUE, with the pod whose data counts and accept-loss"),
     ("start the member that `quorate member compare`", "--force-new-cluster", "CONTINUE"),
     ("restore a backup, or start them with", "empty cluster", "or set the generation to \"NEXT backup\", or to \"NEXT empty\" for an empty cluster"),
-    ("restore that with `--backup", "--backup-to", "set the generation to \"NEXT backup\", or give another backup.to"),
     ("to use a copy as a separate", "new generation", "to use a copy, follow docs/start/helm.md#use-a-copy-of-the-namespace"),
     ("make a snapshot with `quorate", "--salvage`", "SAVE"),
     ("write root's current password", "this member again", "write root's current password to the Secret of auth.secret, and delete this pod"),

@@ -118,11 +118,11 @@ fn describe(node: &Node) -> String {
     out
 }
 
-/// Returns the description after the member has raised the cluster version, which it does at some time
+/// Returns the description after the member has raised the cluster version to this one, which it does at some time
 /// after its start.
-fn with_latest_version(description: &str) -> String {
+fn with_version(description: &str, version: Version) -> String {
     let raised = |line: &str| match line.starts_with("version ") {
-        true => format!("version Some(\"{}\")\n", Version::LATEST),
+        true => format!("version Some(\"{version}\")\n"),
         false => format!("{line}\n"),
     };
     description.lines().map(raised).collect()
@@ -146,7 +146,8 @@ fn samples_of_supported_versions_are_read() {
                 found
             });
             let found = found.expect("start the server");
-            if found != with_latest_version(&expected) {
+            let raised = [Version::BASE, Version::LATEST].map(|it| with_version(&expected, it));
+            if !raised.contains(&found) {
                 assert_eq!(found, expected, "{start} start of {version}");
             }
         }

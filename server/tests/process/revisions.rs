@@ -105,6 +105,9 @@ fn a_restore_asks_if_the_forced_member_was_behind_the_backups() {
                 backups.add_to(member);
                 member.start();
             }
+            for member in &cluster.members {
+                member.serves().await;
+            }
             let mut old = backups.write(&cluster.members[0], 1).await;
             if is_behind {
                 cluster.members[0].kill();

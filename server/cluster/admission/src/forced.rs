@@ -18,8 +18,9 @@ use super::{
     ANSWER_TIMEOUT, Admission, AdmissionError, listener::SILENT_AFTER_HANDSHAKE, random_nonce,
 };
 
-/// How long a forced member, or an empty sole founder, listens for calls of the others. A leader pauses for up to a second between its dials of
-/// a missing member. With TLS, its call then needs up to four round trips, each of which may take almost a second.
+/// How long a forced member, or an empty sole founder, listens for calls of the others. A leader pauses for up to a second
+/// between its dials of a missing member. With TLS, its call then needs up to four round trips, each of which may take
+/// almost a second.
 pub const LISTEN_TIME: Duration = Duration::from_secs(5);
 
 impl Admission {

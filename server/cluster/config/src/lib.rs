@@ -326,12 +326,19 @@ fn join(options: &Options, initial: &Initial) -> Result<Option<JoinConfig>, Conf
     }))
 }
 
+/// Whether this value of `--v2-deprecation` gives up the keys of the v2 API.
+fn drops_v2_keys(stage: Option<&str>) -> bool {
+    matches!(
+        stage,
+        Some("write-only-drop-data" | "write-only-skip-check")
+    )
+}
+
 impl Config {
     /// Validates the flags and derives the settings that depend on several of them.
     pub fn new(options: Options) -> Result<Self, ConfigError> {
         check_name(&options.name)?;
         let (heartbeat_interval, election_timeout) = check_intervals(&options)?;
-        let traces = traces(&options)?;
         let urls = Urls::new(&options)?;
         let (data_dir, mode) = (options.data_dir(), options.auto_compaction_mode);
         let initial = initial(&options, &urls)?;
@@ -341,6 +348,7 @@ impl Config {
         let ports = Ports::new(&options.tls, &data_dir, &urls, &initial, has_gateway)?;
         let access = AccessConfig::new(&options.cors, &options.host_whitelist, urls.advertised());
         Ok(Self {
+            traces: traces(&options)?,
             keep_alive: KeepAlive::new(&options),
             slow_requests: slow_requests(&options),
             corruption_check: CorruptionCheckConfig::new(&options),
@@ -348,10 +356,7 @@ impl Config {
             reported_version: options.report_version,
             data_dir,
             takes_over_etcd: options.take_over_etcd,
-            drops_v2_keys: matches!(
-                options.v2_deprecation.as_deref(),
-                Some("write-only-drop-data" | "write-only-skip-check")
-            ),
+            drops_v2_keys: drops_v2_keys(options.v2_deprecation.as_deref()),
             allows_nested_data: options.allow_nested_data,
             wal_dir: options.wal_dir.map(PathBuf::from),
             name: options.name,
@@ -393,7 +398,6 @@ impl Config {
             },
             has_fixed_members: false,
             locks_memory: options.memory_mlock,
-            traces,
             backup: BackupConfig::new(options.backup)?,
             warnings: [ports.warnings, options.consul.warnings()].concat(),
             consul: ConsulConfig::new(options.consul, &options.dns, ports.consul),

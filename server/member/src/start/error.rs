@@ -64,8 +64,7 @@ pub enum StartError {
     /// The data directory is that of a program which needs the files of etcd.
     #[error(
         "{directory} is the directory of {launcher}, which needs the files of etcd, and would {fate}; go back to etcd, \
-         and run Quorate as an external etcd; if no such program manages this directory, give it another name; see \
-         docs/recover/troubleshooting.md#takeover-of-etcd"
+         and run Quorate as an external etcd; see docs/recover/troubleshooting.md#takeover-of-etcd"
     )]
     Launcher {
         /// The value of `--data-dir`.
