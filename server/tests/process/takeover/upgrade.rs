@@ -9,7 +9,8 @@ use crate::{
 };
 
 /// Calls `test` with the programs of each mixture: `o` is the release, and `n` this version. The first two are a
-/// majority, and the third comes late.
+/// majority, and the third comes late. One of the first two must be the release, because otherwise they choose a level that
+/// it does not support.
 fn with_each(mixtures: &[&str], test: impl AsyncFn(&Path, Vec<&Path>)) {
     let release = previous();
     let program = |letter| match letter {
@@ -26,7 +27,7 @@ fn with_each(mixtures: &[&str], test: impl AsyncFn(&Path, Vec<&Path>)) {
 fn etcd_is_taken_over_together_with_the_previous_release() {
     let Some(etcd) = Etcd::find() else { return };
     with_each(
-        &["oon", "nno", "onn", "noo"],
+        &["oon", "non", "onn", "noo"],
         async |directory, programs| {
             let mut cluster = etcd.start(directory, 3, &[]).await;
             let writers = Writers::start(&cluster.clients(), 1, "w/");
@@ -45,7 +46,7 @@ fn etcd_is_taken_over_together_with_the_previous_release() {
 #[ignore = "needs an older server; ci/upgrade runs it"]
 fn a_cluster_is_founded_and_joined_together_with_the_previous_release() {
     with_each(
-        &["oon", "nno", "onn", "noo"],
+        &["oon", "non", "onn", "noo"],
         async |directory, programs| {
             let mut cluster = Cluster::stopped(directory, 3, FAST);
             let founders = cluster.members[..2].iter();
