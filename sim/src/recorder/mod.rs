@@ -154,7 +154,7 @@ impl Recorder {
         self.push(What::Begins(beginning));
     }
 
-    /// Records that a member has applied the raise of this lineage.
+    /// Records that a member has applied the entry that raises the revision of this restored or forced cluster.
     pub fn raises(&self, member: u64, revision: i64) {
         self.known(|known| known.inherited_revision = revision);
         self.told(member, Told::Raises(revision));

@@ -194,7 +194,7 @@ impl Application {
         }
     }
 
-    /// Returns the founders that have not answered, if this member would begin an empty lineage.
+    /// Returns the founders that have not answered, if this member is about to bootstrap an empty cluster.
     fn missing_founders(&self, origin_state: OriginState, answers: &[Answer]) -> Vec<MemberId> {
         let begins_empty =
             self.may_found && origin_state == OriginState::Undecided(InitialData::Empty);
