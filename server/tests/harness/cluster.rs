@@ -311,6 +311,15 @@ impl Member {
         .await
     }
 
+    /// Waits until the member knows no leader. The log may not say so, because it omits a leadership that ends quickly.
+    pub(crate) async fn loses_its_leader(&self) {
+        let what = format!("{} has no leader", self.place.name);
+        eventually(&what, ELECTION_LIMIT, async || {
+            self.status().await?.such_that(|status| status.leader == 0)
+        })
+        .await;
+    }
+
     /// The id of the member, which must be running.
     pub(crate) async fn id(&self) -> u64 {
         let header = self.serves().await.header;

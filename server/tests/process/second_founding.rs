@@ -120,10 +120,12 @@ fn a_founder_that_other_hosts_can_reach_acknowledges_nothing_before_they_have_ca
         let id = other.id().await;
         let votes = async || founder.client().move_leader(id).await;
         eventually("the second member is a voter", LIMIT, votes).await;
+        let written = async || other.client().put("real", "1").await;
+        eventually("the second member leads", LIMIT, written).await;
 
         // The other member of two cannot lead without the founder.
         founder.kill();
-        other.wait_for_log("there is no leader").await;
+        other.loses_its_leader().await;
         fs::remove_dir_all(founder.data_dir()).expect("removed");
         founder.start();
         let client = founder.client().clone();

@@ -247,7 +247,7 @@ fn four_of_five_serve_although_one_of_the_first_three_has_failed() {
         let mut failed = cluster.members.remove(0);
         failed.kill();
         for member in &cluster.members[..2] {
-            member.wait_for_log("there is no leader").await;
+            member.loses_its_leader().await;
         }
         switch(&mut cluster.members[2]);
         cluster.members[2]
