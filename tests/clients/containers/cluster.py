@@ -155,7 +155,15 @@ class Members:
         until(lambda: reason in self.space.kubectl("logs", self.pod(number)), f"{self.pod(number)} does not say {reason!r}")
 
     def delete_pods(self, *numbers: int) -> None:
-        self.space.kubectl("delete", "pod", *map(self.pod, numbers))
+        """Waits until these pods are gone. kubectl's own wait can take a new pod of the same name for the old one."""
+        names = [self.pod(number) for number in numbers]
+
+        def uids() -> set[str]:
+            return {it["metadata"]["uid"] for it in self.space.get("pods")["items"] if it["metadata"]["name"] in names}
+
+        old = uids()
+        self.space.kubectl("delete", "pod", "--wait=false", *names)
+        until(lambda: not old & uids(), f"{', '.join(names)} are not deleted")
 
     def delete_claims(self, *numbers: int) -> None:
         """A claim goes when no pod uses it."""
