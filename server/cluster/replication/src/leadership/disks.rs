@@ -46,6 +46,11 @@ pub enum DiskTrouble {
         /// That of a majority.
         majority: Duration,
     },
+    /// Syncs are no slower than those of a majority any more, but not for long enough to rely on that.
+    #[error(
+        "syncs of the log were slow a moment ago; the member is ready again when they stay fast"
+    )]
+    Recovering,
 }
 
 #[derive(Default)]
@@ -161,7 +166,10 @@ impl Disks {
 
     pub(super) fn slowness(&self, cx: &Context) -> Option<DiskTrouble> {
         let (own, majority) = (self.own_sync, cx.majority_sync);
-        self.is_slow.then_some(DiskTrouble::Slow { own, majority })
+        self.is_slow.then(|| match is_slow_sync(cx, own) {
+            true => DiskTrouble::Slow { own, majority },
+            false => DiskTrouble::Recovering,
+        })
     }
 }
 
