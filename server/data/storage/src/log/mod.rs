@@ -8,7 +8,12 @@
 //!
 //! `FORMAT.md` describes the file formats.
 
-use std::{collections::BTreeMap, io, ops::Range, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    io,
+    ops::Range,
+    sync::{Arc, Mutex, MutexGuard},
+};
 
 use bytes::Bytes;
 use quorate_ids::Index;

@@ -1,18 +1,13 @@
 //! State shared by the callers of the log and the flusher: the queue of operations and the accepted
 //! log.
 
-use std::{
-    collections::VecDeque,
-    io,
-    sync::{Arc, Mutex, MutexGuard},
-};
+use std::{collections::VecDeque, io, sync::Arc};
 
 use quorate_probe::probe;
 use tokio::sync::Notify;
 
 use super::{
-    super::error::StorageError,
-    LogEntry, LogPosition, OnDurable, OnFatal,
+    LogEntry, LogPosition, Mutex, MutexGuard, OnDurable, OnFatal, StorageError,
     cache::{EntryCache, entry_bytes},
     index::{BatchPlace, EntryRange, LogIndex},
     operation::{Batch, Operation, check_size},
@@ -99,6 +94,8 @@ impl Queue {
         let bytes = entries.iter().map(entry_bytes).sum();
         check_size(bytes).map_err(invalid)?;
         loop {
+            // Created before the check, so that an end of the log right after the check wakes this append, too.
+            let room = self.room.notified();
             {
                 let shared = &mut *self.lock();
                 shared.check_alive()?;
@@ -110,7 +107,7 @@ impl Queue {
                 }
             }
             probe!(AppendWaits);
-            self.room.notified().await;
+            room.await;
         }
         // Notify after releasing the lock, because the woken task needs it.
         self.work.notify_one();
@@ -196,7 +193,6 @@ impl Queue {
             operation.fail(reason);
         }
         self.room.notify_waiters();
-        self.room.notify_one();
         true
     }
 

@@ -19,6 +19,7 @@ mod gaps;
 mod model;
 mod pages;
 mod property;
+mod races;
 mod reads;
 mod space;
 
