@@ -24,7 +24,7 @@ pub(super) struct Function {
     pub name: String,
     /// Line number of `fn`.
     pub line: usize,
-    /// Number of lines.
+    /// Number of lines, without those of a flat match at its end.
     pub lines: usize,
 }
 
@@ -81,18 +81,37 @@ impl Source {
                 [TokenTree::Ident(keyword), TokenTree::Ident(name), rest @ ..]
                     if keyword == "fn" =>
                 {
-                    if let Some(body @ TokenTree::Group(_)) = end_of_item(rest) {
+                    if let Some(body @ TokenTree::Group(group)) = end_of_item(rest) {
                         let line = first_line(&tokens[at]);
                         self.functions.push(Function {
                             name: name.to_string(),
                             line,
-                            lines: last_line(body) - line + 1,
+                            lines: last_line(body) - line + 1 - flat_match_lines(group),
                         });
                     }
                 }
                 _ => {}
             }
         }
+    }
+}
+
+/// Returns the number of lines inside the `match` with which a function ends, if each arm has at most one statement. Such a match is
+/// a table, and if it were split, the compiler could not check that it is complete.
+fn flat_match_lines(body: &Group) -> usize {
+    let tokens: Vec<TokenTree> = body.stream().into_iter().collect();
+    let is_semicolon = |it: &TokenTree| matches!(it, TokenTree::Punct(it) if it.as_char() == ';');
+    let is_short = |part: TokenTree| match part {
+        TokenTree::Group(block) => block.stream().into_iter().filter(is_semicolon).count() <= 1,
+        _ => true,
+    };
+    match tokens.rsplit(is_semicolon).next() {
+        Some([TokenTree::Ident(keyword), .., last @ TokenTree::Group(arms)])
+            if keyword == "match" && arms.stream().into_iter().all(is_short) =>
+        {
+            last_line(last) - first_line(last)
+        }
+        _ => 0,
     }
 }
 
